@@ -10,11 +10,11 @@ import { languageNow, useTexts } from './texts/index.ts'
 
 export function App() {
   const texts = useTexts()
-  const place = usePlace()
+  const route = usePlace()
   const connected = useConnected()
   const theme = useKept('theme')
   const language = languageNow(useKept('language'))
-  const section = SECTIONS.find(({ path }) => path === (place.path[0] || 'services'))
+  const section = SECTIONS.find(({ path }) => path === (route.path[0] || 'services'))
   useEffect(() => {
     document.documentElement.dataset.theme = theme
     document.documentElement.lang = language
@@ -26,15 +26,15 @@ export function App() {
         {texts.nav.skip}
       </button>
       <header>
-        <a class="brand" href={linkTo(place.datacenter, ['services'])}>
+        <a class="brand" href={linkTo(route.datacenter, ['services'])}>
           Proconsul
         </a>
-        <Datacenters place={place} />
+        <Datacenters route={route} />
         <nav aria-label={texts.nav.main}>
           {SECTIONS.map(({ path, text }) => (
             <a
               key={path}
-              href={linkTo(place.datacenter, [path])}
+              href={linkTo(route.datacenter, [path])}
               aria-current={section?.path === path ? 'page' : undefined}
             >
               {texts.nav[text]}
@@ -49,7 +49,7 @@ export function App() {
         </p>
       )}
       <main id="content" tabIndex={-1}>
-        <Current place={place} />
+        <Current route={route} />
       </main>
       <footer class="quiet">Proconsul {settings.version}</footer>
     </>
@@ -58,9 +58,9 @@ export function App() {
 
 const JUST_LOADED_MS = 3000
 
-function Current({ place }: { place: Place }) {
+function Current({ route }: { route: Place }) {
   const texts = useTexts()
-  const [first = '', ...rest] = place.path
+  const [first = '', ...rest] = route.path
   const section = SECTIONS.find(({ path }) => path === (first || 'services'))
   const key = [first, ...rest].join('/')
   const found = section?.page(rest)
@@ -83,18 +83,18 @@ function Current({ place }: { place: Place }) {
   }, [unloadable, connected])
   if (found === undefined) return <p class="quiet">{texts.common.pageMissing}</p>
   const Page = found instanceof Promise ? (loaded?.key === key ? loaded.page : undefined) : found
-  return Page === undefined ? <p class="quiet">{texts.common.loading}</p> : <Page place={place} />
+  return Page === undefined ? <p class="quiet">{texts.common.loading}</p> : <Page route={route} />
 }
 
-function Datacenters({ place }: { place: Place }) {
+function Datacenters({ route }: { route: Place }) {
   const texts = useTexts()
-  const { value = [place.datacenter] } = useLive<string[]>('/v1/catalog/datacenters')
-  const names = value.includes(place.datacenter) ? value : [place.datacenter, ...value]
+  const { value = [route.datacenter] } = useLive<string[]>('/v1/catalog/datacenters')
+  const names = value.includes(route.datacenter) ? value : [route.datacenter, ...value]
   return (
     <select
       aria-label={texts.nav.datacenter}
-      value={place.datacenter}
-      onChange={(event) => go(linkTo(event.currentTarget.value, [place.path[0] || 'services']))}
+      value={route.datacenter}
+      onChange={(event) => go(linkTo(event.currentTarget.value, [route.path[0] || 'services']))}
     >
       {names.map((name) => (
         <option key={name}>{name}</option>

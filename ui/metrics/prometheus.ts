@@ -10,7 +10,7 @@ const STEP_S = 15
 const WINDOW = '[15m]'
 /** Range for `irate`, which uses only the last two samples. */
 const LATEST = '[10m]'
-const { short } = en.figures
+const { short } = en.metrics
 const HTTP = new Set(['http', 'http2', 'grpc'])
 
 interface Result {

@@ -20,8 +20,8 @@ export function useFigures(
   service: string,
   datacenter: string,
   protocol: string | undefined,
-): { figures?: Figures; failure?: string } {
-  const [found, setFound] = useState<{ figures?: Figures; failure?: string }>({})
+): { metrics?: Figures; failure?: string } {
+  const [found, setFound] = useState<{ metrics?: Figures; failure?: string }>({})
   const token = useKept('token')
   useEffect(() => {
     setFound({})
@@ -31,8 +31,8 @@ export function useFigures(
     const poll = async () => {
       try {
         if (!document.hidden) {
-          const figures = await fetchMetrics(service, datacenter, protocol)
-          if (current) setFound({ figures })
+          const metrics = await fetchMetrics(service, datacenter, protocol)
+          if (current) setFound({ metrics })
         }
       } catch (error) {
         if (current) setFound((before) => ({ ...before, failure: reasonOf(error) }))

@@ -72,26 +72,26 @@ const KINDS: Readonly<Record<Tab, Kind>> = {
 }
 
 /** `acls/tokens`, `acls/tokens/ID` and `acls/tokens/new`, as in Consul's UI. */
-export default function Acl({ place }: { place: Place }) {
+export default function Acl({ route }: { route: Place }) {
   const texts = useTexts()
-  const [, given, id] = place.path
+  const [, given, id] = route.path
   const sort = TABS.find((each) => each === given) ?? 'tokens'
-  const mayRead = useMay(place.datacenter, 'acl', 'read')
-  const mayWrite = useMay(place.datacenter, 'acl', 'write')
-  if (!settings.acl) return <Frame place={place}>{<p class="quiet">{texts.acl.off}</p>}</Frame>
-  if (!mayRead) return <Frame place={place}>{<p class="notice warning">{texts.acl.denied}</p>}</Frame>
+  const mayRead = useMay(route.datacenter, 'acl', 'read')
+  const mayWrite = useMay(route.datacenter, 'acl', 'write')
+  if (!settings.acl) return <Frame route={route}>{<p class="quiet">{texts.acl.off}</p>}</Frame>
+  if (!mayRead) return <Frame route={route}>{<p class="notice warning">{texts.acl.denied}</p>}</Frame>
   return (
-    <Frame place={place} sort={sort}>
+    <Frame route={route} sort={sort}>
       {id ? (
-        <One key={`${sort}/${id}`} place={place} sort={sort} id={id} mayWrite={mayWrite} />
+        <One key={`${sort}/${id}`} route={route} sort={sort} id={id} mayWrite={mayWrite} />
       ) : (
-        <List key={sort} place={place} sort={sort} mayWrite={mayWrite} />
+        <List key={sort} route={route} sort={sort} mayWrite={mayWrite} />
       )}
     </Frame>
   )
 }
 
-function Frame({ place, sort, children }: { place: Place; sort?: Tab; children: ComponentChildren }) {
+function Frame({ route, sort, children }: { route: Place; sort?: Tab; children: ComponentChildren }) {
   const texts = useTexts()
   return (
     <>
@@ -101,7 +101,7 @@ function Frame({ place, sort, children }: { place: Place; sort?: Tab; children: 
           {TABS.map((each) => (
             <a
               key={each}
-              href={linkTo(place.datacenter, ['acls', each])}
+              href={linkTo(route.datacenter, ['acls', each])}
               aria-current={each === sort ? 'page' : undefined}
             >
               {texts.acl[each]}
@@ -114,17 +114,17 @@ function Frame({ place, sort, children }: { place: Place; sort?: Tab; children: 
   )
 }
 
-function List({ place, sort, mayWrite }: { place: Place; sort: Tab; mayWrite: boolean }) {
+function List({ route, sort, mayWrite }: { route: Place; sort: Tab; mayWrite: boolean }) {
   const texts = useTexts()
   const { list, listed } = KINDS[sort]
-  const live = useLive<never[]>(`${list}?dc=${encodeURIComponent(place.datacenter)}`)
-  const filter = (place.query.get('filter') ?? '').toLowerCase()
+  const live = useLive<never[]>(`${list}?dc=${encodeURIComponent(route.datacenter)}`)
+  const filter = (route.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <div class="tools">
-        <Search value={place.query.get('filter') ?? ''} help={texts.common.name} />
+        <Search value={route.query.get('filter') ?? ''} help={texts.common.name} />
         {mayWrite ? (
-          <a class="button primary" href={linkTo(place.datacenter, ['acls', sort, 'new'])}>
+          <a class="button primary" href={linkTo(route.datacenter, ['acls', sort, 'new'])}>
             {texts.common.create}
           </a>
         ) : null}
@@ -140,7 +140,7 @@ function List({ place, sort, mayWrite }: { place: Place; sort: Tab; mayWrite: bo
             <ul class="plain">
               {found.map(({ id, title, quiet }) => (
                 <li key={id}>
-                  <a href={linkTo(place.datacenter, ['acls', sort, id])}>{title}</a> <span class="quiet">{quiet}</span>
+                  <a href={linkTo(route.datacenter, ['acls', sort, id])}>{title}</a> <span class="quiet">{quiet}</span>
                 </li>
               ))}
             </ul>
@@ -151,21 +151,21 @@ function List({ place, sort, mayWrite }: { place: Place; sort: Tab; mayWrite: bo
   )
 }
 
-function One({ place, sort, id, mayWrite }: { place: Place; sort: Tab; id: string; mayWrite: boolean }) {
+function One({ route, sort, id, mayWrite }: { route: Place; sort: Tab; id: string; mayWrite: boolean }) {
   const { one, template } = KINDS[sort]
   const isNew = id === 'new'
   const live = useLive<object>(
-    isNew ? undefined : `${one}${encodeURIComponent(id)}?dc=${encodeURIComponent(place.datacenter)}`,
+    isNew ? undefined : `${one}${encodeURIComponent(id)}?dc=${encodeURIComponent(route.datacenter)}`,
   )
-  const api = apiFor(place.datacenter, sort)
-  const list = linkTo(place.datacenter, ['acls', sort])
+  const api = apiFor(route.datacenter, sort)
+  const list = linkTo(route.datacenter, ['acls', sort])
   const save = async (next: object) => {
     if (!isNew) {
       await api.update(id, next as never)
       return
     }
     const created = KINDS[sort].listed((await api.create(next as never)) as never)
-    go(linkTo(place.datacenter, ['acls', sort, created.id]), { saved: true })
+    go(linkTo(route.datacenter, ['acls', sort, created.id]), { saved: true })
   }
   const remove = async () => {
     await api.delete(id)

@@ -15,13 +15,13 @@ import { useTexts } from '../texts/index.ts'
 const ALIVE = 1
 const LEFT = 3
 
-export default function Cluster({ place }: { place: Place }) {
+export default function Cluster({ route }: { route: Place }) {
   const texts = useTexts()
-  const dc = encodeURIComponent(place.datacenter)
+  const dc = encodeURIComponent(route.datacenter)
   const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
   const { value: autopilot } = useLive<AutopilotState>(`/v1/operator/autopilot/state?dc=${dc}`)
   const members = useLive<AgentMember[]>('/v1/agent/members')
-  const mayWrite = useMay(place.datacenter, 'operator', 'write')
+  const mayWrite = useMay(route.datacenter, 'operator', 'write')
   return (
     <>
       <h1>{texts.nav.cluster}</h1>
@@ -55,7 +55,7 @@ export default function Cluster({ place }: { place: Place }) {
                     <tr key={server.ID}>
                       <td>
                         <HealthMark health={isHealthy} />{' '}
-                        <a href={linkTo(place.datacenter, ['nodes', server.Node])}>{server.Node}</a>
+                        <a href={linkTo(route.datacenter, ['nodes', server.Node])}>{server.Node}</a>
                       </td>
                       <td>
                         <code>{server.Address}</code>
@@ -73,7 +73,7 @@ export default function Cluster({ place }: { place: Place }) {
                         {mayWrite && server.Voter && !server.Leader ? (
                           <Act
                             question={texts.cluster.leadQuestion(server.Node)}
-                            act={() => agentOf(place.datacenter).operator.transferLeader({ id: server.ID })}
+                            perform={() => agentOf(route.datacenter).operator.transferLeader({ id: server.ID })}
                           >
                             {texts.cluster.lead}
                           </Act>

@@ -11,35 +11,35 @@ import { go, linkTo, type Place } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 /** `config`, `config/new` and `config/KIND/NAME`. */
-export default function Config({ place }: { place: Place }) {
-  const [, kind, ...name] = place.path
-  if (kind === 'new') return <NewEntry place={place} />
-  return kind ? <Entry place={place} kind={kind} name={name.join('/')} /> : <Entries place={place} />
+export default function Config({ route }: { route: Place }) {
+  const [, kind, ...name] = route.path
+  if (kind === 'new') return <NewEntry route={route} />
+  return kind ? <Entry route={route} kind={kind} name={name.join('/')} /> : <Entries route={route} />
 }
 
-function Entries({ place }: { place: Place }) {
+function Entries({ route }: { route: Place }) {
   const texts = useTexts()
-  const filter = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (route.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <h1>{texts.nav.config}</h1>
       <div class="tools">
-        <Search value={place.query.get('filter') ?? ''} help={texts.common.name} />
-        <a class="button primary" href={linkTo(place.datacenter, ['config', 'new'])}>
+        <Search value={route.query.get('filter') ?? ''} help={texts.common.name} />
+        <a class="button primary" href={linkTo(route.datacenter, ['config', 'new'])}>
           {texts.common.create}
         </a>
       </div>
       {CONFIG_KINDS.map((kind) => (
-        <Kind key={kind} place={place} kind={kind} wanted={filter} />
+        <Kind key={kind} route={route} kind={kind} wanted={filter} />
       ))}
     </>
   )
 }
 
 /** Renders nothing for a kind without entries. */
-function Kind({ place, kind, wanted: filter }: { place: Place; kind: string; wanted: string }) {
+function Kind({ route, kind, wanted: filter }: { route: Place; kind: string; wanted: string }) {
   const { value = [], failure } = useLive<ConfigEntry[]>(
-    `/v1/config/${kind}?dc=${encodeURIComponent(place.datacenter)}`,
+    `/v1/config/${kind}?dc=${encodeURIComponent(route.datacenter)}`,
   )
   const found = value.filter(({ Name }) => `${kind} ${Name}`.toLowerCase().includes(filter))
   if (failure !== undefined) return <p class="notice critical">{`${kind}: ${failure}`}</p>
@@ -50,7 +50,7 @@ function Kind({ place, kind, wanted: filter }: { place: Place; kind: string; wan
       <ul class="plain">
         {found.map(({ Name }) => (
           <li key={Name}>
-            <a href={linkTo(place.datacenter, ['config', kind, Name])}>{Name}</a>
+            <a href={linkTo(route.datacenter, ['config', kind, Name])}>{Name}</a>
           </li>
         ))}
       </ul>
@@ -58,15 +58,15 @@ function Kind({ place, kind, wanted: filter }: { place: Place; kind: string; wan
   )
 }
 
-function Entry({ place, kind, name }: { place: Place; kind: string; name: string }) {
+function Entry({ route, kind, name }: { route: Place; kind: string; name: string }) {
   const texts = useTexts()
   const path = `/v1/config/${encodeURIComponent(kind)}/${encodeURIComponent(name)}`
-  const live = useLive<ConfigEntry>(`${path}?dc=${encodeURIComponent(place.datacenter)}`)
-  const mayWrite = useMay(place.datacenter, 'operator', 'write')
+  const live = useLive<ConfigEntry>(`${path}?dc=${encodeURIComponent(route.datacenter)}`)
+  const mayWrite = useMay(route.datacenter, 'operator', 'write')
   return (
     <>
       <p>
-        <a href={linkTo(place.datacenter, ['config'])}>← {texts.nav.config}</a>
+        <a href={linkTo(route.datacenter, ['config'])}>← {texts.nav.config}</a>
       </p>
       <h1>{`${kind} / ${name}`}</h1>
       <Shown live={live}>
@@ -76,12 +76,12 @@ function Entry({ place, kind, name }: { place: Place; kind: string; name: string
             value={entry}
             mayWrite={mayWrite}
             save={async (next: ConfigEntry) => {
-              const written = await agentOf(place.datacenter).config.set(next, { cas: entry.ModifyIndex })
+              const written = await agentOf(route.datacenter).config.set(next, { cas: entry.ModifyIndex })
               if (!written) throw new Error(texts.common.overtaken)
             }}
             remove={async () => {
-              await agentOf(place.datacenter).config.delete(kind, name)
-              go(linkTo(place.datacenter, ['config']), { saved: true })
+              await agentOf(route.datacenter).config.delete(kind, name)
+              go(linkTo(route.datacenter, ['config']), { saved: true })
             }}
           />
         )}
@@ -90,7 +90,7 @@ function Entry({ place, kind, name }: { place: Place; kind: string; name: string
   )
 }
 
-function NewEntry({ place }: { place: Place }) {
+function NewEntry({ route }: { route: Place }) {
   const texts = useTexts()
   return (
     <>
@@ -101,8 +101,8 @@ function NewEntry({ place }: { place: Place }) {
         value={{ Kind: 'service-defaults', Name: '', Protocol: 'http' }}
         mayWrite
         save={async (entry: ConfigEntry) => {
-          if (!(await agentOf(place.datacenter).config.set(entry, { cas: 0 }))) throw new Error(texts.common.exists)
-          go(linkTo(place.datacenter, ['config', entry.Kind, entry.Name]), { saved: true })
+          if (!(await agentOf(route.datacenter).config.set(entry, { cas: 0 }))) throw new Error(texts.common.exists)
+          go(linkTo(route.datacenter, ['config', entry.Kind, entry.Name]), { saved: true })
         }}
       />
     </>

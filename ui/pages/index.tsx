@@ -4,7 +4,7 @@ import type { Place } from '../router.ts'
 import type { Texts } from '../texts/en.ts'
 import { Services } from './services.tsx'
 
-export type Page = ComponentType<{ place: Place }>
+export type Page = ComponentType<{ route: Place }>
 
 interface Section {
   /** First path segment after the datacenter. */

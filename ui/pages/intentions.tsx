@@ -12,18 +12,18 @@ import { useTexts } from '../texts/index.ts'
 
 type Action = 'allow' | 'deny'
 
-export default function Intentions({ place }: { place: Place }) {
+export default function Intentions({ route }: { route: Place }) {
   const texts = useTexts()
-  const live = useLive<Intention[]>(`/v1/connect/intentions?dc=${encodeURIComponent(place.datacenter)}`)
-  const mayWrite = useMay(place.datacenter, 'intention', 'write', '*')
-  const filter = (place.query.get('filter') ?? '').toLowerCase()
+  const live = useLive<Intention[]>(`/v1/connect/intentions?dc=${encodeURIComponent(route.datacenter)}`)
+  const mayWrite = useMay(route.datacenter, 'intention', 'write', '*')
+  const filter = (route.query.get('filter') ?? '').toLowerCase()
   return (
     <>
       <h1>{texts.nav.intentions}</h1>
       <div class="tools">
-        <Search value={place.query.get('filter') ?? ''} help={texts.intentions.searchHelp} />
+        <Search value={route.query.get('filter') ?? ''} help={texts.intentions.searchHelp} />
       </div>
-      {mayWrite ? <NewIntention place={place} /> : null}
+      {mayWrite ? <NewIntention route={route} /> : null}
       <Shown live={live}>
         {(intentions) => {
           const found = intentions.filter(({ SourceName, DestinationName }) =>
@@ -50,7 +50,7 @@ export default function Intentions({ place }: { place: Place }) {
                   {found.map((intention) => (
                     <IntentionRow
                       key={`${intention.SourceName}>${intention.DestinationName}`}
-                      place={place}
+                      route={route}
                       intention={intention}
                       mayWrite={mayWrite}
                     />
@@ -65,12 +65,12 @@ export default function Intentions({ place }: { place: Place }) {
   )
 }
 
-function IntentionRow({ place, intention, mayWrite }: { place: Place; intention: Intention; mayWrite: boolean }) {
+function IntentionRow({ route, intention, mayWrite }: { route: Place; intention: Intention; mayWrite: boolean }) {
   const texts = useTexts()
   const { SourceName, DestinationName, Action, Permissions, Precedence, Description } = intention
-  const entry = linkTo(place.datacenter, ['config', 'service-intentions', DestinationName])
+  const entry = linkTo(route.datacenter, ['config', 'service-intentions', DestinationName])
   const other: Action = Action === 'allow' ? 'deny' : 'allow'
-  const intentions = () => agentOf(place.datacenter).intention
+  const intentions = () => agentOf(route.datacenter).intention
   return (
     <tr>
       <td>{SourceName}</td>
@@ -84,14 +84,14 @@ function IntentionRow({ place, intention, mayWrite }: { place: Place; intention:
         {mayWrite ? (
           <>
             {Permissions?.length ? null : (
-              <Act act={() => intentions().upsert(SourceName, DestinationName, { Action: other, Description })}>
+              <Act perform={() => intentions().upsert(SourceName, DestinationName, { Action: other, Description })}>
                 {texts.intentions[other]}
               </Act>
             )}
             <Act
               kind="danger"
               question={texts.common.deleteQuestion}
-              act={() => intentions().deleteExact(SourceName, DestinationName)}
+              perform={() => intentions().deleteExact(SourceName, DestinationName)}
             >
               {texts.common.delete}
             </Act>
@@ -102,20 +102,20 @@ function IntentionRow({ place, intention, mayWrite }: { place: Place; intention:
   )
 }
 
-function NewIntention({ place }: { place: Place }) {
+function NewIntention({ route }: { route: Place }) {
   const texts = useTexts()
   const [source, setSource] = useState('')
   const [destination, setDestination] = useState('')
   const [action, setAction] = useState<Action>('allow')
   const submit = useActing()
-  const services = useLive<Record<string, string[]>>(`/v1/catalog/services?dc=${encodeURIComponent(place.datacenter)}`)
+  const services = useLive<Record<string, string[]>>(`/v1/catalog/services?dc=${encodeURIComponent(route.datacenter)}`)
   return (
     <form
       class="tools"
       onSubmit={(event) => {
         event.preventDefault()
         void submit
-          .run(() => agentOf(place.datacenter).intention.upsert(source, destination, { Action: action }))
+          .run(() => agentOf(route.datacenter).intention.upsert(source, destination, { Action: action }))
           .then((ok) => {
             if (!ok) return
             setSource('')
@@ -153,7 +153,7 @@ function NewIntention({ place }: { place: Place }) {
       <button type="submit" class="primary" disabled={source === '' || destination === '' || submit.busy}>
         {texts.common.create}
       </button>
-      <Failure acting={submit} />
+      <Failure action={submit} />
     </form>
   )
 }

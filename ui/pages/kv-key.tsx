@@ -19,25 +19,25 @@ import { linkToKey } from './kv-links.ts'
 
 const NEW: Entry = { Value: null, ModifyIndex: 0, LockIndex: 0, Flags: 0 }
 
-export default function KvKey({ place, name }: { place: Place; name: string }) {
+export default function KvKey({ route, name }: { route: Place; name: string }) {
   const path = name.split('/').map(encodeURIComponent).join('/')
-  const live = useLive<Entry[]>(`/v1/kv/${path}?dc=${encodeURIComponent(place.datacenter)}`)
-  const mayWrite = useMay(place.datacenter, 'key', 'write', name)
+  const live = useLive<Entry[]>(`/v1/kv/${path}?dc=${encodeURIComponent(route.datacenter)}`)
+  const mayWrite = useMay(route.datacenter, 'key', 'write', name)
   const undo = useUndo()
   const read = live.missing ? NEW : live.value?.[0]
   const edited = useRef<Entry | undefined>(undefined)
-  if (!place.query.has('edit')) edited.current = undefined
+  if (!route.query.has('edit')) edited.current = undefined
   else if (read !== undefined && (mayWrite || hasUnsaved())) edited.current = read
   else if (!hasUnsaved()) edited.current = undefined
   return (
     <>
-      <Crumbs place={place} of={name} />
+      <Crumbs route={route} of={name} />
       <Undo undo={undo} />
       {edited.current !== undefined ? (
-        <KvEdit place={place} name={name} entry={edited.current} />
+        <KvEdit route={route} name={name} entry={edited.current} />
       ) : (
         <Shown live={live}>
-          {([shown = NEW]) => <View place={place} name={name} entry={shown} mayWrite={mayWrite} undo={undo} />}
+          {([shown = NEW]) => <View route={route} name={name} entry={shown} mayWrite={mayWrite} undo={undo} />}
         </Shown>
       )}
     </>
@@ -45,25 +45,25 @@ export default function KvKey({ place, name }: { place: Place; name: string }) {
 }
 
 interface ViewProps {
-  place: Place
+  route: Place
   name: string
   entry: Entry
   mayWrite: boolean
   undo: Undoing
 }
 
-function View({ place, name, entry, mayWrite, undo }: ViewProps) {
+function View({ route, name, entry, mayWrite, undo }: ViewProps) {
   const texts = useTexts()
   const bytes = bytesOf({ text: entry.Value ?? '', binary: true })
   const { text, binary } = shownOf(bytes)
   const holder = useLive<Session[]>(
-    entry.Session ? `/v1/session/info/${entry.Session}?dc=${encodeURIComponent(place.datacenter)}` : undefined,
+    entry.Session ? `/v1/session/info/${entry.Session}?dc=${encodeURIComponent(route.datacenter)}` : undefined,
   ).value?.[0]
   const remove = async () => {
-    const consul = agentOf(place.datacenter)
+    const consul = agentOf(route.datacenter)
     const keys = await treeOf(consul, name)
     await consul.kv.delete(name)
-    undo.set({ datacenter: place.datacenter, keys })
+    undo.set({ datacenter: route.datacenter, keys })
   }
   return (
     <>
@@ -74,7 +74,7 @@ function View({ place, name, entry, mayWrite, undo }: ViewProps) {
       )}
       <div class="tools">
         {mayWrite ? (
-          <a class="button primary" href={linkToKey(place.datacenter, name, { edit: '1' })}>
+          <a class="button primary" href={linkToKey(route.datacenter, name, { edit: '1' })}>
             {texts.common.edit}
           </a>
         ) : null}
@@ -82,7 +82,7 @@ function View({ place, name, entry, mayWrite, undo }: ViewProps) {
           {texts.kv.download}
         </button>
         {mayWrite ? (
-          <Act kind="danger" act={remove}>
+          <Act kind="danger" perform={remove}>
             {texts.common.delete}
           </Act>
         ) : null}
@@ -94,7 +94,7 @@ function View({ place, name, entry, mayWrite, undo }: ViewProps) {
           [
             texts.kv.lockedBy,
             holder ? (
-              <a href={linkTo(place.datacenter, ['nodes', holder.Node])}>{holder.Name || holder.ID}</a>
+              <a href={linkTo(route.datacenter, ['nodes', holder.Node])}>{holder.Name || holder.ID}</a>
             ) : (
               entry.Session
             ),

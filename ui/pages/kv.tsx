@@ -19,35 +19,35 @@ import { linkToKey } from './kv-links.ts'
 const ROW_PX = 44
 
 /** `kv/a/b/` is a folder, `kv/a/b` a key. */
-export default function Kv({ place }: { place: Place }) {
-  const key = place.path.slice(1).join('/')
+export default function Kv({ route }: { route: Place }) {
+  const key = route.path.slice(1).join('/')
   return key === '' || key.endsWith('/') ? (
-    <Folder place={place} prefix={key} />
+    <Folder route={route} prefix={key} />
   ) : (
-    <KvKey key={key} place={place} name={key} />
+    <KvKey key={key} route={route} name={key} />
   )
 }
 
-function Folder({ place, prefix }: { place: Place; prefix: string }) {
+function Folder({ route, prefix }: { route: Place; prefix: string }) {
   const texts = useTexts()
-  const filter = place.query.get('filter') ?? ''
-  const mayWrite = useMay(place.datacenter, 'key', 'write', prefix)
+  const filter = route.query.get('filter') ?? ''
+  const mayWrite = useMay(route.datacenter, 'key', 'write', prefix)
   const undo = useUndo()
   const path = prefix.split('/').map(encodeURIComponent).join('/')
   const live = useLive<string[]>(
-    filter === '' ? `/v1/kv/${path}?keys&separator=/&dc=${encodeURIComponent(place.datacenter)}` : undefined,
+    filter === '' ? `/v1/kv/${path}?keys&separator=/&dc=${encodeURIComponent(route.datacenter)}` : undefined,
   )
   const keys = live.missing ? { ...live, missing: false, value: [] } : live
   return (
     <>
-      <Crumbs place={place} of={prefix} />
+      <Crumbs route={route} of={prefix} />
       <div class="tools">
         <Search value={filter} help={texts.kv.searchHelp} />
-        {mayWrite ? <NewKey place={place} prefix={prefix} /> : null}
+        {mayWrite ? <NewKey route={route} prefix={prefix} /> : null}
       </div>
       <Undo undo={undo} />
       {filter !== '' ? (
-        <Found place={place} prefix={prefix} wanted={filter} />
+        <Found route={route} prefix={prefix} wanted={filter} />
       ) : (
         <Shown live={keys}>
           {(all) =>
@@ -56,7 +56,7 @@ function Folder({ place, prefix }: { place: Place; prefix: string }) {
             ) : (
               <Rows items={all} height={ROW_PX} keyOf={(key) => key} label={texts.kv.title}>
                 {(key) => (
-                  <a class="row" href={linkToKey(place.datacenter, key)}>
+                  <a class="row" href={linkToKey(route.datacenter, key)}>
                     <span aria-hidden="true">{key.endsWith('/') ? '📁' : '📄'}</span>
                     <span class={key.endsWith('/') ? 'title' : ''}>{key.slice(prefix.length) || key}</span>
                   </a>
@@ -66,12 +66,12 @@ function Folder({ place, prefix }: { place: Place; prefix: string }) {
           }
         </Shown>
       )}
-      <FolderTools place={place} prefix={prefix} mayWrite={mayWrite} undo={undo} />
+      <FolderTools route={route} prefix={prefix} mayWrite={mayWrite} undo={undo} />
     </>
   )
 }
 
-function NewKey({ place, prefix }: { place: Place; prefix: string }) {
+function NewKey({ route, prefix }: { route: Place; prefix: string }) {
   const texts = useTexts()
   const [name, setName] = useState('')
   const action = useActing()
@@ -83,9 +83,9 @@ function NewKey({ place, prefix }: { place: Place; prefix: string }) {
         const key = prefix + name
         void action.run(async () => {
           // A trailing slash creates a folder, without overwriting an existing one.
-          if (key.endsWith('/')) await agentOf(place.datacenter).kv.put(key, '', { cas: 0 })
+          if (key.endsWith('/')) await agentOf(route.datacenter).kv.put(key, '', { cas: 0 })
           setName('')
-          go(linkToKey(place.datacenter, key, { edit: key.endsWith('/') ? undefined : '1' }))
+          go(linkToKey(route.datacenter, key, { edit: key.endsWith('/') ? undefined : '1' }))
         })
       }}
     >
@@ -98,7 +98,7 @@ function NewKey({ place, prefix }: { place: Place; prefix: string }) {
       <button type="submit" class="primary" disabled={name === '' || action.busy}>
         {texts.common.create}
       </button>
-      <Failure acting={action} />
+      <Failure action={action} />
     </form>
   )
 }

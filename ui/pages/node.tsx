@@ -13,17 +13,17 @@ import { Shown } from '../parts/shown.tsx'
 import { linkTo, type Place } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-export default function Node({ place }: { place: Place }) {
+export default function Node({ route }: { route: Place }) {
   const texts = useTexts()
-  const [, name = ''] = place.path
-  const dc = encodeURIComponent(place.datacenter)
+  const [, name = ''] = route.path
+  const dc = encodeURIComponent(route.datacenter)
   const live = useLive<UiNode>(`/v1/internal/ui/node/${encodeURIComponent(name)}?dc=${dc}`)
   const coordinates = useLive<CoordinateEntry[]>(`/v1/coordinate/nodes?dc=${dc}`)
   const neighbours = neighboursOf(name, coordinates.value ?? [])
   return (
     <>
       <p>
-        <a href={linkTo(place.datacenter, ['nodes'])}>← {texts.nodes.title}</a>
+        <a href={linkTo(route.datacenter, ['nodes'])}>← {texts.nodes.title}</a>
       </p>
       <Shown live={live}>
         {(node) => (
@@ -49,7 +49,7 @@ export default function Node({ place }: { place: Place }) {
               {node.Services.map((service) => (
                 <li key={service.ID}>
                   <HealthOf counts={countsOf(node.Checks.filter(({ ServiceID }) => ServiceID === service.ID))} />{' '}
-                  <a href={linkTo(place.datacenter, ['services', service.Service, 'instances', node.Node, service.ID])}>
+                  <a href={linkTo(route.datacenter, ['services', service.Service, 'instances', node.Node, service.ID])}>
                     {service.ID}
                   </a>{' '}
                   <code>:{service.Port}</code> <Tags tags={service.Tags} />
@@ -58,7 +58,7 @@ export default function Node({ place }: { place: Place }) {
             </ul>
             {Object.keys(node.Meta ?? {}).length > 0 ? <h2>{texts.common.meta}</h2> : null}
             <Pairs pairs={Object.entries(node.Meta ?? {})} />
-            <Sessions place={place} node={name} />
+            <Sessions route={route} node={name} />
           </>
         )}
       </Shown>
@@ -66,11 +66,11 @@ export default function Node({ place }: { place: Place }) {
   )
 }
 
-function Sessions({ place, node }: { place: Place; node: string }) {
+function Sessions({ route, node }: { route: Place; node: string }) {
   const texts = useTexts()
-  const mayEnd = useMay(place.datacenter, 'session', 'write', node)
+  const mayEnd = useMay(route.datacenter, 'session', 'write', node)
   const live = useLive<Session[]>(
-    `/v1/session/node/${encodeURIComponent(node)}?dc=${encodeURIComponent(place.datacenter)}`,
+    `/v1/session/node/${encodeURIComponent(node)}?dc=${encodeURIComponent(route.datacenter)}`,
   )
   return (
     <>
@@ -88,7 +88,7 @@ function Sessions({ place, node }: { place: Place; node: string }) {
                   {mayEnd ? (
                     <Act
                       question={texts.nodes.endSession}
-                      act={() => agentOf(place.datacenter).session.destroy(ID)}
+                      perform={() => agentOf(route.datacenter).session.destroy(ID)}
                       kind="danger"
                     >
                       {texts.nodes.end}

@@ -11,19 +11,19 @@ import { useTexts } from '../texts/index.ts'
 
 const ROW_PX = 56
 
-export default function Nodes({ place }: { place: Place }) {
+export default function Nodes({ route }: { route: Place }) {
   const texts = useTexts()
-  const dc = encodeURIComponent(place.datacenter)
+  const dc = encodeURIComponent(route.datacenter)
   const live = useLive<UiNode[]>(`/v1/internal/ui/nodes?dc=${dc}`)
   const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
   const servers = new Map((raft.value?.Servers ?? []).map((server) => [server.Node, server]))
-  const filter = (place.query.get('filter') ?? '').toLowerCase()
-  const status = place.query.get('status') ?? ''
+  const filter = (route.query.get('filter') ?? '').toLowerCase()
+  const status = route.query.get('status') ?? ''
   return (
     <>
       <h1>{texts.nodes.title}</h1>
       <div class="tools">
-        <Search value={place.query.get('filter') ?? ''} help={texts.nodes.searchHelp} />
+        <Search value={route.query.get('filter') ?? ''} help={texts.nodes.searchHelp} />
         <Choice
           name="status"
           value={status}
@@ -45,7 +45,7 @@ export default function Nodes({ place }: { place: Place }) {
                 {(node) => {
                   const server = servers.get(node.Node)
                   return (
-                    <a class="row" href={linkTo(place.datacenter, ['nodes', node.Node])}>
+                    <a class="row" href={linkTo(route.datacenter, ['nodes', node.Node])}>
                       <HealthOf counts={countsOf(node.Checks)} />
                       <span class="title">{node.Node}</span>
                       <code>{node.Address}</code>

@@ -17,13 +17,13 @@ const TEMPLATE: PreparedQuery = {
 }
 
 /** `queries`, `queries/new` and `queries/ID`. */
-export default function Queries({ place }: { place: Place }) {
+export default function Queries({ route }: { route: Place }) {
   const texts = useTexts()
-  const [, id] = place.path
-  const live = useLive<PreparedQuery[]>(`/v1/query?dc=${encodeURIComponent(place.datacenter)}`)
-  const mayWrite = useMay(place.datacenter, 'query', 'write')
-  const queries = () => agentOf(place.datacenter).query
-  const list = linkTo(place.datacenter, ['queries'])
+  const [, id] = route.path
+  const live = useLive<PreparedQuery[]>(`/v1/query?dc=${encodeURIComponent(route.datacenter)}`)
+  const mayWrite = useMay(route.datacenter, 'query', 'write')
+  const queries = () => agentOf(route.datacenter).query
+  const list = linkTo(route.datacenter, ['queries'])
   if (id === 'new') {
     return (
       <>
@@ -33,7 +33,7 @@ export default function Queries({ place }: { place: Place }) {
           value={TEMPLATE}
           mayWrite
           save={async (query: PreparedQuery) =>
-            go(linkTo(place.datacenter, ['queries', await queries().create(query)]), { saved: true })
+            go(linkTo(route.datacenter, ['queries', await queries().create(query)]), { saved: true })
           }
         />
       </>
@@ -44,7 +44,7 @@ export default function Queries({ place }: { place: Place }) {
       <h1>{texts.nav.queries}</h1>
       {mayWrite && !id ? (
         <div class="tools">
-          <a class="button primary" href={linkTo(place.datacenter, ['queries', 'new'])}>
+          <a class="button primary" href={linkTo(route.datacenter, ['queries', 'new'])}>
             {texts.common.create}
           </a>
         </div>
@@ -60,7 +60,7 @@ export default function Queries({ place }: { place: Place }) {
                   <a href={list}>← {texts.nav.queries}</a>
                 </p>
                 <h2>{query.Name || query.ID}</h2>
-                <ExecuteQuery place={place} id={query.ID!} />
+                <ExecuteQuery route={route} id={query.ID!} />
                 <Document
                   key={id}
                   label={query.Name || texts.nav.queries}
@@ -80,7 +80,7 @@ export default function Queries({ place }: { place: Place }) {
             <ul class="plain">
               {all.map(({ ID, Name, Service }) => (
                 <li key={ID}>
-                  <a href={linkTo(place.datacenter, ['queries', ID!])}>{Name || ID}</a>{' '}
+                  <a href={linkTo(route.datacenter, ['queries', ID!])}>{Name || ID}</a>{' '}
                   <span class="quiet">{Service.Service}</span>
                 </li>
               ))}
@@ -93,13 +93,15 @@ export default function Queries({ place }: { place: Place }) {
 }
 
 /** Executes the query and shows the result. */
-function ExecuteQuery({ place, id }: { place: Place; id: string }) {
+function ExecuteQuery({ route, id }: { route: Place; id: string }) {
   const texts = useTexts()
   const [result, setResult] = useState<QueryResult | null>()
   return (
     <>
       <div class="tools">
-        <Act act={async () => setResult(await agentOf(place.datacenter).query.execute(id))}>{texts.queries.run}</Act>
+        <Act perform={async () => setResult(await agentOf(route.datacenter).query.execute(id))}>
+          {texts.queries.run}
+        </Act>
       </div>
       {result ? (
         <p role="status">

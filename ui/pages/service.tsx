@@ -18,9 +18,9 @@ const ROW_PX = 56
 const CONSUL = 'consul'
 
 /** `services/NAME`, `services/NAME/instances`, and `services/NAME/instances/NODE/ID` as in Consul's UI. */
-export default function Service({ place }: { place: Place }) {
-  const [, name = '', , node, id] = place.path
-  const pathSuffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(place.datacenter)}`
+export default function Service({ route }: { route: Place }) {
+  const [, name = '', , node, id] = route.path
+  const pathSuffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(route.datacenter)}`
   const live = useLive<CheckServiceNode[]>(`/v1/health/service/${pathSuffix}`)
   /** The service's mesh endpoints. */
   const { value: proxies } = useLive<CheckServiceNode[]>(`/v1/health/connect/${pathSuffix}`)
@@ -28,23 +28,23 @@ export default function Service({ place }: { place: Place }) {
     <Shown live={live}>
       {(instances) => {
         const one = instances.find((each) => each.Node.Node === node && each.Service.ID === id)
-        if (one !== undefined) return <Instance place={place} instance={one} proxies={proxies ?? []} />
-        return <Instances place={place} name={name} instances={instances} proxies={proxies} />
+        if (one !== undefined) return <Instance route={route} instance={one} proxies={proxies ?? []} />
+        return <Instances route={route} name={name} instances={instances} proxies={proxies} />
       }}
     </Shown>
   )
 }
 
 interface InstancesProps {
-  place: Place
+  route: Place
   name: string
   instances: readonly CheckServiceNode[]
   proxies: readonly CheckServiceNode[] | undefined
 }
 
-function Instances({ place, name, instances, proxies }: InstancesProps) {
+function Instances({ route, name, instances, proxies }: InstancesProps) {
   const texts = useTexts()
-  const filter = (place.query.get('filter') ?? '').toLowerCase()
+  const filter = (route.query.get('filter') ?? '').toLowerCase()
   const found = instances.filter(({ Node, Service }) =>
     [Service.ID, Node.Node, addressOf({ Node, Service }), ...(Service.Tags ?? [])].some((text) =>
       text.toLowerCase().includes(filter),
@@ -56,17 +56,17 @@ function Instances({ place, name, instances, proxies }: InstancesProps) {
   return (
     <>
       <h1>{name}</h1>
-      <Dashboards place={place} name={name} />
-      {isInMesh ? <Topology place={place} name={name} kind={kind as TopologyKind} /> : null}
+      <Dashboards route={route} name={name} />
+      {isInMesh ? <Topology route={route} name={name} kind={kind as TopologyKind} /> : null}
       <div class="tools">
-        <Search value={place.query.get('filter') ?? ''} help={texts.services.instanceHelp} />
+        <Search value={route.query.get('filter') ?? ''} help={texts.services.instanceHelp} />
       </div>
       <p class="quiet" aria-live="polite">
         {texts.services.instances(found.length)}
       </p>
       <Rows items={found} height={ROW_PX} keyOf={keyOf} label={texts.services.instances(found.length)}>
         {(instance) => (
-          <a class="row" href={instanceLink(place, instance)}>
+          <a class="row" href={instanceLink(route, instance)}>
             <HealthOf counts={countsOf(checksWithProxy(instance, proxies ?? []))} />
             <span class="title">{instance.Service.ID}</span>
             <span>{instance.Node.Node}</span>
@@ -81,7 +81,7 @@ function Instances({ place, name, instances, proxies }: InstancesProps) {
 }
 
 /** Links to external dashboards for this service (`ui_config.dashboard_url_templates`). */
-function Dashboards({ place, name }: { place: Place; name: string }) {
+function Dashboards({ route, name }: { route: Place; name: string }) {
   const texts = useTexts()
   const links = Object.entries(settings.dashboards)
   if (links.length === 0) return null
@@ -89,7 +89,7 @@ function Dashboards({ place, name }: { place: Place; name: string }) {
     'Service.Name': name,
     'Service.Namespace': 'default',
     'Service.Partition': 'default',
-    Datacenter: place.datacenter,
+    Datacenter: route.datacenter,
   }
   return (
     <p>

@@ -10,11 +10,11 @@ import { useTexts } from '../texts/index.ts'
 
 const ROW_PX = 56
 
-export function Services({ place }: { place: Place }) {
+export function Services({ route }: { route: Place }) {
   const texts = useTexts()
-  const live = useLive<UiService[]>(`/v1/internal/ui/services?dc=${encodeURIComponent(place.datacenter)}`)
-  const filter = place.query.get('filter') ?? ''
-  const status = place.query.get('status') ?? ''
+  const live = useLive<UiService[]>(`/v1/internal/ui/services?dc=${encodeURIComponent(route.datacenter)}`)
+  const filter = route.query.get('filter') ?? ''
+  const status = route.query.get('status') ?? ''
   return (
     <>
       <h1>{texts.services.title}</h1>
@@ -41,7 +41,7 @@ export function Services({ place }: { place: Place }) {
                 {found.length === 0 ? texts.common.noMatch : texts.common.count(found.length, services.length)}
               </p>
               <Rows items={found} height={ROW_PX} keyOf={({ Name }) => Name} label={texts.services.title}>
-                {(service) => <ServiceRow service={service} datacenter={place.datacenter} />}
+                {(service) => <ServiceRow service={service} datacenter={route.datacenter} />}
               </Rows>
             </>
           )

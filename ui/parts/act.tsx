@@ -7,7 +7,7 @@ export interface Acting {
   busy: boolean
   failure: string | undefined
   /** @returns whether the action succeeded */
-  run(act: () => Promise<unknown>): Promise<boolean>
+  run(perform: () => Promise<unknown>): Promise<boolean>
 }
 
 export function useActing(): Acting {
@@ -16,11 +16,11 @@ export function useActing(): Acting {
   return {
     busy,
     failure,
-    async run(act) {
+    async run(perform) {
       setBusy(true)
       setFailure(undefined)
       try {
-        await act()
+        await perform()
         return true
       } catch (error) {
         setFailure(reasonOf(error))
@@ -32,7 +32,7 @@ export function useActing(): Acting {
   }
 }
 
-export function Failure({ acting: action }: { acting: Acting }) {
+export function Failure({ action }: { action: Acting }) {
   return action.failure === undefined ? null : (
     <p class="notice critical" role="alert">
       {action.failure}
@@ -43,13 +43,13 @@ export function Failure({ acting: action }: { acting: Acting }) {
 interface ActionButtonProps {
   /** Confirmation prompt, for actions that cannot be undone. */
   question?: string
-  act(): Promise<unknown>
+  perform(): Promise<unknown>
   kind?: 'primary' | 'danger'
   disabled?: boolean
   children: ComponentChildren
 }
 
-export function Act({ question, act, kind, disabled, children }: ActionButtonProps) {
+export function Act({ question, perform, kind, disabled, children }: ActionButtonProps) {
   const action = useActing()
   return (
     <>
@@ -58,12 +58,12 @@ export function Act({ question, act, kind, disabled, children }: ActionButtonPro
         class={kind}
         disabled={action.busy || disabled}
         onClick={() => {
-          if (question === undefined || confirm(question)) void action.run(act)
+          if (question === undefined || confirm(question)) void action.run(perform)
         }}
       >
         {children}
       </button>
-      <Failure acting={action} />
+      <Failure action={action} />
     </>
   )
 }

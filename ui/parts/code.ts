@@ -16,7 +16,7 @@ export interface CodeOptions {
   label: string
   language: Language
   readOnly: boolean
-  isFaulty: boolean
+  isInvalid: boolean
 }
 
 export interface Code {
@@ -115,13 +115,13 @@ export function openCode(host: HTMLElement, text: string, options: CodeOptions, 
   }
 }
 
-function extensionsOf({ label, language, readOnly, isFaulty }: CodeOptions): Extension {
+function extensionsOf({ label, language, readOnly, isInvalid }: CodeOptions): Extension {
   return [
     LANGUAGES[language],
     EditorState.readOnly.of(readOnly),
     EditorView.contentAttributes.of({
       'aria-label': label,
-      'aria-invalid': String(isFaulty),
+      'aria-invalid': String(isInvalid),
       'aria-readonly': String(readOnly),
     }),
   ]

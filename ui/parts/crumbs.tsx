@@ -3,17 +3,17 @@ import { linkToKey } from '../pages/kv-links.ts'
 import { linkTo, type Place } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-export function Crumbs({ place, of }: { place: Place; of: string }) {
+export function Crumbs({ route, of }: { route: Place; of: string }) {
   const texts = useTexts()
   const parts = of.split('/')
   const last = parts.pop()
   return (
     <h1 class="crumbs">
-      <a href={linkTo(place.datacenter, ['kv'])}>{texts.kv.title}</a>
+      <a href={linkTo(route.datacenter, ['kv'])}>{texts.kv.title}</a>
       {parts.map((part, at) => (
         <span key={parts.slice(0, at + 1).join('/')}>
           {' / '}
-          <a href={linkToKey(place.datacenter, `${parts.slice(0, at + 1).join('/')}/`)}>{part || '""'}</a>
+          <a href={linkToKey(route.datacenter, `${parts.slice(0, at + 1).join('/')}/`)}>{part || '""'}</a>
         </span>
       ))}
       {last ? ` / ${last}` : null}

@@ -62,7 +62,7 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
-            <Act kind="danger" question={texts.common.deleteQuestion} act={remove}>
+            <Act kind="danger" question={texts.common.deleteQuestion} perform={remove}>
               {texts.common.delete}
             </Act>
           )}
@@ -71,7 +71,7 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
           </span>
         </div>
       ) : null}
-      <Failure acting={action} />
+      <Failure action={action} />
     </form>
   )
 }

@@ -23,7 +23,7 @@ export function Editor({ label, text, language, readOnly = false, onText }: Edit
   const lines = text.split('\n').length
   return (
     <div class="editor">
-      <Field {...{ label, text, language, readOnly, onText, isFaulty: error !== undefined }} />
+      <Field {...{ label, text, language, readOnly, onText, isInvalid: error !== undefined }} />
       <p class={error === undefined ? 'quiet' : 'warning'} aria-live="polite">
         {error === undefined
           ? `${language === 'text' ? '' : `${language.toUpperCase()} · `}${texts.common.lines(lines)}`
@@ -33,9 +33,9 @@ export function Editor({ label, text, language, readOnly = false, onText }: Edit
   )
 }
 
-function Field(props: Required<EditorProps> & { isFaulty: boolean }) {
+function Field(props: Required<EditorProps> & { isInvalid: boolean }) {
   const texts = useTexts()
-  const { label, text, language, readOnly, isFaulty } = props
+  const { label, text, language, readOnly, isInvalid } = props
   const host = useRef<HTMLDivElement>(null)
   const code = useRef<Code | undefined>(undefined)
   const latest = useRef(props)
@@ -61,12 +61,12 @@ function Field(props: Required<EditorProps> & { isFaulty: boolean }) {
   }, [])
   // A layout effect runs before the next keystroke, so a stale prop cannot overwrite newer input.
   useLayoutEffect(() => code.current?.show(text), [text])
-  useEffect(() => code.current?.set({ label, language, readOnly, isFaulty }), [label, language, readOnly, isFaulty])
+  useEffect(() => code.current?.set({ label, language, readOnly, isInvalid }), [label, language, readOnly, isInvalid])
   if (state === 'unloadable')
     return (
       <textarea
         aria-label={label}
-        aria-invalid={isFaulty}
+        aria-invalid={isInvalid}
         spellcheck={false}
         autocapitalize="off"
         wrap="off"

@@ -10,7 +10,7 @@ const STATS_MAX = 4
 const IS_BAD = /error|fail/i
 
 export function Stats({ stats }: { stats: readonly Stat[] }) {
-  const known: Readonly<Record<string, readonly [short: string, long: string] | undefined>> = useTexts().figures.known
+  const known: Readonly<Record<string, readonly [short: string, long: string] | undefined>> = useTexts().metrics.known
   return (
     <dl class="stats">
       {stats.slice(0, STATS_MAX).map(({ label, desc, value }) => {
@@ -43,13 +43,13 @@ export function SeriesChart({ series }: { series: Series }) {
   const x = (at: number) => (((data[at]!.time! - first) / span) * WIDTH).toFixed(1)
   const y = (value: number) => (HEIGHT - (value / max) * (HEIGHT - 4)).toFixed(1)
   const edge = (layer: number) => heights.map((own, at) => `${x(at)},${y(layer < 0 ? 0 : own[layer]!)}`)
-  const now = (label: string) => `${texts.figures.short(data.at(-1)?.[label] ?? 0)}${unitSuffix}`
-  const nameOf = (label: string) => (texts.figures.series as Record<string, string | undefined>)[label] ?? label
+  const now = (label: string) => `${texts.metrics.short(data.at(-1)?.[label] ?? 0)}${unitSuffix}`
+  const nameOf = (label: string) => (texts.metrics.series as Record<string, string | undefined>)[label] ?? label
   const summary = labels.map((label) => `${nameOf(label)} ${now(label)}`).join(', ')
   return (
     <figure class="series">
-      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${texts.figures.period}: ${summary}`}>
-        <title>{texts.figures.period}</title>
+      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${texts.metrics.period}: ${summary}`}>
+        <title>{texts.metrics.period}</title>
         {labels.map((label, layer) => (
           <polygon
             key={label}

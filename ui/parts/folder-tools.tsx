@@ -10,37 +10,37 @@ import { download } from './download.ts'
 import type { Undoing } from './undo.tsx'
 
 interface FolderToolsProps {
-  place: Place
+  route: Place
   prefix: string
   mayWrite: boolean
   undo: Undoing
 }
 
-export function FolderTools({ place, prefix, mayWrite, undo }: FolderToolsProps) {
+export function FolderTools({ route, prefix, mayWrite, undo }: FolderToolsProps) {
   const texts = useTexts()
-  const consul = () => agentOf(place.datacenter)
+  const consul = () => agentOf(route.datacenter)
   return (
     <details class="folder-tools">
       <summary>{texts.kv.folder}</summary>
       <div class="tools">
         <Act
-          act={async () =>
+          perform={async () =>
             download(`${prefix.replaceAll('/', '-') || 'kv-'}export.json`, exported(await treeOf(consul(), prefix)))
           }
         >
           {texts.kv.export}
         </Act>
-        {mayWrite ? <Import place={place} /> : null}
+        {mayWrite ? <Import route={route} /> : null}
         {mayWrite && prefix !== '' ? (
           <>
-            <Move place={place} prefix={prefix} />
+            <Move route={route} prefix={prefix} />
             <Act
               kind="danger"
               question={texts.kv.deleteFolder(prefix)}
-              act={async () => {
+              perform={async () => {
                 const keys = await treeOf(consul(), prefix)
                 await consul().kv.delete(prefix, { recurse: true })
-                undo.set({ datacenter: place.datacenter, keys })
+                undo.set({ datacenter: route.datacenter, keys })
               }}
             >
               {texts.common.delete}
@@ -52,7 +52,7 @@ export function FolderTools({ place, prefix, mayWrite, undo }: FolderToolsProps)
   )
 }
 
-function Import({ place }: { place: Place }) {
+function Import({ route }: { route: Place }) {
   const texts = useTexts()
   const action = useActing()
   return (
@@ -68,33 +68,33 @@ function Import({ place }: { place: Place }) {
           if (file === undefined) return
           void action.run(async () => {
             const keys = readExported(await file.text())
-            if (confirm(texts.kv.importQuestion(keys.length))) await writeKeys(agentOf(place.datacenter), keys, true)
+            if (confirm(texts.kv.importQuestion(keys.length))) await writeKeys(agentOf(route.datacenter), keys, true)
           })
         }}
       />
-      <Failure acting={action} />
+      <Failure action={action} />
     </label>
   )
 }
 
-function Move({ place, prefix }: { place: Place; prefix: string }) {
+function Move({ route, prefix }: { route: Place; prefix: string }) {
   const texts = useTexts()
   const [to, setTo] = useState(prefix)
   const target = to.endsWith('/') ? to : `${to}/`
   const move = (keep: boolean) => async () => {
-    const present = await moveTree(agentOf(place.datacenter), prefix, target, keep)
+    const present = await moveTree(agentOf(route.datacenter), prefix, target, keep)
     if (present.length > 0) throw new Error(texts.kv.present(present.slice(0, 5).join(', ')))
-    go(linkToKey(place.datacenter, target))
+    go(linkToKey(route.datacenter, target))
   }
   // A folder cannot be moved or copied into itself.
   const disabled = to === '' || target.startsWith(prefix)
   return (
     <>
       <input aria-label={texts.kv.newPlace} value={to} onInput={(event) => setTo(event.currentTarget.value)} />
-      <Act act={move(false)} disabled={disabled}>
+      <Act perform={move(false)} disabled={disabled}>
         {texts.kv.rename}
       </Act>
-      <Act act={move(true)} disabled={disabled}>
+      <Act perform={move(true)} disabled={disabled}>
         {texts.common.copy}
       </Act>
     </>

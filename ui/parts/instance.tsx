@@ -8,12 +8,12 @@ import { HealthOf } from './health.tsx'
 import { Pairs, Tags } from './pairs.tsx'
 
 interface Props {
-  place: Place
+  route: Place
   instance: CheckServiceNode
   proxies: readonly CheckServiceNode[]
 }
 
-export function Instance({ place, instance, proxies }: Props) {
+export function Instance({ route, instance, proxies }: Props) {
   const texts = useTexts()
   const { Node, Service } = instance
   const checks = checksWithProxy(instance, proxies)
@@ -22,25 +22,25 @@ export function Instance({ place, instance, proxies }: Props) {
   return (
     <>
       <p>
-        <a href={linkTo(place.datacenter, ['services', Service.Service])}>← {Service.Service}</a>
+        <a href={linkTo(route.datacenter, ['services', Service.Service])}>← {Service.Service}</a>
       </p>
       <h1>
         <HealthOf counts={countsOf(checks)} /> {Service.ID}
       </h1>
       <Pairs
         pairs={[
-          [texts.common.node, <a href={linkTo(place.datacenter, ['nodes', Node.Node])}>{Node.Node}</a>],
+          [texts.common.node, <a href={linkTo(route.datacenter, ['nodes', Node.Node])}>{Node.Node}</a>],
           [texts.common.address, <code>{addressOf(instance)}</code>],
           [texts.common.kind, Service.Kind],
           [
             texts.topology.proxyOf,
             Service.Kind === 'connect-proxy' ? (
-              <a href={linkTo(place.datacenter, ['services', destination])}>{destination}</a>
+              <a href={linkTo(route.datacenter, ['services', destination])}>{destination}</a>
             ) : null,
           ],
           [
             texts.topology.proxy,
-            proxy === undefined ? null : <a href={instanceLink(place, proxy)}>{proxy.Service.ID}</a>,
+            proxy === undefined ? null : <a href={instanceLink(route, proxy)}>{proxy.Service.ID}</a>,
           ],
           [
             texts.topology.called,
@@ -48,7 +48,7 @@ export function Instance({ place, instance, proxies }: Props) {
               <ul class="plain">
                 {Upstreams.map(({ DestinationName, LocalBindAddress, LocalBindPort }) => (
                   <li key={`${DestinationName} ${LocalBindPort}`}>
-                    <a href={linkTo(place.datacenter, ['services', DestinationName])}>{DestinationName}</a>{' '}
+                    <a href={linkTo(route.datacenter, ['services', DestinationName])}>{DestinationName}</a>{' '}
                     <code>{`${LocalBindAddress || '127.0.0.1'}:${LocalBindPort}`}</code>
                   </li>
                 ))}

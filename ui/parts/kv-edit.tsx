@@ -21,7 +21,7 @@ export interface Entry {
   Flags: number
 }
 
-export function KvEdit({ place, name, entry: streamed }: { place: Place; name: string; entry: Entry }) {
+export function KvEdit({ route, name, entry: streamed }: { route: Place; name: string; entry: Entry }) {
   const texts = useTexts()
   /** The version that the user's edits are based on. */
   const [base, setBase] = useState(streamed)
@@ -46,7 +46,7 @@ export function KvEdit({ place, name, entry: streamed }: { place: Place; name: s
   const save = () =>
     action.run(async () => {
       const value = bytesOf({ text, binary: shown.binary })
-      const isWritten = await agentOf(place.datacenter).kv.put(name, value, {
+      const isWritten = await agentOf(route.datacenter).kv.put(name, value, {
         cas: base.ModifyIndex,
         flags: BigInt(base.Flags),
       })
@@ -54,7 +54,7 @@ export function KvEdit({ place, name, entry: streamed }: { place: Place; name: s
       const savedValue = toBase64(value)
       // Read the new index now, so that editing can continue before the stream delivers it, unless someone else has
       // written since.
-      const now = (await agentOf(place.datacenter).kv.get(name)).value
+      const now = (await agentOf(route.datacenter).kv.get(name)).value
       const isCurrent = now !== null && toBase64(now.Value) === savedValue
       if (isCurrent) setOutdated(streamed.ModifyIndex)
       setBase({ ...base, Value: savedValue, ModifyIndex: isCurrent ? now.ModifyIndex : base.ModifyIndex })
@@ -105,14 +105,14 @@ export function KvEdit({ place, name, entry: streamed }: { place: Place; name: s
         <button type="submit" class="primary" disabled={action.busy || !(isChanged || base.ModifyIndex === 0)}>
           {texts.common.save}
         </button>
-        <button type="button" onClick={() => go(linkToKey(place.datacenter, name))}>
+        <button type="button" onClick={() => go(linkToKey(route.datacenter, name))}>
           {texts.common.close}
         </button>
         <span class="quiet" role="status">
           {saved && !isChanged ? texts.kv.saved : ''}
         </span>
       </div>
-      <Failure acting={action} />
+      <Failure action={action} />
     </form>
   )
 }

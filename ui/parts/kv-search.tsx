@@ -12,20 +12,20 @@ import { Rows } from './rows.tsx'
 const ROW_PX = 44
 const EXCERPT_CHARS = 60
 
-export function Found({ place, prefix, wanted: filter }: { place: Place; prefix: string; wanted: string }) {
+export function Found({ route, prefix, wanted: filter }: { route: Place; prefix: string; wanted: string }) {
   const texts = useTexts()
   const [pairs, setPairs] = useState<KVPair[]>()
   const [failure, setFailure] = useState<string>()
   useEffect(() => {
     let current = true
     setPairs(undefined)
-    treeOf(agentOf(place.datacenter), prefix)
+    treeOf(agentOf(route.datacenter), prefix)
       .then((all) => current && setPairs(all))
       .catch((error: unknown) => current && setFailure(reasonOf(error)))
     return () => {
       current = false
     }
-  }, [place.datacenter, prefix])
+  }, [route.datacenter, prefix])
   if (failure !== undefined) return <p class="notice critical">{failure}</p>
   if (pairs === undefined) return <p class="quiet">{texts.common.loading}</p>
   const text = filter.toLowerCase()
@@ -42,7 +42,7 @@ export function Found({ place, prefix, wanted: filter }: { place: Place; prefix:
       </p>
       <Rows items={found} height={ROW_PX} keyOf={({ key }) => key} label={texts.common.search}>
         {({ key, excerpt }) => (
-          <a class="row" href={linkToKey(place.datacenter, key)}>
+          <a class="row" href={linkToKey(route.datacenter, key)}>
             <span class="title">{key.slice(prefix.length)}</span>
             <code class="quiet">{excerpt}</code>
           </a>

@@ -57,13 +57,13 @@ export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
-            <Act kind="danger" question={texts.common.deleteQuestion} act={remove}>
+            <Act kind="danger" question={texts.common.deleteQuestion} perform={remove}>
               {texts.common.delete}
             </Act>
           )}
         </div>
       ) : null}
-      <Failure acting={action} />
+      <Failure action={action} />
     </form>
   )
 }

@@ -17,18 +17,18 @@ import { Shown } from './shown.tsx'
 const NEIGHBOURS_SHOWN = 12
 
 interface Props {
-  place: Place
+  route: Place
   name: string
   kind: TopologyKind
 }
 
-export function Topology({ place, name, kind }: Props) {
+export function Topology({ route, name, kind }: Props) {
   const texts = useTexts()
-  const dc = encodeURIComponent(place.datacenter)
+  const dc = encodeURIComponent(route.datacenter)
   const live = useLive<ServiceTopology>(
     `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&dc=${dc}`,
   )
-  const { figures, failure } = useFigures(name, place.datacenter, live.value?.Protocol)
+  const { metrics, failure } = useFigures(name, route.datacenter, live.value?.Protocol)
   return (
     <section aria-labelledby="mesh">
       <h2 id="mesh">{texts.topology.title}</h2>
@@ -36,15 +36,15 @@ export function Topology({ place, name, kind }: Props) {
         {({ Protocol, TransparentProxy, Upstreams, Downstreams, FilteredByACLs }) => (
           <>
             <div class="mesh">
-              <Neighbours place={place} name={name} ends={Downstreams} isCaller stats={figures?.downstreams} />
+              <Neighbours route={route} name={name} ends={Downstreams} isCaller stats={metrics?.downstreams} />
               <div class="self">
                 <h3>{name}</h3>
                 <p class="quiet">
                   {[Protocol, TransparentProxy ? texts.topology.transparent : ''].filter(Boolean).join(' · ')}
                 </p>
-                {hasMetrics ? <OwnMetrics figures={figures} failure={failure} /> : null}
+                {hasMetrics ? <OwnMetrics metrics={metrics} failure={failure} /> : null}
               </div>
-              <Neighbours place={place} name={name} ends={Upstreams} stats={figures?.upstreams} />
+              <Neighbours route={route} name={name} ends={Upstreams} stats={metrics?.upstreams} />
             </div>
             {FilteredByACLs ? <p class="quiet">{texts.topology.filtered}</p> : null}
           </>
@@ -54,21 +54,21 @@ export function Topology({ place, name, kind }: Props) {
   )
 }
 
-function OwnMetrics({ figures, failure }: { figures: Figures | undefined; failure: string | undefined }) {
+function OwnMetrics({ metrics, failure }: { metrics: Figures | undefined; failure: string | undefined }) {
   const texts = useTexts()
   return (
     <>
-      {figures === undefined ? null : figures.stats.length === 0 && figures.series.data.length === 0 ? (
-        <p class="quiet">{texts.figures.none}</p>
+      {metrics === undefined ? null : metrics.stats.length === 0 && metrics.series.data.length === 0 ? (
+        <p class="quiet">{texts.metrics.none}</p>
       ) : (
         <>
-          <Stats stats={figures.stats} />
-          {figures.series.data.length === 0 ? null : <SeriesChart series={figures.series} />}
+          <Stats stats={metrics.stats} />
+          {metrics.series.data.length === 0 ? null : <SeriesChart series={metrics.series} />}
         </>
       )}
       {failure === undefined ? null : (
         <p class="notice warning" role="status">
-          {texts.figures.failed} {failure}
+          {texts.metrics.failed} {failure}
         </p>
       )}
     </>
@@ -76,14 +76,14 @@ function OwnMetrics({ figures, failure }: { figures: Figures | undefined; failur
 }
 
 interface NeighboursProps {
-  place: Place
+  route: Place
   name: string
   ends: readonly TopologyEnd[]
   isCaller?: boolean
   stats: StatsByName | undefined
 }
 
-function Neighbours({ place, name, ends, isCaller = false, stats }: NeighboursProps) {
+function Neighbours({ route, name, ends, isCaller = false, stats }: NeighboursProps) {
   const texts = useTexts()
   const [showsAll, showAll] = useState(false)
   const shown = showsAll ? ends : ends.slice(0, NEIGHBOURS_SHOWN)
@@ -94,7 +94,7 @@ function Neighbours({ place, name, ends, isCaller = false, stats }: NeighboursPr
       <ul class="plain">
         {shown.map((end) => (
           <li key={`${end.Name} ${end.Source}`}>
-            <Neighbour place={place} name={name} end={end} isCaller={isCaller} stats={statsFor(end, place, stats)} />
+            <Neighbour route={route} name={name} end={end} isCaller={isCaller} stats={statsFor(end, route, stats)} />
           </li>
         ))}
       </ul>
@@ -107,32 +107,32 @@ function Neighbours({ place, name, ends, isCaller = false, stats }: NeighboursPr
   )
 }
 
-function statsFor({ Name, Datacenter }: TopologyEnd, place: Place, stats: StatsByName | undefined): readonly Stat[] {
-  return stats?.[`${Name}.default.${Datacenter || place.datacenter}`] ?? stats?.[Name] ?? []
+function statsFor({ Name, Datacenter }: TopologyEnd, route: Place, stats: StatsByName | undefined): readonly Stat[] {
+  return stats?.[`${Name}.default.${Datacenter || route.datacenter}`] ?? stats?.[Name] ?? []
 }
 
 interface NeighbourProps {
-  place: Place
+  route: Place
   name: string
   end: TopologyEnd
   isCaller: boolean
   stats: readonly Stat[]
 }
 
-function Neighbour({ place, name, end, isCaller, stats }: NeighbourProps) {
+function Neighbour({ route, name, end, isCaller, stats }: NeighbourProps) {
   const texts = useTexts()
   const [source, destination] = isCaller ? [end.Name, name] : [name, end.Name]
   const counts = { passing: end.ChecksPassing, warning: end.ChecksWarning, critical: end.ChecksCritical }
   const sourceText = texts.topology.sources[end.Source as keyof typeof texts.topology.sources]
   return (
     <>
-      <a class="end" href={linkTo(end.Datacenter || place.datacenter, ['services', end.Name])}>
+      <a class="end" href={linkTo(end.Datacenter || route.datacenter, ['services', end.Name])}>
         <HealthOf counts={counts} />
         <strong>{end.Name}</strong>
         {end.InstanceCount > 0 ? <span class="quiet">{texts.services.instances(end.InstanceCount)}</span> : null}
       </a>
       <p>
-        <Decision place={place} source={source} destination={destination} intention={end.Intention} />
+        <Decision route={route} source={source} destination={destination} intention={end.Intention} />
         {sourceText === undefined ? null : <span class="quiet"> {sourceText}</span>}
       </p>
       {stats.length === 0 ? null : <Stats stats={stats} />}
@@ -141,33 +141,33 @@ function Neighbour({ place, name, end, isCaller, stats }: NeighbourProps) {
 }
 
 interface DecisionProps {
-  place: Place
+  route: Place
   source: string
   destination: string
   intention: TopologyEnd['Intention']
 }
 
-function Decision({ place, source, destination, intention }: DecisionProps) {
+function Decision({ route, source, destination, intention }: DecisionProps) {
   const texts = useTexts()
   if (intention.HasPermissions) {
-    const entry = linkTo(place.datacenter, ['config', 'service-intentions', destination])
+    const entry = linkTo(route.datacenter, ['config', 'service-intentions', destination])
     return <a href={entry}>{texts.intentions.byRequest}</a>
   }
   if (intention.Allowed) return <span class="passing">✓ {texts.topology.allowed}</span>
   return (
     <>
-      <a class="critical" href={linkTo(place.datacenter, ['intentions'], { filter: destination })}>
+      <a class="critical" href={linkTo(route.datacenter, ['intentions'], { filter: destination })}>
         ✕ {texts.topology.denied}
       </a>{' '}
       {/* An exact deny intention is deliberate, so do not offer to override it. */}
-      {intention.HasExact ? null : <AllowButton place={place} source={source} destination={destination} />}
+      {intention.HasExact ? null : <AllowButton route={route} source={source} destination={destination} />}
     </>
   )
 }
 
-function AllowButton({ place, source, destination }: Omit<DecisionProps, 'intention'>) {
+function AllowButton({ route, source, destination }: Omit<DecisionProps, 'intention'>) {
   const texts = useTexts()
-  if (!useMay(place.datacenter, 'intention', 'write', destination)) return null
-  const allow = () => agentOf(place.datacenter).intention.upsert(source, destination, { Action: 'allow' })
-  return <Act act={allow}>{texts.topology.allow(source, destination)}</Act>
+  if (!useMay(route.datacenter, 'intention', 'write', destination)) return null
+  const allow = () => agentOf(route.datacenter).intention.upsert(source, destination, { Action: 'allow' })
+  return <Act perform={allow}>{texts.topology.allow(source, destination)}</Act>
 }

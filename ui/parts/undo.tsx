@@ -23,7 +23,7 @@ export function Undo({ undo: { deleted, set } }: { undo: Undoing }) {
     <p class="notice" role="status">
       {texts.kv.deleted(keys.length)}{' '}
       <Act
-        act={async () => {
+        perform={async () => {
           const present = await writeKeys(agentOf(datacenter), keys, false)
           set(undefined)
           if (present.length > 0) throw new Error(texts.kv.present(present.slice(0, 5).join(', ')))

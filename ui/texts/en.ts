@@ -104,7 +104,7 @@ export const en = {
     showAll: (count: number) => `Show all ${count}`,
     filtered: 'Some services are hidden by ACLs.',
   },
-  figures: {
+  metrics: {
     period: 'The last 15 minutes',
     none: 'There was no traffic in the last 15 minutes.',
     failed: 'Failed to load metrics:',

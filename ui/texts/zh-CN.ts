@@ -102,7 +102,7 @@ export const zhCN: Texts = {
     showAll: (count) => `显示全部 ${count} 个`,
     filtered: '还有其他服务，但您的令牌无权查看。',
   },
-  figures: {
+  metrics: {
     period: '最近 15 分钟',
     none: '最近 15 分钟没有流量。',
     failed: '无法读取其指标：',
