@@ -12,11 +12,11 @@ import { ConsulError } from '../../../src/model/errors.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
-import { TOKEN, World } from '../../e2e/authorization/fixture.ts'
-import { HTTP_REQUESTS } from '../../e2e/authorization/http-requests.ts'
 import { FIXED_UUID_SUFFIX, Inputs } from '../../e2e/authorization/inputs.ts'
-import { changesOf, isAuthorized, json, rowsOf } from '../../e2e/authorization/rows.ts'
-import { RPC_REQUESTS } from '../../e2e/authorization/rpc-requests.ts'
+import { TOKEN, World } from './fixture.ts'
+import { HTTP_REQUESTS } from './http-requests.ts'
+import { changesOf, isAuthorized, json, rowsOf } from './rows.ts'
+import { RPC_REQUESTS } from './rpc-requests.ts'
 
 const FIRST_SEED = Number(process.env.PROCONSUL_AUTHZ_SEED ?? 1)
 const SEEDS = Array.from({ length: Number(process.env.PROCONSUL_AUTHZ_SEEDS ?? 6) }, (_, n) => FIRST_SEED + n)

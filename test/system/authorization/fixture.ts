@@ -5,7 +5,6 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { NO_SERVICE } from '../../../src/model/catalog.ts'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
-import { aCheck, aService, aSession } from '../../support/cluster.ts'
 import {
   CHECK_IDS,
   COORDINATE,
@@ -23,7 +22,8 @@ import {
   QUERIES,
   SERVICE_IDS,
   SERVICES,
-} from './inputs.ts'
+} from '../../e2e/authorization/inputs.ts'
+import { aCheck, aService, aSession } from '../../support/cluster.ts'
 import { Rules } from './rules.ts'
 
 const MANAGEMENT = fixedUuid(0x10)

@@ -2,8 +2,8 @@
 import { fold } from '../../../src/core/store/engine/tables.ts'
 import type { NodeService } from '../../../src/model/catalog.ts'
 import type { HealthCheck } from '../../../src/model/health.ts'
+import { LOCAL } from '../../e2e/authorization/inputs.ts'
 import type { World } from './fixture.ts'
-import { LOCAL } from './inputs.ts'
 import type { Rules } from './rules.ts'
 
 export interface Row {

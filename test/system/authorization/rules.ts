@@ -1,5 +1,5 @@
 /** Random ACL rules, with a small evaluator that shares no code with the agent's. */
-import { EVENTS, type Inputs, KEYS, LOCAL, NODES, QUERIES, SERVICES } from './inputs.ts'
+import { EVENTS, type Inputs, KEYS, LOCAL, NODES, QUERIES, SERVICES } from '../../e2e/authorization/inputs.ts'
 
 const NAMES = {
   node: [...NODES, LOCAL],

@@ -3,8 +3,8 @@ import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import type { TxnOp } from '../../../src/model/txn.ts'
+import { COORDINATE, EVENTS, fixedUuid, type Inputs, NO_OP, OTHER_ACCESSOR } from '../../e2e/authorization/inputs.ts'
 import { anEntry, aSession } from '../../support/cluster.ts'
-import { COORDINATE, EVENTS, fixedUuid, type Inputs, NO_OP, OTHER_ACCESSOR } from './inputs.ts'
 
 const none = () => ({})
 const byNode = (i: Inputs) => ({ Node: i.node() })
