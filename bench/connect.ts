@@ -18,7 +18,7 @@ const CASES = [
   { name: 'one stream', unit: 'MB/s', goal: 0.7, load: stream },
   { name: 'small requests, 32 connections', unit: '/s', goal: 0.8, load: requests },
   { name: 'new connections, 8 at a time', unit: '/s', load: connections },
-  { name: 'certificates signed', unit: '/s', goal: 1, load: leaves },
+  { name: 'certificates signed', unit: '/s', goal: 1, load: leafCerts },
 ]
 /** Goal for the delay from an intention write until it applies to new connections. */
 const APPLY_MS_MAX = 100
@@ -39,7 +39,7 @@ export async function benchConnect(
   commands: Record<TargetName, string>,
   { pairs, seconds }: { pairs: string; seconds: string },
 ): Promise<void> {
-  const [source, answers] = [await listening(createServer(pour)), await listening(createServer(answer))]
+  const [source, answers] = [await listening(createServer(streamData)), await listening(createServer(answer))]
   const meshes: Mesh[] = []
   try {
     for (const name of ['consul', 'proconsul'] as const) {
@@ -157,7 +157,7 @@ export async function connections({ answered }: Mesh, seconds: string): Promise<
 let runCount = 0
 
 /** Each request is for a new service, so each one signs a certificate. */
-export function leaves({ agent }: Mesh, seconds: string): Promise<number> {
+export function leafCerts({ agent }: Mesh, seconds: string): Promise<number> {
   const script = join(CACHE, 'leaves.lua')
   const path = `/v1/agent/connect/ca/leaf/of-${++runCount}`
   writeFileSync(script, `local n = 0\nrequest = function() n = n + 1; return wrk.format("GET", "${path}-" .. n) end\n`)
@@ -197,7 +197,7 @@ function isOpen(port: number): Promise<boolean> {
   })
 }
 
-export function pour(socket: Socket): void {
+export function streamData(socket: Socket): void {
   socket.on('error', () => {})
   socket.once('data', () => {
     const more = () => {

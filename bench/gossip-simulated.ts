@@ -10,7 +10,7 @@
 import { Deadlines } from '../src/base/deadlines.ts'
 import { NO_METRICS } from '../src/base/metrics.ts'
 import { type Random, seededRandom } from '../src/base/random.ts'
-import { Agenda } from '../src/core/gossip/agenda.ts'
+import { GossipTimers } from '../src/core/gossip/agenda.ts'
 import { LAN } from '../src/core/gossip/config.ts'
 import type { TransportEffect } from '../src/core/gossip/effects.ts'
 import { Memberlist } from '../src/core/gossip/memberlist.ts'
@@ -121,7 +121,7 @@ function gcd(a: number, b: number): number {
 interface Large {
   name: string
   list: Memberlist
-  agenda: Agenda
+  agenda: GossipTimers
   out: TransportEffect[]
   up: boolean
   pausedUntil: number
@@ -146,7 +146,7 @@ class LargePool {
     this.#byName = new Map(this.#base.map((node) => [node.name, node]))
     for (const node of this.#base) this.#make(node)
     // Probing starts only after a member has met another.
-    for (const member of this.members) member.list.meetOthers()
+    for (const member of this.members) member.list.startPeriodicTasks()
     for (const member of this.members) this.#settle(member)
   }
 
@@ -154,7 +154,7 @@ class LargePool {
   add(): Large {
     const member = this.#make(template(this.members.length))
     member.list.start()
-    member.list.meetOthers()
+    member.list.startPeriodicTasks()
     this.#settle(member)
     return member
   }
@@ -197,7 +197,7 @@ class LargePool {
   }
 
   #make(node: Node): Large {
-    const agenda = new Agenda(this.now)
+    const agenda = new GossipTimers(this.now)
     const out: TransportEffect[] = []
     const member: Large = { name: node.name, agenda, out, up: true, pausedUntil: 0, waiting: [], list: null as never }
     const delegate: Delegate = {
@@ -212,7 +212,7 @@ class LargePool {
       conflict: () => {},
       ackPayload: () => null,
       acked: () => {},
-      refusal: () => undefined,
+      rejectionReason: () => undefined,
       sameAgent: () => false,
     }
     member.list = new Memberlist(
@@ -222,7 +222,7 @@ class LargePool {
         config: { ...LAN, pushPullIntervalMs: 0 },
         codec: gossipCodec,
         random: this.random,
-        sealBytes: () => 0,
+        encryptionOverhead: () => 0,
         metrics: NO_METRICS,
         nodes: new SharedNodes(this.#base, this.#byName, this.random),
       },
@@ -377,7 +377,7 @@ function lifeguard(): void {
         memberlist: { ...(mode === 'swim' ? { ...SWIM, suspicionMult: 5 } : { suspicionMult: 5 }) },
       })
       const all = Array.from({ length: PAPER_SIZE }, (_, i) => sim.add(`n${i}`))
-      sim.acquaint()
+      sim.connectAll()
       const blocked = all.slice(0, slow)
       for (const end = sim.now + TRIAL_MS; sim.now < end; ) {
         for (const member of blocked) sim.block(member, pauseMs)

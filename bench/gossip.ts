@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
-import { openPool, type PoolParts } from '../src/agent/gossip/gossip.ts'
+import { openPool, type PoolDeps } from '../src/agent/gossip/gossip.ts'
 import type { GossipPool } from '../src/agent/gossip/pool.ts'
 import { makeLog } from '../src/base/log.ts'
 import { seededRandom } from '../src/base/random.ts'
@@ -86,7 +86,7 @@ function watch() {
   return { seen, host: nodeHost(log) }
 }
 
-function poolDeps(name: string, sealed: boolean, watched: ReturnType<typeof watch>): PoolParts {
+function poolDeps(name: string, sealed: boolean, watched: ReturnType<typeof watch>): PoolDeps {
   return {
     host: watched.host,
     role: 'client',
@@ -99,7 +99,7 @@ function poolDeps(name: string, sealed: boolean, watched: ReturnType<typeof watc
     keyring: { keys: sealed ? [KEY] : [], save: async () => {} },
     verifyIncoming: true,
     verifyOutgoing: true,
-    refusal: () => undefined,
+    rejectionReason: () => undefined,
     onMember: (event) => {
       if (event === 'failed') watched.seen.failed += 1
     },

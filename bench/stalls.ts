@@ -7,7 +7,7 @@
  */
 import { performance } from 'node:perf_hooks'
 
-export interface StallFigures {
+export interface StallStats {
   /** Longest event loop tick since the last `reset`, in milliseconds of wall-clock time and of CPU time. */
   clockMs: number
   processorMs: number

@@ -47,7 +47,7 @@ export interface StreamReader {
   /** Bytes of event data received, including gRPC framing. */
   bytes: number
   /** Called whenever event data arrives. */
-  heard: (() => void) | undefined
+  onData: (() => void) | undefined
   stop(): void
 }
 
@@ -73,7 +73,7 @@ export function readStream(port: number, service: string): StreamReader {
       ),
     ]),
   )
-  const reader: StreamReader = { bytes: 0, heard: undefined, stop: () => void socket.destroy() }
+  const reader: StreamReader = { bytes: 0, onData: undefined, stop: () => void socket.destroy() }
   let rest: Buffer = Buffer.alloc(0)
   socket.on('error', () => {})
   socket.on('data', (chunk: Buffer) => {
@@ -91,7 +91,7 @@ export function readStream(port: number, service: string): StreamReader {
     }
     rest = all
     reader.bytes += dataBytes
-    if (dataBytes > 0) reader.heard?.()
+    if (dataBytes > 0) reader.onData?.()
   })
   return reader
 }

@@ -96,7 +96,7 @@ async function benchOneSubscriber(agents: readonly StartedAgent[], pairs: number
     const before = reader.bytes
     const startedAt = performance.now()
     const received = new Promise<number>((done) => {
-      reader.heard = () => done(performance.now() - startedAt)
+      reader.onData = () => done(performance.now() - startedAt)
     })
     await register(agent, port % INSTANCES, port)
     return { ms: await received, bytes: reader.bytes - before }

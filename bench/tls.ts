@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../scripts/free-ports.ts'
-import { makeAuthority, serverNames, writeAll } from '../test/support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../test/support/certificates.ts'
 import { CACHE, wrk } from './load.ts'
 import { cpuMs, type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
@@ -34,7 +34,7 @@ export async function measureTls(
   const folder = mkdtempSync(join(CACHE, 'tls-'))
   const closing = join(folder, 'close.lua')
   writeFileSync(closing, 'wrk.headers["Connection"] = "close"\n')
-  const ca = await makeAuthority()
+  const ca = await makeTestCa()
   const server = await ca.issue(serverNames())
   const files = writeAll(folder, { ca: ca.cert, cert: server.cert, key: server.key })
   // Consul 1.8.7 has no gRPC TLS port, and later versions open it by default.

@@ -1,7 +1,7 @@
 /** Runs a durable single-server agent as a separate process that reports its event loop stalls (stalls.ts). */
 import type { ChildProcess } from 'node:child_process'
 import { join, resolve } from 'node:path'
-import type { StallFigures } from './stalls.ts'
+import type { StallStats } from './stalls.ts'
 import { launch, stopChild } from './targets.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
@@ -12,7 +12,7 @@ export interface Agent {
   /** Time from process start until a leader responded. */
   startMs: number
   output(): string
-  stalls(request: 'reset' | 'read'): Promise<StallFigures>
+  stalls(request: 'reset' | 'read'): Promise<StallStats>
   kill(): Promise<void>
 }
 
@@ -28,7 +28,7 @@ export async function start(folder: string, ports: number[], flags: string[] = [
     stalls(request) {
       child.send(request)
       if (request === 'reset') return Promise.resolve({ clockMs: 0, processorMs: 0, busyMs: 0, residentMb: 0 })
-      return new Promise((done) => child.once('message', (stats) => done(stats as StallFigures)))
+      return new Promise((done) => child.once('message', (stats) => done(stats as StallStats)))
     },
     kill: () => stopChild(child),
   }

@@ -10,13 +10,13 @@ import { join, relative, resolve } from 'node:path'
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import { MEMORY_SHARE } from '../src/agent/telemetry/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
-import type { Origin } from '../src/cli/built.ts'
-import { type Piece, START } from '../src/cli/pieces.ts'
+import type { BundleSources } from '../src/cli/built.ts'
+import { type BundleName, START } from '../src/cli/pieces.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
 /** Entry module of each bundle. */
-const ENTRIES: Record<Piece, string> = {
+const ENTRIES: Record<BundleName, string> = {
   commands: 'src/cli/main.ts',
   large: 'src/cli/large.ts',
   certifier: 'src/host/x509/certifier.ts',
@@ -92,11 +92,11 @@ export const SCRIPTS = {
   plugins: [lazyBundles, libraries],
 } satisfies BuildOptions
 
-export interface Place {
+export interface CommandBuildOptions {
   /** The build is next to its sources, which may change. */
   inCheckout?: boolean
   /** The build is a single executable, so optional libraries are bundled into it. */
-  alone?: boolean
+  standalone?: boolean
 }
 
 /** Builds the entry bundle, which loads the others. */
@@ -109,7 +109,10 @@ export async function buildStart(folder: string, inCheckout: boolean): Promise<v
   })
 }
 
-export async function buildCommand(folder: string, { inCheckout = false, alone = false }: Place = {}): Promise<void> {
+export async function buildCommand(
+  folder: string,
+  { inCheckout = false, standalone = false }: CommandBuildOptions = {},
+): Promise<void> {
   await buildStart(folder, inCheckout)
   for (const [name, entry] of Object.entries(ENTRIES)) {
     const outfile = join(folder, `${name}.cjs`)
@@ -117,8 +120,8 @@ export async function buildCommand(folder: string, { inCheckout = false, alone =
       ...BUNDLE,
       entryPoints: [join(ROOT, entry)],
       outfile,
-      plugins: [lazyBundles, ...(alone ? [libraries] : [])],
-      external: alone ? [] : ['@opentelemetry/*'],
+      plugins: [lazyBundles, ...(standalone ? [libraries] : [])],
+      external: standalone ? [] : ['@opentelemetry/*'],
       metafile: true,
     })
     writeFileSync(outfile, toAscii(readFileSync(outfile, 'utf8')))
@@ -151,8 +154,8 @@ function toAscii(script: string): string {
   return script.replace(/[^\0-\x7f]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`)
 }
 
-function sourcesOf(entry: string, { inputs }: Metafile, folder: string): Origin {
-  const files = Object.keys(inputs).map((name): Origin['files'][number] => {
+function sourcesOf(entry: string, { inputs }: Metafile, folder: string): BundleSources {
+  const files = Object.keys(inputs).map((name): BundleSources['files'][number] => {
     const path = resolve(name)
     const { size, mtimeMs } = statSync(path)
     return [relative(folder, path), size, mtimeMs]

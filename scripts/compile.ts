@@ -11,8 +11,8 @@ import { setTimeout as wait } from 'node:timers/promises'
 import type { WallMs } from '../src/base/units.ts'
 import type { Io } from '../src/cli/command.ts'
 import type * as main from '../src/cli/main.ts'
-import { codeOf, openPieces, type Piece, START } from '../src/cli/pieces.ts'
-import type { RootWish } from '../src/host/x509/mesh.ts'
+import { type BundleName, codeCacheFile, makeBundleLoader, START } from '../src/cli/pieces.ts'
+import type { RootOptions } from '../src/host/x509/mesh.ts'
 import { PROGRAM } from '../src/host/x509/program.ts'
 import { freePorts } from './free-ports.ts'
 
@@ -21,8 +21,8 @@ const DAY_MS = 86_400_000
 
 const folder = resolve(process.argv[2]!)
 const start = join(folder, START)
-const scripts = new Map<Piece, { createCachedData(): Uint8Array }>()
-const load = openPieces(
+const scripts = new Map<BundleName, { createCachedData(): Uint8Array }>()
+const load = makeBundleLoader(
   start,
   (name) => ({ source: readFileSync(join(folder, `${name}.cjs`)).toString('latin1') }),
   createRequire(start),
@@ -72,7 +72,7 @@ async function warmUpSigner(): Promise<void> {
     }
   })
   load('certifier')
-  const options: RootWish = {
+  const options: RootOptions = {
     ...{ keyType: 'ec', keyBits: 256, privateKey: '', certificate: '' },
     ...{ clusterId: 'built', serial: 1, lifeMs: DAY_MS, now: Date.now() as WallMs },
   }
@@ -83,5 +83,5 @@ async function warmUpSigner(): Promise<void> {
 
 await warmUpAgent()
 await warmUpSigner()
-for (const [piece, script] of scripts) writeFileSync(join(folder, codeOf(piece)), script.createCachedData())
+for (const [piece, script] of scripts) writeFileSync(join(folder, codeCacheFile(piece)), script.createCachedData())
 process.exit()

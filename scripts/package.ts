@@ -11,8 +11,8 @@ import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { KINDS } from './package/kinds.ts'
 import { licences } from './package/licences.ts'
-import { isHere, MANIFEST, PLATFORMS, ROOT } from './package/platforms.ts'
-import { buildParts, buildProgram } from './package/program.ts'
+import { isInstalled, MANIFEST, PLATFORMS, ROOT } from './package/platforms.ts'
+import { buildAssets, buildProgram } from './package/program.ts'
 
 const { values, positionals } = parseArgs({
   options: { all: { type: 'boolean', default: false }, out: { type: 'string' } },
@@ -21,7 +21,7 @@ const { values, positionals } = parseArgs({
 const { all } = values
 const OUT = resolve(values.out ?? join(ROOT, 'packages'))
 const unknown = positionals.filter((word) => ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
-const platforms = selected(PLATFORMS, PLATFORMS.filter(isHere))
+const platforms = selected(PLATFORMS, PLATFORMS.filter(isInstalled))
 const kinds = selected(KINDS, KINDS.slice(0, 1))
 const wanted = platforms.filter((platform) => kinds.some((kind) => kind.isFor(platform)))
 if (unknown.length > 0 || wanted.length === 0) {
@@ -42,7 +42,7 @@ const work = mkdtempSync(join(tmpdir(), 'proconsul-package-'))
 try {
   if (values.out === undefined) rmSync(OUT, { recursive: true, force: true })
   mkdirSync(OUT, { recursive: true })
-  const parts = await buildParts(work)
+  const parts = await buildAssets(work)
   const files = [`proconsul_${MANIFEST.version}_LICENCES.txt`]
   writeFileSync(join(OUT, files[0]!), await licences())
   for (const platform of wanted) {

@@ -1,11 +1,11 @@
 /** API client for the agent that serves this UI. */
 import { ApiError, type Consul, connect } from '../src/api/index.ts'
-import { kept } from './session.ts'
+import { getPreference } from './session.ts'
 import { API_ROOT } from './settings.ts'
 
 /** @param datacenter the datacenter of the current page */
 export function agentOf(datacenter: string): Consul {
-  return connect({ address: API_ROOT, token: kept('token'), datacenter })
+  return connect({ address: API_ROOT, token: getPreference('token'), datacenter })
 }
 
 /** The error message to show, preferably the agent's, which names a missing permission. */
@@ -14,6 +14,6 @@ export function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error)
 }
 
-export function isRefusal(error: unknown): boolean {
+export function isForbidden(error: unknown): boolean {
   return error instanceof ApiError && error.status === 403
 }

@@ -3,17 +3,17 @@ import { useEffect, useRef, useState } from 'preact/hooks'
 import { useConnected, useLive } from './live.ts'
 import { type Page, SECTIONS } from './pages/index.tsx'
 import { SessionMenu } from './parts/session-menu.tsx'
-import { go, linkTo, type Place, usePlace } from './router.ts'
-import { useKept } from './session.ts'
+import { linkTo, navigate, type Route, useRoute } from './router.ts'
+import { usePreference } from './session.ts'
 import { settings } from './settings.ts'
-import { languageNow, useTexts } from './texts/index.ts'
+import { currentLanguage, useTexts } from './texts/index.ts'
 
 export function App() {
   const texts = useTexts()
-  const route = usePlace()
+  const route = useRoute()
   const connected = useConnected()
-  const theme = useKept('theme')
-  const language = languageNow(useKept('language'))
+  const theme = usePreference('theme')
+  const language = currentLanguage(usePreference('language'))
   const section = SECTIONS.find(({ path }) => path === (route.path[0] || 'services'))
   useEffect(() => {
     document.documentElement.dataset.theme = theme
@@ -58,7 +58,7 @@ export function App() {
 
 const JUST_LOADED_MS = 3000
 
-function Current({ route }: { route: Place }) {
+function Current({ route }: { route: Route }) {
   const texts = useTexts()
   const [first = '', ...rest] = route.path
   const section = SECTIONS.find(({ path }) => path === (first || 'services'))
@@ -86,7 +86,7 @@ function Current({ route }: { route: Place }) {
   return Page === undefined ? <p class="quiet">{texts.common.loading}</p> : <Page route={route} />
 }
 
-function Datacenters({ route }: { route: Place }) {
+function Datacenters({ route }: { route: Route }) {
   const texts = useTexts()
   const { value = [route.datacenter] } = useLive<string[]>('/v1/catalog/datacenters')
   const names = value.includes(route.datacenter) ? value : [route.datacenter, ...value]
@@ -94,7 +94,7 @@ function Datacenters({ route }: { route: Place }) {
     <select
       aria-label={texts.nav.datacenter}
       value={route.datacenter}
-      onChange={(event) => go(linkTo(event.currentTarget.value, [route.path[0] || 'services']))}
+      onChange={(event) => navigate(linkTo(event.currentTarget.value, [route.path[0] || 'services']))}
     >
       {names.map((name) => (
         <option key={name}>{name}</option>

@@ -2,11 +2,11 @@
 import { parseDocument } from 'yaml'
 import { parseHcl } from '../src/base/hcl/hcl.ts'
 
-export function yamlFault(text: string): string | undefined {
+export function yamlError(text: string): string | undefined {
   return parseDocument(text, { prettyErrors: true }).errors[0]?.message.split('\n')[0]
 }
 
-export function hclFault(text: string): string | undefined {
+export function hclError(text: string): string | undefined {
   try {
     parseHcl(text)
     return undefined

@@ -3,8 +3,8 @@
  * election or restart, and reports the connection state.
  */
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
-import { type FollowedRead, takeEvents } from '../src/api/follow-many.ts'
-import { kept, onKept } from './session.ts'
+import { type FollowedRead, parseEvents } from '../src/api/follow-many.ts'
+import { getPreference, onPreferenceChange } from './session.ts'
 import { API_ROOT } from './settings.ts'
 
 /** `value` keeps its last value if the agent is unreachable or a later read fails. */
@@ -15,7 +15,7 @@ export interface Live<T> {
   /** The agent's error message. */
   failure: string | undefined
   /** Fetches the value again. Set only for results that are too large to stream. */
-  again?: () => void
+  refresh?: () => void
 }
 
 const NOTHING: Live<never> = { value: undefined, missing: false, failure: undefined }
@@ -94,10 +94,10 @@ function reopen(): void {
 }
 
 // Reset all reads when the token changes, since it may have different permissions.
-let token = kept('token')
-onKept(() => {
-  if (kept('token') === token) return
-  token = kept('token')
+let token = getPreference('token')
+onPreferenceChange(() => {
+  if (getPreference('token') === token) return
+  token = getPreference('token')
   for (const read of reads.values()) Object.assign(read, { state: NOTHING, mark: '', isTooLarge: false })
   reopen()
 })
@@ -132,9 +132,9 @@ async function followOnce(signal: AbortSignal, onOpen: () => void): Promise<void
   for (;;) {
     const { value, done } = await reader.read()
     if (done) return
-    const { told, rest } = takeEvents(text + value)
+    const { reads, rest } = parseEvents(text + value)
     text = rest
-    for (const each of told) applyEvent(each, all)
+    for (const each of reads) applyEvent(each, all)
   }
 }
 
@@ -154,13 +154,13 @@ function applyEvent({ Url, Kind, Body, mark }: FollowedRead, all: readonly (read
 }
 
 async function readOnce(url: string, read: Read): Promise<void> {
-  const again = () => void readOnce(url, read)
+  const refresh = () => void readOnce(url, read)
   try {
     const response = await fetch(API_ROOT + url, { headers: token === '' ? {} : { 'X-Consul-Token': token } })
     if (!response.ok) throw new Error(await response.text())
-    read.state = { value: await response.json(), missing: false, failure: undefined, again }
+    read.state = { value: await response.json(), missing: false, failure: undefined, refresh }
   } catch (error) {
-    read.state = { ...read.state, failure: String((error as Error).message), again }
+    read.state = { ...read.state, failure: String((error as Error).message), refresh }
   }
   for (const notify of read.watchers) notify()
 }

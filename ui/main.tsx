@@ -1,6 +1,6 @@
 import { render } from 'preact'
 import { App } from './app.tsx'
-import { takeLinks } from './router.ts'
+import { interceptLinks } from './router.ts'
 
-takeLinks()
+interceptLinks()
 render(<App />, document.body)

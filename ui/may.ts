@@ -1,14 +1,14 @@
 /** Permission checks, used to hide actions that the token may not perform. */
 import { useEffect, useState } from 'preact/hooks'
 import type { AclAccess } from '../src/api/index.ts'
-import { agentOf, isRefusal } from './agent.ts'
+import { agentOf, isForbidden } from './agent.ts'
 import { useConnected } from './live.ts'
-import { useKept } from './session.ts'
+import { usePreference } from './session.ts'
 import { settings } from './settings.ts'
 
 /** False until the result is known. Checked again after a reconnect. */
-export function useMay(datacenter: string, Resource: string, Access: string, Segment = ''): boolean {
-  const token = useKept('token')
+export function usePermission(datacenter: string, Resource: string, Access: string, Segment = ''): boolean {
+  const token = usePreference('token')
   const connected = useConnected()
   const [allowed, setAllowed] = useState(!settings.acl)
   useEffect(() => {
@@ -18,7 +18,7 @@ export function useMay(datacenter: string, Resource: string, Access: string, Seg
     agentOf(datacenter)
       .acl.authorize([request])
       .then(([result]) => current && setAllowed(result?.Allow === true))
-      .catch((error: unknown) => current && isRefusal(error) && setAllowed(false))
+      .catch((error: unknown) => current && isForbidden(error) && setAllowed(false))
     return () => {
       current = false
     }

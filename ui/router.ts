@@ -5,14 +5,14 @@
 import { useEffect, useState } from 'preact/hooks'
 import { settings, UI_ROOT } from './settings.ts'
 
-export interface Place {
+export interface Route {
   datacenter: string
   /** Decoded path segments after the datacenter: ["services", "web"]. An empty last segment means a trailing slash. */
   path: readonly string[]
   query: URLSearchParams
 }
 
-export function placeOf(url: URL): Place {
+export function routeOf(url: URL): Route {
   const below = url.pathname.slice(UI_ROOT.pathname.length)
   const [datacenter = '', ...path] = below.split('/').map(decode)
   return { datacenter: datacenter || settings.datacenter, path, query: url.searchParams }
@@ -43,7 +43,7 @@ const listeners = new Set<() => void>()
 let mayLeave: (() => boolean) | undefined
 
 /** @param options `saved` skips the confirmation about unsaved changes */
-export function go(href: string, { replace = false, saved = false } = {}): void {
+export function navigate(href: string, { replace = false, saved = false } = {}): void {
   if (!replace && !saved && mayLeave?.() === false) return
   if (replace) history.replaceState(null, '', href)
   else {
@@ -53,10 +53,10 @@ export function go(href: string, { replace = false, saved = false } = {}): void 
   for (const notify of listeners) notify()
 }
 
-export function usePlace(): Place {
-  const [route, setRoute] = useState(() => placeOf(new URL(location.href)))
+export function useRoute(): Route {
+  const [route, setRoute] = useState(() => routeOf(new URL(location.href)))
   useEffect(() => {
-    const update = () => setRoute(placeOf(new URL(location.href)))
+    const update = () => setRoute(routeOf(new URL(location.href)))
     listeners.add(update)
     addEventListener('popstate', update)
     return () => {
@@ -90,7 +90,7 @@ export function hasUnsaved(): boolean {
 }
 
 /** Intercepts plain clicks on links to pages of this UI. */
-export function takeLinks(): void {
+export function interceptLinks(): void {
   document.addEventListener('click', (event) => {
     if (
       event.defaultPrevented ||
@@ -105,6 +105,6 @@ export function takeLinks(): void {
     if (link === null || link.target !== '' || link.hasAttribute('download') || !link.href.startsWith(UI_ROOT.href))
       return
     event.preventDefault()
-    go(link.href)
+    navigate(link.href)
   })
 }

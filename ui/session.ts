@@ -13,7 +13,7 @@ interface Preferences {
 
 const INITIAL: Preferences = { token: '', theme: 'auto', language: '' }
 
-export function kept<K extends keyof Preferences>(name: K): Preferences[K] {
+export function getPreference<K extends keyof Preferences>(name: K): Preferences[K] {
   try {
     return (localStorage.getItem(`proconsul.${name}`) as Preferences[K] | null) ?? INITIAL[name]
   } catch {
@@ -24,7 +24,7 @@ export function kept<K extends keyof Preferences>(name: K): Preferences[K] {
 
 const memory: Preferences = { ...INITIAL }
 
-export function keep<K extends keyof Preferences>(name: K, value: Preferences[K]): void {
+export function setPreference<K extends keyof Preferences>(name: K, value: Preferences[K]): void {
   memory[name] = value
   try {
     if (value === INITIAL[name]) localStorage.removeItem(`proconsul.${name}`)
@@ -35,14 +35,14 @@ export function keep<K extends keyof Preferences>(name: K, value: Preferences[K]
   for (const notify of listeners) notify()
 }
 
-export function useKept<K extends keyof Preferences>(name: K): Preferences[K] {
-  const [value, setValue] = useState(kept(name))
-  useEffect(() => onKept(() => setValue(kept(name))), [name])
+export function usePreference<K extends keyof Preferences>(name: K): Preferences[K] {
+  const [value, setValue] = useState(getPreference(name))
+  useEffect(() => onPreferenceChange(() => setValue(getPreference(name))), [name])
   return value
 }
 
 /** @returns a function that unsubscribes */
-export function onKept(notify: () => void): () => void {
+export function onPreferenceChange(notify: () => void): () => void {
   listeners.add(notify)
   // Also fires for changes in other tabs.
   addEventListener('storage', notify)

@@ -1,12 +1,12 @@
 /** Converts KV values, which are bytes, to editable text: UTF-8 where possible, otherwise base64. */
 
-export interface Shown {
+export interface DisplayValue {
   text: string
   /** The value is shown as base64, because it is not UTF-8 or has bytes that an editor would not preserve. */
   binary: boolean
 }
 
-export function shownOf(bytes: Uint8Array): Shown {
+export function toDisplayValue(bytes: Uint8Array): DisplayValue {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
     // A text area converts carriage returns to line feeds and drops control characters.
@@ -19,7 +19,7 @@ export function shownOf(bytes: Uint8Array): Shown {
 }
 
 /** @throws if a binary value is not valid base64 */
-export function bytesOf({ text, binary }: Shown): Uint8Array<ArrayBuffer> {
+export function bytesOf({ text, binary }: DisplayValue): Uint8Array<ArrayBuffer> {
   if (!binary) return new TextEncoder().encode(text)
   return Uint8Array.from(atob(text.replace(/\s+/g, '')), (char) => char.charCodeAt(0))
 }
@@ -42,7 +42,7 @@ export function languageOf(key: string, text: string): Language {
 }
 
 /** @returns the JSON syntax error, if any */
-export function faultOf(language: Language, text: string): string | undefined {
+export function syntaxError(language: Language, text: string): string | undefined {
   if (language !== 'json' || text.trim() === '') return undefined
   try {
     JSON.parse(text)

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { SCRIPTS } from '../command.ts'
-import { MANIFEST, nodeHere, ROOT } from './platforms.ts'
+import { installedNode, MANIFEST, ROOT } from './platforms.ts'
 
 const UI = { entryPoints: [join(ROOT, 'ui/main.tsx')], tsconfig: join(ROOT, 'ui/tsconfig.json'), bundle: true }
 
@@ -24,7 +24,7 @@ export async function licences(): Promise<string> {
     licenceOf('Proconsul', MANIFEST.license, ROOT),
     // Some libraries are bundled in two versions.
     ...new Set(ofLibraries.sort()),
-    licenceOf('Node.js and the libraries in it', 'MIT and others', nodeHere()),
+    licenceOf('Node.js and the libraries in it', 'MIT and others', installedNode()),
   ].join('\n')
 }
 

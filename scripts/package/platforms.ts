@@ -30,15 +30,15 @@ interface Manifest {
 export const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
 
 const installed = ({ node }: Platform) => join(ROOT, 'node_modules', node)
-export const isHere = (platform: Platform) => existsSync(installed(platform))
+export const isInstalled = (platform: Platform) => existsSync(installed(platform))
 
 /** @returns the folder of the Node.js package that npm installed */
-export const nodeHere = () => installed(PLATFORMS.find(isHere)!)
+export const installedNode = () => installed(PLATFORMS.find(isInstalled)!)
 
 /** @returns the path of the platform's Node.js binary: the installed one, or one downloaded into `work` */
 export function nodeOf(platform: Platform, work: string): string {
   const program = join('bin', platform.program === 'consul' ? 'node' : 'node.exe')
-  if (isHere(platform)) return join(installed(platform), program)
+  if (isInstalled(platform)) return join(installed(platform), program)
   const version = MANIFEST.optionalDependencies[platform.node]
   const folder = join(work, platform.node)
   mkdirSync(folder)

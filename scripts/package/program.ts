@@ -7,18 +7,18 @@ import { buildUi } from '../build-ui.ts'
 import { buildCommand, NODE_FLAGS } from '../command.ts'
 import { withoutSymbols } from './elf.ts'
 import { signed } from './mach-o.ts'
-import { isHere, nodeOf, type Platform } from './platforms.ts'
+import { isInstalled, nodeOf, type Platform } from './platforms.ts'
 
 /** The platform-independent assets. */
-export interface Parts {
+export interface Assets {
   /** The folder of the CLI bundles. */
   command: string
   ui: string
 }
 
-export async function buildParts(work: string): Promise<Parts> {
+export async function buildAssets(work: string): Promise<Assets> {
   const command = join(work, 'command')
-  await buildCommand(command, { alone: true })
+  await buildCommand(command, { standalone: true })
   return { command, ui: await packedUi(work) }
 }
 
@@ -33,12 +33,12 @@ async function packedUi(work: string): Promise<string> {
 }
 
 /** @returns the path of the executable for the platform */
-export function buildProgram(platform: Platform, { command, ui }: Parts, work: string): string {
+export function buildProgram(platform: Platform, { command, ui }: Assets, work: string): string {
   const node = join(work, `${platform.name}-node`)
   writeFileSync(node, withoutSymbols(readFileSync(nodeOf(platform, work))), { mode: 0o755 })
   const output = join(work, platform.name)
   // A code cache is valid only for the architecture and Node.js version that created it.
-  const scripts = readdirSync(command).filter((name) => isHere(platform) || !name.endsWith('.code'))
+  const scripts = readdirSync(command).filter((name) => isInstalled(platform) || !name.endsWith('.code'))
   const settings = {
     // Use a relative path: it is embedded in the executable, and the temporary folder's name changes with each build.
     main: relative(work, join(command, START)),

@@ -2,23 +2,23 @@
  * Assembles one agent: its identity, data directory, cluster role (server.ts or client.ts) and listeners. Embedders use
  * the `Agent` returned here. Consul's own semantics are implemented in lower layers.
  */
-import { close, Ends, stop as stopPart } from '../base/ends.ts'
+import { close, Disposables, stop as stopPart } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/units.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
-import { makeCertifier } from '../host/x509/certifier.ts'
+import { makeCertSigner } from '../host/x509/certifier.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { Caller } from '../model/rpc.ts'
 import { type AgentTokens, openTokens } from './acl/tokens.ts'
-import type { IntroduceParts, Introduction } from './automatic/introduce.ts'
+import type { Bootstrap, BootstrapDeps } from './automatic/introduce.ts'
 import { makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { secretsIn } from './config/secrets.ts'
 import { openDns, openHttp } from './doors.ts'
-import type { NodeParts, RunningNode } from './node.ts'
+import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
 import { watchExpiry } from './tls/expiry.ts'
@@ -72,18 +72,18 @@ export async function startAgentOn(
   baseHost: Host,
   options: StartOptions = {},
 ): Promise<Agent> {
-  const hideSecrets = ({ said }: RuntimeConfig) => {
-    for (const secret of secretsIn(said)) baseHost.log.secrets.hide(secret)
+  const hideSecrets = ({ settings }: RuntimeConfig) => {
+    for (const secret of secretsIn(settings)) baseHost.log.secrets.hide(secret)
   }
   let config = initialConfig
   hideSecrets(config)
   const lifecycle = makeLifecycle(config, baseHost.log)
-  const { ends, ended, stop } = lifecycle
+  const { ends: disposables, ended, stop } = lifecycle
   try {
-    const disk = ends.adopt(await baseHost.disk(config.dataDir, config.encryption), close)
+    const disk = disposables.adopt(await baseHost.disk(config.dataDir, config.encryption), close)
     const nodeId = await findNodeId(config, baseHost, disk)
     const { dataDir, server } = config
-    const telemetry = await startTelemetry(config.telemetry, baseHost, { nodeId, dataDir, server }, ends)
+    const telemetry = await startTelemetry(config.telemetry, baseHost, { nodeId, dataDir, server }, disposables)
     const registry = telemetry.registry
     options.measuring?.(() => registry.latest())
     const host = { ...baseHost, metrics: registry }
@@ -91,11 +91,11 @@ export async function startAgentOn(
     const stopAgent = (failure?: Error) => void stop(failure).catch(() => {})
     const tls = await openTls(config, makeHandshakeLog(host))
     const tokens = await openTokens(config.acl, disk, host.log)
-    const certifier = ends.adopt(makeCertifier(), stopPart)
+    const signer = disposables.adopt(makeCertSigner(), stopPart)
     const expiry = watchExpiry(host, host.log)
-    ends.defer(expiry.stop)
-    expiry.watch(config.tls.internalRpc.terms.cert)
-    const introduction = await bootstrapFromServers({ config, host, disk, tls, tokens, certifier, expiry }, options)
+    disposables.defer(expiry.stop)
+    expiry.watch(config.tls.internalRpc.options.cert)
+    const introduction = await bootstrapFromServers({ config, host, disk, tls, tokens, signer, expiry }, options)
     if (introduction !== undefined) {
       config = introduction.config
       hideSecrets(config)
@@ -106,18 +106,18 @@ export async function startAgentOn(
     onReread(hideSecrets)
     // These run first, because they can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
-    onReread((fresh) => tls.take({ ...fresh, ports: config.ports }))
-    if (introduction?.certified === undefined) {
-      onReload((fresh) => expiry.watch(fresh.tls.internalRpc.terms.cert))
+    onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
+    if (introduction?.certificate === undefined) {
+      onReload((fresh) => expiry.watch(fresh.tls.internalRpc.options.cert))
     }
     onReload((fresh) => tokens.configure(fresh.acl))
     const node = await lifecycle.startNode({
-      ...{ config, nodeId, host, disk, tokens, tls, certifier, stopAgent, reloads, measured: registry, ends },
+      ...{ config, nodeId, host, disk, tokens, tls, signer, stopAgent, reloads, registry, disposables },
       ...(introduction && { introduction }),
     })
     const { backend } = node
-    const dns = await openDns(config, host, backend, ends, onReload)
-    const http = await openHttp(config, host, backend, tls, ends, onReload)
+    const dns = await openDns(config, host, backend, disposables, onReload)
+    const http = await openHttp(config, host, backend, tls, disposables, onReload)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)
     node.opened()
@@ -150,19 +150,19 @@ export async function startAgentOn(
 
 /** Runs auto-config or auto-encrypt on a client agent that uses them; otherwise returns undefined. */
 async function bootstrapFromServers(
-  deps: Omit<IntroduceParts, 'reread'>,
+  deps: Omit<BootstrapDeps, 'reread'>,
   { reread, signal = new AbortController().signal }: StartOptions,
-): Promise<Introduction | undefined> {
+): Promise<Bootstrap | undefined> {
   const { config } = deps
-  if (config.automatic.client === undefined) return undefined
-  const { introduce } = await import('./automatic/introduce.ts')
-  return introduce({ ...deps, reread: (given) => reread?.(given) ?? config }, signal)
+  if (config.autoConfig.client === undefined) return undefined
+  const { bootstrapAgent } = await import('./automatic/introduce.ts')
+  return bootstrapAgent({ ...deps, reread: (given) => reread?.(given) ?? config }, signal)
 }
 
 /** Creates an agent's single shutdown path, which works at any stage of startup. */
 function makeLifecycle(config: RuntimeConfig, log: Log) {
   const kind = config.server ? 'server' : 'client'
-  const ends = new Ends()
+  const ends = new Disposables()
   let nodeStarted = false
   let node: RunningNode | undefined
   let stopping: Promise<void> | undefined
@@ -176,7 +176,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
   function end(): Promise<void> {
     if (nodeStarted) log.named(kind).info(`shutting down ${kind}`)
     // Listeners wait for in-flight requests when they close, so end blocking queries first.
-    node?.turnAway()
+    node?.rejectRequests()
     return ends.disposeAsync()
   }
 
@@ -198,7 +198,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
     ended,
     end,
     /** Imports on demand, so that a client agent never loads server code. */
-    async startNode(deps: NodeParts): Promise<RunningNode> {
+    async startNode(deps: NodeDeps): Promise<RunningNode> {
       nodeStarted = true
       const start = config.server
         ? (await import('./server.ts')).startServer

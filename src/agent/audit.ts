@@ -1,23 +1,23 @@
 /** Opens the configured audit log sinks and wraps the HTTP handler with audit logging. */
-import { close, type Ends } from '../base/ends.ts'
+import { close, type Disposables } from '../base/ends.ts'
 import { uuid } from '../base/random.ts'
 import type { EventFile, Host, HttpHandler } from '../host/host.ts'
 import type { Backend } from '../serve/backend.ts'
 import { audited } from '../serve/http/framework/audit.ts'
-import { bearerOf } from './acl/rights.ts'
+import { tokenOfAuthorizer } from './acl/rights.ts'
 import type { AuditSink } from './config/audit.ts'
 import type { OnReload } from './config/reload.ts'
 
-export interface AuditParts {
+export interface AuditDeps {
   sinks: readonly AuditSink[]
   host: Host
   backend: Backend
-  ends: Ends
+  ends: Disposables
   onReload: OnReload
 }
 
 /** @returns the handler unchanged if there are no sinks. Rejects if a file cannot be opened. */
-export async function withAudit(handle: HttpHandler, deps: AuditParts): Promise<HttpHandler> {
+export async function withAudit(handle: HttpHandler, deps: AuditDeps): Promise<HttpHandler> {
   const { sinks, host, backend, ends, onReload } = deps
   const files: EventFile[] = []
   for (const sink of sinks) {
@@ -29,7 +29,7 @@ export async function withAudit(handle: HttpHandler, deps: AuditParts): Promise<
   onReload(async () => void (await Promise.all(files.map((file) => file.reopen()))))
   return audited(handle, {
     backend,
-    bearerOf,
+    bearerOf: tokenOfAuthorizer,
     nextId: makeIds(host),
     write(event) {
       for (const file of files) file.write(event)

@@ -6,15 +6,15 @@ import { NANOS_PER_MS } from '../base/units.ts'
 import { allowAll } from '../core/acl/authorizer.ts'
 import type { AclToken } from '../model/acl.ts'
 import { ConsulError } from '../model/errors.ts'
-import { type FindRights, lasting, UNRESTRICTED } from './acl/rights.ts'
+import { type ResolveToken, staticToken, UNRESTRICTED } from './acl/rights.ts'
 import { makeCache } from './cache.ts'
 
 /** Creates a cache with a fake clock and RPCs that the test completes. */
-function setUp(resolveToken: FindRights = () => UNRESTRICTED) {
+function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
   let now = 1000
   const timers: { at: number; run: () => void }[] = []
   const calls: { args: Record<string, unknown>; answer(reply: unknown): void; fail(error: Error): void }[] = []
-  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const cache = makeCache(
     {
       metrics,
@@ -234,7 +234,7 @@ suite('agent cache', () => {
   })
 
   test("drops a token's entries when its permissions change or it is deleted", async () => {
-    const see = (rules: object) => lasting({ ...allowAll, rules }, {} as AclToken)
+    const see = (rules: object) => staticToken({ ...allowAll, rules }, {} as AclToken)
     let resolved = see({})
     const { cache, calls, answer, settle } = setUp(() => resolved)
     const args = { QueryIDOrName: 'q', Token: 'a' }

@@ -6,15 +6,15 @@
  */
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
-import { ANYBODY, METHOD_NEEDS } from '../core/acl/needs.ts'
+import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../core/acl/needs.ts'
 import { deepEqual } from '../core/store/catalog/same.ts'
 import type { Host } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { IndexedCheckServiceNodes } from '../model/health-methods.ts'
 import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../model/query.ts'
-import type { Args, CallContext, Caller, Gone, Reply } from '../model/rpc.ts'
+import type { Args, CallContext, Caller, CancelSignal, Reply } from '../model/rpc.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
-import type { FindRights } from './acl/rights.ts'
+import type { ResolveToken } from './acl/rights.ts'
 import { cacheMeters } from './telemetry/meters.ts'
 
 /** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
@@ -63,13 +63,13 @@ interface Entry {
   expiries: number
   fetchedAt: Instant
   /** When refreshing started to fail; null while it succeeds. */
-  lostAt: Instant | null
-  askedAt: Instant
+  failingSince: Instant | null
+  usedAt: Instant
   fetching: boolean
   failures: number
   /** Called on each response, or with the error on each failure. */
-  waiting: Set<(error?: unknown) => void>
-  gone: AbortController
+  waiters: Set<(error?: unknown) => void>
+  abort: AbortController
 }
 
 export interface AgentCache {
@@ -86,7 +86,7 @@ export interface AgentCache {
 export function makeCache(
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'log'>,
   caller: Pick<Caller, 'call'>,
-  resolveToken: FindRights,
+  resolveToken: ResolveToken,
 ): AgentCache {
   /** Entries are kept in LRU order, oldest first. */
   const reportLimit = limitReporter(host)
@@ -107,28 +107,28 @@ export function makeCache(
         rewoundFrom: 0,
         expiries: 0,
         fetchedAt: 0,
-        lostAt: null,
-        askedAt: 0,
+        failingSince: null,
+        usedAt: 0,
         fetching: false,
         failures: 0,
-        waiting: new Set(),
-        gone: new AbortController(),
+        waiters: new Set(),
+        abort: new AbortController(),
       }
       if (entries.size >= ENTRIES_MAX) reportLimit(ENTRIES, { max: ENTRIES_MAX })
       for (const [oldest, old] of entries) {
         if (entries.size < ENTRIES_MAX) break
-        if (old.waiting.size === 0) drop(oldest, old)
+        if (old.waiters.size === 0) drop(oldest, old)
       }
     }
     entries.delete(key)
     entries.set(key, entry)
-    entry.askedAt = host.now()
+    entry.usedAt = host.now()
     return entry
   }
 
   function drop(key: string, entry: Entry): void {
     entries.delete(key)
-    entry.gone.abort()
+    entry.abort.abort()
   }
 
   function fetch<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry): void {
@@ -142,12 +142,12 @@ export function makeCache(
     const MinQueryIndex = entry.failures > 0 ? 0 : entry.index
     if (refreshed) Object.assign(request, { MinQueryIndex, MaxQueryTime: REFRESH_WAIT_NANOS })
     const expiriesBefore = expiries
-    caller.call(method, request, { signal: entry.gone.signal }).then(
+    caller.call(method, request, { signal: entry.abort.signal }).then(
       (reply) => {
         meters.fetched(method, true)
         entry.fetching = false
         entry.failures = 0
-        entry.lostAt = null
+        entry.failingSince = null
         const index = Math.max(1, (reply as Partial<QueryMeta>).Index ?? 0)
         if (refreshed && (index < entry.index || (index === entry.index && !sameResult(entry.reply, reply)))) {
           entry.rewinds += 1
@@ -165,7 +165,7 @@ export function makeCache(
         meters.fetched(method, false)
         entry.fetching = false
         entry.failures += 1
-        entry.lostAt ??= host.now()
+        entry.failingSince ??= host.now()
         notifyWaiters(entry, error)
         if (entry.reply === undefined || isAclRejection(error)) drop(entry.key, entry)
         else if (refreshed) scheduleRefresh(method, args, entry, backoffMs(entry.failures))
@@ -176,7 +176,7 @@ export function makeCache(
   function scheduleRefresh<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry, inMs: number): void {
     const run = () => {
       if (stopped || entries.get(entry.key) !== entry) return
-      if (entry.waiting.size === 0 && host.now() - entry.askedAt > idleMsMax(entry.reply)) {
+      if (entry.waiters.size === 0 && host.now() - entry.usedAt > idleMsMax(entry.reply)) {
         drop(entry.key, entry)
         meters.expired.add(1)
       } else fetch(method, args, entry)
@@ -186,8 +186,8 @@ export function makeCache(
   }
 
   function notifyWaiters(entry: Entry, error?: unknown): void {
-    const waiting = [...entry.waiting]
-    entry.waiting.clear()
+    const waiting = [...entry.waiters]
+    entry.waiters.clear()
     for (const wake of waiting) wake(error)
   }
 
@@ -202,11 +202,11 @@ export function makeCache(
   }
 
   /** Resolves to true on the next response or false on timeout. Rejects on the next failure. */
-  function waitForUpdate(entry: Entry, until: Instant | null, signal: Gone | undefined): Promise<boolean> {
+  function waitForUpdate(entry: Entry, until: Instant | null, signal: CancelSignal | undefined): Promise<boolean> {
     return new Promise((resolve, reject) => {
       const end = () => {
         cancel?.()
-        entry.waiting.delete(wake)
+        entry.waiters.delete(wake)
         signal?.removeEventListener('abort', onAbort)
       }
       const wake = (error?: unknown) => {
@@ -222,7 +222,7 @@ export function makeCache(
               end()
               resolve(false)
             })
-      entry.waiting.add(wake)
+      entry.waiters.add(wake)
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted) onAbort()
     })
@@ -238,11 +238,11 @@ export function makeCache(
     const refreshed = REFRESHED[method]
     const timeoutMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
     let until = timeoutMs > 0 ? host.now() + timeoutMs : null
-    if (METHOD_NEEDS[method] !== ANYBODY) {
+    if (METHOD_PERMISSIONS[method] !== NO_PERMISSIONS) {
       const found = resolveToken(options.Token ?? '')
       const resolved = found instanceof Promise ? await found : found
       // If the token could not be resolved, keep using its last known rules.
-      if (resolved.token !== undefined) checkRules(key, resolved.can.rules)
+      if (resolved.token !== undefined) checkRules(key, resolved.authorizer.rules)
     }
     for (let first = true; ; first = false) {
       if (stopped) throw new ConsulError('shutting-down')
@@ -251,7 +251,7 @@ export function makeCache(
       const expired = first && !refreshed && entry.expiries !== expiries
       if (entry.reply !== undefined && !expired && isFresh(entry, options, refreshed, first, now)) {
         if (first) meters.hit(method)
-        const since = refreshed ? entry.lostAt : entry.fetchedAt
+        const since = refreshed ? entry.failingSince : entry.fetchedAt
         return { reply: entry.reply as Reply<M>, hit: first, ageMs: since === null ? 0 : now - since }
       }
       if (first) meters.missed(method, (options.MinQueryIndex ?? 0) > 0)
@@ -273,7 +273,7 @@ export function makeCache(
         return { reply: entry.reply as Reply<M>, hit: false, ageMs: 0 }
       }
       // The result changed although its index did not rise: the state was replaced, or the token's permissions were.
-      if (entry.rewinds !== rewinds || entry.gone.signal.aborted) options = { ...options, MinQueryIndex: 0 }
+      if (entry.rewinds !== rewinds || entry.abort.signal.aborted) options = { ...options, MinQueryIndex: 0 }
       if (responded) continue
       // The caller's wait time has expired.
       if (entry.reply === undefined) throw new ConsulError('nothing-cached')
@@ -289,7 +289,7 @@ export function makeCache(
     stop() {
       stopped = true
       for (const entry of entries.values()) {
-        entry.gone.abort()
+        entry.abort.abort()
         notifyWaiters(entry, new ConsulError('shutting-down'))
       }
       entries.clear()

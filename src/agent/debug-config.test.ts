@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { file, load } from './config/build.testing.ts'
-import { WHOLE_FILES, withCertificates } from './config/whole-files.testing.ts'
+import { SAMPLE_FILES, withCertificates } from './config/whole-files.testing.ts'
 import { debugConfig } from './debug-config.ts'
 
 suite('DebugConfig', () => {
@@ -99,7 +99,7 @@ suite('DebugConfig', () => {
   })
 
   test('works for all sample configuration files', () => {
-    for (const { name } of WHOLE_FILES) {
+    for (const { name } of SAMPLE_FILES) {
       const { config } = load({ args: [`-config-file=${name}`], files: withCertificates(name) })
       assert.equal(debugConfig(config, 'id').Datacenter, config.datacenter, name)
     }

@@ -7,14 +7,14 @@ import { formatGoDuration } from '../base/go-duration.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
 import type { PoolConfig, RuntimeConfig } from './config/runtime.ts'
-import { HIDDEN, shownAddress, shownValue } from './config/secrets.ts'
-import { shownCheck, shownService } from './debug-definitions.ts'
-import { saidSettings, shownRate } from './debug-settings.ts'
+import { HIDDEN, redactAddress, redactValue } from './config/secrets.ts'
+import { debugCheck, debugService } from './debug-definitions.ts'
+import { debugRate, rawSettings } from './debug-settings.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 
 export function debugConfig(config: RuntimeConfig, nodeId: string): Record<string, unknown> {
   return {
-    ...saidSettings(config),
+    ...rawSettings(config),
     ...addresses(config),
     ...dnsSettings(config),
     ...gossipSettings(config),
@@ -119,11 +119,11 @@ function poolSettings(pool: 'LAN' | 'WAN', { memberlist, join, allowedCidrs }: P
     [`Gossip${pool}ProbeTimeout`]: duration(memberlist.probeTimeoutMs),
     [`Gossip${pool}RetransmitMult`]: memberlist.retransmitMult,
     [`Gossip${pool}SuspicionMult`]: memberlist.suspicionMult,
-    [`RetryJoin${pool}`]: [...join.retry, ...join.atStart].map(shownAddress),
+    [`RetryJoin${pool}`]: [...join.retry, ...join.atStart].map(redactAddress),
     [`RetryJoinInterval${pool}`]: duration(join.retryIntervalMs),
     [`RetryJoinMaxAttempts${pool}`]: join.attemptsMax,
     [`SerfAllowedCIDRs${pool}`]: allowedCidrs,
-    [`StartJoinAddrs${pool}`]: join.atStart.map(shownAddress),
+    [`StartJoinAddrs${pool}`]: join.atStart.map(redactAddress),
   }
 }
 
@@ -154,7 +154,7 @@ function limits(config: RuntimeConfig): Record<string, unknown> {
     RPCHoldTimeout: duration(config.rpcHoldTimeout),
     RPCMaxBurst: config.rpcMaxBurst,
     RPCMaxConnsPerClient: config.rpcMaxConnsPerClient,
-    RPCRateLimit: shownRate(config.rpcRate),
+    RPCRateLimit: debugRate(config.rpcRate),
     RaftProtocol: config.raftProtocol,
     RaftSnapshotInterval: duration(config.raftSnapshotInterval),
     RaftSnapshotThreshold: config.raftSnapshotThreshold,
@@ -173,7 +173,7 @@ function generalSettings(config: RuntimeConfig): Record<string, unknown> {
     AllowWriteHTTPFrom: http.allowWriteFrom,
     Bootstrap: config.bootstrap,
     BootstrapExpect: config.bootstrapExpect,
-    Checks: config.checks.map(shownCheck),
+    Checks: config.checks.map(debugCheck),
     DataDir: config.dataDir,
     Datacenter: config.datacenter,
     DevMode: config.dev,
@@ -185,7 +185,7 @@ function generalSettings(config: RuntimeConfig): Record<string, unknown> {
     EnableLocalScriptChecks: config.enableLocalScriptChecks,
     EnableRemoteScriptChecks: config.enableScriptChecks,
     HTTPBlockEndpoints: http.blockEndpoints,
-    HTTPResponseHeaders: shownValue(config.httpResponseHeaders),
+    HTTPResponseHeaders: redactValue(config.httpResponseHeaders),
     HTTPUseCache: http.useCache,
     LeaveOnTerm: config.leaveOnTerminate,
     Logging: {
@@ -199,12 +199,12 @@ function generalSettings(config: RuntimeConfig): Record<string, unknown> {
       Name: '',
       SyslogFacility: config.syslogFacility ?? 'LOCAL0',
     },
-    NodeMeta: shownValue(config.nodeMeta),
+    NodeMeta: redactValue(config.nodeMeta),
     NodeName: config.nodeName,
     PidFile: config.pidFile,
     PrimaryDatacenter: config.primaryDatacenter,
     ServerMode: config.server,
-    Services: config.services.map(shownService),
+    Services: config.services.map(debugService),
     SkipLeaveOnInt: config.skipLeaveOnInterrupt,
   }
 }

@@ -10,11 +10,11 @@ import { type Field, type FieldTable, type Values, zeroOf } from '../model/field
 import { SERVICE_SETTINGS } from '../model/service.ts'
 import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from './config/definitions.ts'
-import { HIDDEN, isSecret, shownValue } from './config/secrets.ts'
+import { HIDDEN, isSecret, redactValue } from './config/secrets.ts'
 
 type DebugFields = Record<string, unknown>
 
-export function shownCheck(check: ConfiguredCheck): DebugFields {
+export function debugCheck(check: ConfiguredCheck): DebugFields {
   const { id, name, notes, status, serviceId, run } = check
   return {
     ...runFields(run),
@@ -29,14 +29,14 @@ export function shownCheck(check: ConfiguredCheck): DebugFields {
 }
 
 function runFields(run: CheckRun): DebugFields {
-  return { ...debugFields(checkRun.fields, run), HTTP: shownValue(run.HTTP), Header: shownValue(run.Header ?? {}) }
+  return { ...debugFields(checkRun.fields, run), HTTP: redactValue(run.HTTP), Header: redactValue(run.Header ?? {}) }
 }
 
 /** Every field of a table, including the empty ones. Strings whose name suggests a secret are redacted. */
 function debugFields<F extends FieldTable>(fields: F, values: Values<F>): DebugFields {
   const entries = Object.entries(fields).map(([name, field]) => {
     const value = debugValue(field, (values as DebugFields)[name])
-    return [name, isSecret(name) ? shownValue(value, name) : value]
+    return [name, isSecret(name) ? redactValue(value, name) : value]
   })
   return Object.fromEntries(entries)
 }
@@ -61,7 +61,7 @@ function debugServiceCheck({ id, name, notes, status, run }: CheckDefinition): D
   return { ...runFields(run), CheckID: id, Name: name, Notes: notes, ProxyGRPC: '', ProxyHTTP: '', Status: status }
 }
 
-export function shownService({ service, checks, sidecar }: ServiceDefinition): DebugFields {
+export function debugService({ service, checks, sidecar }: ServiceDefinition): DebugFields {
   const { Proxy: proxy, Connect, Kind } = service
   return {
     ...debugFields(omit(SERVICE_SETTINGS, 'Service'), service),
@@ -71,14 +71,14 @@ export function shownService({ service, checks, sidecar }: ServiceDefinition): D
         ? {
             Native: Connect.Native,
             PeerMeta: null,
-            SidecarService: sidecar === undefined ? null : shownService(sidecar),
+            SidecarService: sidecar === undefined ? null : debugService(sidecar),
           }
         : null,
     EnterpriseMeta: {},
     ID: service.ID === service.Service ? '' : service.ID,
-    Meta: shownValue(service.Meta ?? {}),
+    Meta: redactValue(service.Meta ?? {}),
     Name: service.Service,
-    Proxy: Kind === '' ? null : shownValue(proxy),
+    Proxy: Kind === '' ? null : redactValue(proxy),
     Token: HIDDEN,
   }
 }

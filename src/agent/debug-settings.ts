@@ -8,14 +8,14 @@ import { NANOS_PER_MS } from '../base/units.ts'
 import { settingAt } from './config/decode.ts'
 import { makeReader, type Reader } from './config/reader.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { HIDDEN, shownValue } from './config/secrets.ts'
+import { HIDDEN, redactValue } from './config/secrets.ts'
 import { BUILD_DATE } from './version.ts'
 
 type DebugFields = Record<string, unknown>
 
-export function saidSettings(config: RuntimeConfig): DebugFields {
+export function rawSettings(config: RuntimeConfig): DebugFields {
   // Invalid values were already rejected when the configuration was loaded.
-  const read = makeReader(config.said, [])
+  const read = makeReader(config.settings, [])
   return {
     ...aclSettings(config, read),
     ...clusterSettings(config, read),
@@ -26,12 +26,12 @@ export function saidSettings(config: RuntimeConfig): DebugFields {
   }
 }
 
-const text = (read: Reader, key: string) => read.text(key) ?? ''
-const flag = (read: Reader, key: string, otherwise = false) => read.flag(key) ?? otherwise
+const text = (read: Reader, key: string) => read.string(key) ?? ''
+const flag = (read: Reader, key: string, otherwise = false) => read.boolean(key) ?? otherwise
 const time = (read: Reader, key: string) => formatGoDuration(read.duration(key))
 const ms = (milliseconds: number) => formatGoDuration(milliseconds * NANOS_PER_MS)
 /** JSON has no infinity; Go reports the largest float instead. */
-export const shownRate = (perSecond: number) => (Number.isFinite(perSecond) ? perSecond : Number.MAX_VALUE)
+export const debugRate = (perSecond: number) => (Number.isFinite(perSecond) ? perSecond : Number.MAX_VALUE)
 
 function aclSettings(config: RuntimeConfig, read: Reader): DebugFields {
   const enabled = flag(read, 'acl.enabled')
@@ -69,10 +69,10 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
   return {
     AutoConfig: autoConfig(config, read),
     Cache: {
-      EntryFetchMaxBurst: read.said('cache.entry_fetch_max_burst') ? read.whole('cache.entry_fetch_max_burst') : 2,
-      EntryFetchRate: read.said('cache.entry_fetch_rate')
-        ? read.whole('cache.entry_fetch_rate')
-        : shownRate(Number.POSITIVE_INFINITY),
+      EntryFetchMaxBurst: read.isSet('cache.entry_fetch_max_burst') ? read.integer('cache.entry_fetch_max_burst') : 2,
+      EntryFetchRate: read.isSet('cache.entry_fetch_rate')
+        ? read.integer('cache.entry_fetch_rate')
+        : debugRate(Number.POSITIVE_INFINITY),
       Logger: null,
     },
     Cloud: {
@@ -87,21 +87,21 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
       ScadaAddress: text(read, 'cloud.scada_address'),
       TLSConfig: null,
     },
-    ConfigEntryBootstrap: shownValue(config.bootstrapEntries),
-    ConnectCAConfig: shownValue(connect.caConfig),
+    ConfigEntryBootstrap: redactValue(config.bootstrapEntries),
+    ConnectCAConfig: redactValue(connect.caConfig),
     ConnectCAProvider: text(read, 'connect.ca_provider'),
     ConnectEnabled: connect.enabled,
     ConnectMeshGatewayWANFederationEnabled: flag(read, 'connect.enable_mesh_gateway_wan_federation'),
     DisableAnonymousSignature: flag(read, 'disable_anonymous_signature'),
     DisableUpdateCheck: flag(read, 'disable_update_check'),
     Experiments: read.list('experiments'),
-    ExposeMaxPort: read.whole('ports.expose_max_port'),
-    ExposeMinPort: read.whole('ports.expose_min_port'),
+    ExposeMaxPort: read.integer('ports.expose_max_port'),
+    ExposeMinPort: read.integer('ports.expose_min_port'),
     GRPCKeepaliveInterval: time(read, 'performance.grpc_keepalive_interval'),
     GRPCKeepaliveTimeout: time(read, 'performance.grpc_keepalive_timeout'),
-    HTTPMaxHeaderBytes: read.whole('http_config.max_header_bytes'),
+    HTTPMaxHeaderBytes: read.integer('http_config.max_header_bytes'),
     HTTPSHandshakeTimeout: time(read, 'limits.https_handshake_timeout'),
-    Locality: read.said('locality')
+    Locality: read.isSet('locality')
       ? { Region: text(read, 'locality.region'), Zone: text(read, 'locality.zone') }
       : null,
     PeeringEnabled: flag(read, 'peering.enabled'),
@@ -110,7 +110,7 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
     ReconnectTimeoutLAN: time(read, 'reconnect_timeout'),
     ReconnectTimeoutWAN: time(read, 'reconnect_timeout_wan'),
     RPCConfig: { EnableStreaming: flag(read, 'rpc.enable_streaming', config.server) },
-    RPCProtocol: read.whole('protocol'),
+    RPCProtocol: read.integer('protocol'),
     RaftLogStoreConfig: {
       Backend: text(read, 'raft_logstore.backend'),
       BoltDB: { NoFreelistSync: flag(read, 'raft_logstore.boltdb.no_freelist_sync') },
@@ -119,17 +119,17 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
         Enabled: flag(read, 'raft_logstore.verification.enabled'),
         Interval: time(read, 'raft_logstore.verification.interval'),
       },
-      WAL: { SegmentSize: read.whole('raft_logstore.wal.segment_size_mb') * 1024 * 1024 },
+      WAL: { SegmentSize: read.integer('raft_logstore.wal.segment_size_mb') * 1024 * 1024 },
     },
     ReadReplica: flag(read, 'read_replica'),
     Reporting: { License: { Enabled: flag(read, 'reporting.license.enabled') } },
     RequestLimitsMode: ['disabled', 'permissive', 'enforcing'].indexOf(requestLimits.mode),
-    RequestLimitsReadRate: shownRate(requestLimits.readRate),
-    RequestLimitsWriteRate: shownRate(requestLimits.writeRate),
+    RequestLimitsReadRate: debugRate(requestLimits.readRate),
+    RequestLimitsWriteRate: debugRate(requestLimits.writeRate),
     SegmentName: text(read, 'segment'),
     UseStreamingBackend: flag(read, 'use_streaming_backend', true),
-    Watches: shownValue(config.watches),
-    XDSUpdateRateLimit: read.whole('xds.update_max_per_second'),
+    Watches: redactValue(config.watches),
+    XDSUpdateRateLimit: read.integer('xds.update_max_per_second'),
   }
 }
 
@@ -160,9 +160,9 @@ function constants({ dev, raftMultiplier }: RuntimeConfig): DebugFields {
   }
 }
 
-function autoConfig({ said }: RuntimeConfig, read: Reader): DebugFields {
+function autoConfig({ settings }: RuntimeConfig, read: Reader): DebugFields {
   const at = (key: string) => `auto_config.${key}`
-  const given = (key: string) => settingAt(said, at(`authorization.static.${key}`)) ?? null
+  const given = (key: string) => settingAt(settings, at(`authorization.static.${key}`)) ?? null
   return {
     Authorizer: {
       AllowReuse: flag(read, at('authorization.static.allow_reuse')),
@@ -208,7 +208,7 @@ function tlsSettings(config: RuntimeConfig, read: Reader): DebugFields {
   const block = (name: 'grpc' | 'https' | 'internal_rpc') => {
     const key = (field: string) => {
       const own = `tls.${name}.${field}`
-      return read.said(own) ? own : `tls.defaults.${field}`
+      return read.isSet(own) ? own : `tls.defaults.${field}`
     }
     const hostname = flag(read, `tls.${name}.verify_server_hostname`)
     return {
@@ -292,8 +292,8 @@ function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): DebugField
   }
 }
 
-function ui({ said, ui }: RuntimeConfig, read: Reader): DebugFields {
-  const headers = (settingAt(said, 'ui_config.metrics_proxy.add_headers') ?? []) as { name?: string }[]
+function ui({ settings, ui }: RuntimeConfig, read: Reader): DebugFields {
+  const headers = (settingAt(settings, 'ui_config.metrics_proxy.add_headers') ?? []) as { name?: string }[]
   const path = text(read, 'ui_config.content_path').replace(/^\/+|\/+$/g, '')
   return {
     ContentPath: path === '' ? '/ui/' : `/${path}/`,

@@ -12,12 +12,12 @@ import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from './version.ts'
 
 export type Sections = Record<string, Record<string, string>>
 
-export interface Facts {
+export interface AgentInfo {
   config: RuntimeConfig
   /** The configuration as of the last reload. */
-  told: RuntimeConfig
+  reloadedConfig: RuntimeConfig
   nodeId: string
-  role: RoleFacts
+  role: RoleInfo
   members: { lan: Member[]; wan: Member[] }
   /** Statistics of each gossip pool. */
   serf: { lan: Record<string, string>; wan: Record<string, string> }
@@ -30,7 +30,7 @@ export interface Facts {
 }
 
 /** Information specific to servers or to client agents. */
-export type RoleFacts = { kind: 'server'; raft: RaftStatus; datacenters: number } | { kind: 'client'; servers: number }
+export type RoleInfo = { kind: 'server'; raft: RaftStatus; datacenters: number } | { kind: 'client'; servers: number }
 
 const accessControl = ({ acl }: RuntimeConfig) => (acl.enabled ? 'enabled' : 'disabled')
 
@@ -44,7 +44,7 @@ function describeServers(configuration: Configuration): string {
   return `[${servers.join(' ')}]`
 }
 
-export function infoSections(info: Facts): Sections {
+export function infoSections(info: AgentInfo): Sections {
   const { config, role, local, runtime, serf } = info
   return {
     agent: {
@@ -69,7 +69,7 @@ export function infoSections(info: Facts): Sections {
   }
 }
 
-function serverSection(config: RuntimeConfig, role: Extract<RoleFacts, { kind: 'server' }>): Record<string, string> {
+function serverSection(config: RuntimeConfig, role: Extract<RoleInfo, { kind: 'server' }>): Record<string, string> {
   const { raft, datacenters } = role
   return {
     acl: accessControl(config),
@@ -105,8 +105,8 @@ function raftSection(raft: RaftStatus): Record<string, string> {
 }
 
 /** The body of `/v1/agent/self`. */
-export function describeSelf(info: Facts): Record<string, unknown> {
-  const { config, told, nodeId, coordinate } = info
+export function describeSelf(info: AgentInfo): Record<string, unknown> {
+  const { config, reloadedConfig, nodeId, coordinate } = info
   return {
     Config: {
       Datacenter: config.datacenter,
@@ -118,7 +118,7 @@ export function describeSelf(info: Facts): Record<string, unknown> {
       Version: CONSUL_API_VERSION,
       BuildDate: BUILD_DATE,
     },
-    DebugConfig: debugConfig(told, nodeId),
+    DebugConfig: debugConfig(reloadedConfig, nodeId),
     Coord: config.gossip.coordinates ? coordinate : null,
     Member: info.members.lan.find(({ Name }) => Name === config.nodeName),
     Stats: infoSections(info),

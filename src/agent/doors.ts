@@ -2,13 +2,13 @@
  * Opens the agent's HTTP, HTTPS and DNS listeners on every client address. The handlers are in serve/, and work the
  * same on servers and client agents.
  */
-import type { Ends } from '../base/ends.ts'
+import type { Disposables } from '../base/ends.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { messageOf } from '../base/message-of.ts'
 import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
 import type { Address, Host, HttpHandler, HttpLimits, HttpRequest, Listener, StreamLimits } from '../host/host.ts'
-import { bound } from '../host/net/bound.ts'
+import { withListenError } from '../host/net/bound.ts'
 import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
 import type { Backend } from '../serve/backend.ts'
 import { type DnsOptions, makeDns } from '../serve/dns.ts'
@@ -29,7 +29,7 @@ const DNS_CONNECTIONS: Limit = {
 
 type Dns = ReturnType<typeof makeDns>
 
-export interface HttpDoors {
+export interface HttpListeners {
   http: Listener[]
   https: Listener[]
 }
@@ -39,9 +39,9 @@ export async function openHttp(
   host: Host,
   backend: Backend,
   tls: Pick<AgentTls, 'https'>,
-  ends: Ends,
+  ends: Disposables,
   onReload: OnReload,
-): Promise<HttpDoors> {
+): Promise<HttpListeners> {
   const options = {
     kvMaxValueSize: config.kvMaxValueSize,
     txnMaxReqLen: config.txnMaxReqLen,
@@ -82,7 +82,7 @@ export async function openHttp(
     const path = socketPath(address)
     const network = path === undefined ? 'tcp' : 'unix'
     const at = { host: address, port: path === undefined ? port : 0 }
-    const listener = await bound(network, at, host.http(at, bodyBytesMax(options), handle, own))
+    const listener = await withListenError(network, at, host.http(at, bodyBytesMax(options), handle, own))
     const logFields = { address: path ?? joinHostPort(listener.address.host, listener.address.port), network }
     ends.defer(() => {
       host.log.info('Stopping server', { protocol, ...logFields })
@@ -93,7 +93,7 @@ export async function openHttp(
   }
 
   const { ports, addresses } = config
-  const listeners: HttpDoors = { http: [], https: [] }
+  const listeners: HttpListeners = { http: [], https: [] }
   if (ports.http >= 0) for (const at of addresses.http) listeners.http.push(await open('HTTP', at, ports.http, limits))
   if (ports.https < 0) return listeners
   for (const at of addresses.https) listeners.https.push(await open('HTTPS', at, ports.https, secured))
@@ -142,17 +142,17 @@ export async function openDns(
   config: RuntimeConfig,
   host: Host,
   backend: Backend,
-  ends: Ends,
+  ends: Disposables,
   onReload: OnReload,
 ): Promise<Listener[]> {
   if (config.ports.dns < 0) return []
   const reportLimit = limitReporter(host)
   const recursors = makeRecursors(host, reportLimit)
-  await recursors.take(config.dns)
+  await recursors.configure(config.dns)
   const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
   onReload(async (fresh) => {
     Object.assign(options, dnsOptionsOf({ ...config, ...fresh }, backend))
-    await recursors.take(fresh.dns).catch((error: unknown) => {
+    await recursors.configure(fresh.dns).catch((error: unknown) => {
       host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
     })
   })
@@ -192,10 +192,10 @@ async function openUdpAndTcp(
       if (answer instanceof Promise) answer.then((late) => late && port.send(late, from))
       else if (answer !== undefined) port.send(answer, from)
     })
-    const udp = await bound('udp', at, opening)
+    const udp = await withListenError('udp', at, opening)
     try {
       const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host), limits)
-      return { udp, tcp: await bound('tcp', udp.address, messages) }
+      return { udp, tcp: await withListenError('tcp', udp.address, messages) }
     } catch (error) {
       await udp.close()
       if (at.port !== 0 || tries === FREE_PORT_TRIES) throw error

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
-import { type LaterVersionsParts, watchLaterVersions } from './later-versions.ts'
+import { type LaterVersionsDeps, watchLaterVersions } from './later-versions.ts'
 import { UnreadableEntry } from './raft/apply.ts'
 
 function member(name: string, build: string): SerfMember {
@@ -35,7 +35,7 @@ test('warns when a newer server joins, and logs advice while stalled on an unkno
       onMember: (_pool: string, run: typeof onMember) => {
         onMember = run
       },
-      showBuild: (behind: string | null) => void builds.push(behind),
+      setBuildSuffix: (behind: string | null) => void builds.push(behind),
     },
     replica: {
       stalled: () => undefined,
@@ -44,7 +44,7 @@ test('warns when a newer server joins, and logs advice while stalled on an unkno
       },
     },
     log: { warn: record, error: record, info: record } as unknown as Log,
-  } as unknown as LaterVersionsParts)
+  } as unknown as LaterVersionsDeps)
   assert.deepEqual(lines, [])
 
   onMember('join', member('later', '1.18.2:abcdef01'))

@@ -18,15 +18,15 @@ const REMIND_MS: Millis = 60_000
 /** Suffix of the version in `consul members`. */
 export const STALLED = 'stalled'
 
-export interface LaterVersionsParts {
+export interface LaterVersionsDeps {
   host: Pick<Host, 'now' | 'wake'>
-  pools: Pick<Pools, 'lanMembers' | 'onMember' | 'showBuild'>
+  pools: Pick<Pools, 'lanMembers' | 'onMember' | 'setBuildSuffix'>
   replica: Pick<Replica, 'stalled' | 'onStalled'>
   log: Log
 }
 
 /** @returns a function that stops watching */
-export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsParts): () => void {
+export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsDeps): () => void {
   /** The version last warned about, by server name. */
   const warned = new Map<string, string>()
   let cancel: Cancel = () => {}
@@ -51,7 +51,7 @@ export function watchLaterVersions({ host, pools, replica, log }: LaterVersionsP
   function stalled(entry: UnreadableEntry | undefined): void {
     cancel()
     cancel = () => {}
-    pools.showBuild(entry === undefined ? null : STALLED)
+    pools.setBuildSuffix(entry === undefined ? null : STALLED)
     if (entry === undefined) log.info('resumed applying the Raft log')
     else remind(entry)
   }

@@ -1,19 +1,19 @@
 /** Test setup for leaf certificates: a fake CA that signs immediately, and a manual clock. */
-import { Agenda } from '../base/agenda.ts'
+import { TimerQueue } from '../base/agenda.ts'
 import { seededRandom } from '../base/random.ts'
-import type { Certifier } from '../host/x509/certifier.ts'
+import type { CertSigner } from '../host/x509/certifier.ts'
 import { ConsulError } from '../model/errors.ts'
-import type { Gone } from '../model/rpc.ts'
+import type { CancelSignal } from '../model/rpc.ts'
 import { timeOf } from '../model/time.ts'
-import type { LeafWish } from '../serve/backend.ts'
-import { makeLeaves } from './leaves.ts'
+import type { LeafRequest } from '../serve/backend.ts'
+import { makeLeafCerts } from './leaves.ts'
 
 const HOUR_MS = 3_600_000
 export const LIFE_MS = 72 * HOUR_MS
 
-export function stage() {
+export function setUpLeafCerts() {
   let now = 0
-  const timers = new Agenda<() => unknown>()
+  const timers = new TimerQueue<() => unknown>()
   const signed: string[] = []
   let root = { id: 'first', index: 5 }
   let limited = false
@@ -24,7 +24,7 @@ export function stage() {
     ...{ Index: root.index, KnownLeader: true, LastContact: 0, ActiveRootID: root.id, TrustDomain: 'x.consul' },
     Roots: [{ ID: root.id, Active: true, SigningKeyID: root.id }],
   })
-  const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: Gone }) => {
+  const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: CancelSignal }) => {
     if (args.MinQueryIndex >= root.index) {
       await new Promise<void>((done) => {
         watchers.add(done)
@@ -50,11 +50,11 @@ export function stage() {
     random: seededRandom(1),
   }
   const cache = { get: cached as never }
-  const leaves = makeLeaves({
+  const leaves = makeLeafCerts({
     ...{ datacenter: 'dc1', host, cache },
     certifier: {
-      make: async (task: keyof typeof tasks, options: never) => tasks[task](options),
-    } as unknown as Certifier,
+      run: async (task: keyof typeof tasks, options: never) => tasks[task](options),
+    } as unknown as CertSigner,
     caller: {
       async call(_: string, { CSR, Token }: { CSR: string; Token: string }) {
         if (unreachable) throw new ConsulError('no-servers')
@@ -70,13 +70,13 @@ export function stage() {
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
     ...{ leaves, host, cache, signed, tokens },
-    get: (more: Partial<LeafWish> = {}) =>
+    get: (more: Partial<LeafRequest> = {}) =>
       leaves.get({ service: 'web', names: [], token: '', index: 0, waitMs: 0, ...more }),
     /** Makes the servers unreachable, or reachable again. */
-    lose(wanted: boolean) {
+    setUnreachable(wanted: boolean) {
       unreachable = wanted
     },
-    limit(wanted: boolean) {
+    setRateLimited(wanted: boolean) {
       limited = wanted
     },
     async rotate() {
@@ -84,7 +84,7 @@ export function stage() {
       for (const notify of watchers) notify()
       await settle()
     },
-    async turn(ms: number) {
+    async advance(ms: number) {
       const until = now + ms
       for (let at = timers.next(); at !== undefined && at <= until; at = timers.next()) {
         now = Math.max(now, at)

@@ -8,11 +8,11 @@ import { NANOS_PER_MS } from '../base/units.ts'
 import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
 import type { Host } from '../host/host.ts'
 import type { AlternativeName } from '../host/x509/certificate.ts'
-import type { Certifier } from '../host/x509/certifier.ts'
+import type { CertSigner } from '../host/x509/certifier.ts'
 import type { IndexedCaRoots, IssuedCert } from '../model/connect-ca.ts'
 import { ConsulError } from '../model/errors.ts'
-import type { Caller, Gone } from '../model/rpc.ts'
-import type { LeafWish } from '../serve/backend.ts'
+import type { Caller, CancelSignal } from '../model/rpc.ts'
+import type { LeafRequest } from '../serve/backend.ts'
 import type { AgentCache } from './cache.ts'
 
 /** Renewals after a root rotation are spread over this window, so that the servers are not overloaded. */
@@ -34,58 +34,58 @@ interface Entry {
   renewAt: WallMs
   /** When to renew because of a root rotation. */
   rotateAt: WallMs | undefined
-  askedAt: Instant
+  usedAt: Instant
   renewing: Promise<void> | undefined
 }
 
-export interface Leaves {
+export interface LeafCerts {
   /** Returns the certificate. Blocks for up to `request.waitMs` until its index exceeds `request.index`. */
-  get(request: LeafWish, callerSignal?: Gone): Promise<{ issued: IssuedCert; hit: boolean }>
+  get(request: LeafRequest, callerSignal?: CancelSignal): Promise<{ issued: IssuedCert; hit: boolean }>
   /** Seeds the cache with a certificate and key that were obtained elsewhere. */
-  put(request: LeafWish, issued: IssuedCert): Promise<void>
+  put(request: LeafRequest, issued: IssuedCert): Promise<void>
   stop(): void
 }
 
-export interface LeavesParts {
+export interface LeafCertsDeps {
   datacenter: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
   caller: Pick<Caller, 'call'>
   cache: Pick<AgentCache, 'get'>
-  certifier: Certifier
+  certifier: CertSigner
 }
 
-export function makeLeaves({ datacenter, host, caller, cache, certifier }: LeavesParts): Leaves {
+export function makeLeafCerts({ datacenter, host, caller, cache, certifier }: LeafCertsDeps): LeafCerts {
   const entries = new Map<string, Entry>()
   const ended = new AbortController()
 
-  function touch(request: LeafWish): Entry {
+  function touch(request: LeafRequest): Entry {
     const key = JSON.stringify([request.service, request.agent, request.names, request.token])
     const entry = entries.get(key) ?? {
       issued: undefined,
       signerId: '',
       renewAt: 0,
       rotateAt: undefined,
-      askedAt: 0,
+      usedAt: 0,
       renewing: undefined,
     }
     const now = host.now()
     entries.delete(key)
-    for (const [oldest, { askedAt }] of entries) {
-      if (entries.size < ENTRIES_MAX && now - askedAt < IDLE_MS_MAX) break
+    for (const [oldest, { usedAt }] of entries) {
+      if (entries.size < ENTRIES_MAX && now - usedAt < IDLE_MS_MAX) break
       entries.delete(oldest)
     }
     entries.set(key, entry)
-    entry.askedAt = now
+    entry.usedAt = now
     return entry
   }
 
-  async function roots(after = 0, waitMs = WAIT_MS, signal?: Gone): Promise<IndexedCaRoots> {
+  async function roots(after = 0, waitMs = WAIT_MS, signal?: CancelSignal): Promise<IndexedCaRoots> {
     const blocking = { MinQueryIndex: after, MaxQueryTime: waitMs * NANOS_PER_MS }
     const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: datacenter, ...blocking }, { signal })
     return reply
   }
 
-  function renew(entry: Entry, request: LeafWish): Promise<void> {
+  function renew(entry: Entry, request: LeafRequest): Promise<void> {
     entry.renewing ??= issue(entry, request).finally(() => {
       entry.renewing = undefined
     })
@@ -93,7 +93,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
   }
 
   async function store(entry: Entry, issued: IssuedCert): Promise<void> {
-    const { signerId, notBefore, notAfter } = await certifier.make('factsOf', issued.CertPEM)
+    const { signerId, notBefore, notAfter } = await certifier.run('factsOf', issued.CertPEM)
     entry.issued = issued
     entry.signerId = signerId
     entry.rotateAt = undefined
@@ -101,7 +101,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
       notBefore + (notAfter - notBefore) * (RENEWED_FROM + (RENEWED_BY - RENEWED_FROM) * host.random.float())
   }
 
-  async function issue(entry: Entry, request: LeafWish): Promise<void> {
+  async function issue(entry: Entry, request: LeafRequest): Promise<void> {
     const { TrustDomain: domain } = await roots()
     const at = { host: domain, partition: 'default', datacenter }
     const id: MeshId =
@@ -109,7 +109,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
         ? { kind: 'service', ...at, namespace: 'default', service: request.service }
         : { kind: 'agent', ...at, agent: request.agent }
     const names: AlternativeName[] = [...request.names, { type: 'url', value: meshIdText(id) }]
-    const csr = await certifier.make('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
+    const csr = await certifier.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
     try {
       const signed = await caller.call('ConnectCA.Sign', {
         Datacenter: datacenter,
@@ -140,7 +140,7 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
   }
 
   /** Resolves after the delay or when the signal aborts. */
-  function sleep(ms: Millis, signal: Gone): Promise<void> {
+  function sleep(ms: Millis, signal: CancelSignal): Promise<void> {
     return new Promise((done) => {
       const end = () => {
         cancel()
@@ -154,7 +154,11 @@ export function makeLeaves({ datacenter, host, caller, cache, certifier }: Leave
   }
 
   /** Waits until the CA roots change, the timeout expires or the caller cancels. */
-  async function waitForRootChange(known: IndexedCaRoots, ms: Millis, callerSignal: Gone | undefined): Promise<void> {
+  async function waitForRootChange(
+    known: IndexedCaRoots,
+    ms: Millis,
+    callerSignal: CancelSignal | undefined,
+  ): Promise<void> {
     if (callerSignal?.aborted) return
     const done = new AbortController()
     const end = () => done.abort()

@@ -3,25 +3,25 @@
  * the listeners use. server.ts and client.ts supply what differs, such as RPC dispatch and leaving.
  */
 import { arch, cpus, platform } from 'node:os'
-import { type Ends, stop } from '../base/ends.ts'
+import { type Disposables, stop } from '../base/ends.ts'
 import type { Registry } from '../base/metrics.ts'
 import type { Disk, Host } from '../host/host.ts'
 import { hostInfo } from '../host/process/info.ts'
-import type { Certifier } from '../host/x509/certifier.ts'
+import type { CertSigner } from '../host/x509/certifier.ts'
 import type { Caller } from '../model/rpc.ts'
 import type { SnapshotCaller } from '../model/snapshot.ts'
 import type { Backend } from '../serve/backend.ts'
-import { accessorOf, authorizeBy, type FindRights } from './acl/rights.ts'
+import { accessorOf, authorizeWith, type ResolveToken } from './acl/rights.ts'
 import type { AgentTokens } from './acl/tokens.ts'
-import type { Introduction } from './automatic/introduce.ts'
+import type { Bootstrap } from './automatic/introduce.ts'
 import { type AgentCache, makeCache } from './cache.ts'
 import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
-import { describeSelf, type Facts, infoSections, type RoleFacts } from './describe.ts'
+import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './describe.ts'
 import { sendCoordinates } from './gossip/coordinates.ts'
 import type { Pools } from './gossip/pools.ts'
-import { keepUserEvents } from './gossip/user-events.ts'
-import { type Leaves, makeLeaves } from './leaves.ts'
+import { makeUserEvents } from './gossip/user-events.ts'
+import { type LeafCerts, makeLeafCerts } from './leaves.ts'
 import { type RunningLocal, runLocal } from './services/local.ts'
 import { makeRemoteExec } from './services/remote-exec.ts'
 import { checksHost } from './tls/checks.ts'
@@ -29,7 +29,7 @@ import type { AgentTls } from './tls/tls.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 
 /** Dependencies for starting a server or client agent. */
-export interface NodeParts {
+export interface NodeDeps {
   config: RuntimeConfig
   nodeId: string
   host: Host
@@ -38,16 +38,16 @@ export interface NodeParts {
   tokens: AgentTokens
   tls: AgentTls
   /** Generates keys and certificates. */
-  certifier: Certifier
+  signer: CertSigner
   /** Shuts the agent down, for example after a `leave` over HTTP. */
   stopAgent(failure?: Error): void
   reloads: Reloads
   /** Set on a client agent that gets its certificate from the servers. */
-  introduction?: Introduction
+  introduction?: Bootstrap
   /** The registry behind `host.metrics`. */
-  measured: Registry
+  registry: Registry
   /** Each component registers its cleanup here as soon as it has started. */
-  ends: Ends
+  disposables: Disposables
 }
 
 /** A running server or client agent. */
@@ -59,37 +59,37 @@ export interface RunningNode {
   joinAtStart(): Promise<void>
   leave(): Promise<void>
   /** Rejects new requests and ends blocking queries. In-flight writes continue. */
-  turnAway(): void
+  rejectRequests(): void
 }
 
-export interface CommonParts extends NodeParts {
+export interface CommonDeps extends NodeDeps {
   pools: Pools
   /** Sends RPCs to the cluster. */
   caller: Caller
   snapshot: SnapshotCaller
   /** Resolves callers' ACL tokens. */
-  rights: FindRights
+  resolveToken: ResolveToken
   /** Information specific to the agent's role. */
-  facts(): RoleFacts
+  roleInfo(): RoleInfo
   leave(): Promise<void>
 }
 
 export interface Common {
   backend: Backend
   cache: AgentCache
-  leaves: Leaves
+  leafCerts: LeafCerts
   local: RunningLocal
   /** Ends blocking queries on the cache and on local state. */
-  turnAway(): void
+  rejectRequests(): void
 }
 
-export async function runCommon(deps: CommonParts): Promise<Common> {
-  const { config, nodeId, host, disk, tokens, pools, caller, rights, certifier, ends } = deps
+export async function runCommon(deps: CommonDeps): Promise<Common> {
+  const { config, nodeId, host, disk, tokens, pools, caller, resolveToken, signer, disposables } = deps
   const members = () => pools.lanMembers().length
   const stopping = new AbortController()
   const local = await runLocal({
     stopping: stopping.signal,
-    ...{ config, nodeId, disk, dispatch: caller, members, tokens, rights, ends },
+    ...{ config, nodeId, disk, dispatch: caller, members, tokens, resolveToken, disposables },
     host: checksHost(host, config.tls, deps.tls, deps.reloads.onReload),
     version: CONSUL_API_VERSION,
   })
@@ -97,13 +97,13 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
   deps.reloads.onReload((fresh) => local.reload(fresh))
-  const exec = ends.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
-  const events = ends.adopt(keepUserEvents({ config, host, caller, services: local.self.services, exec }), stop)
+  const exec = disposables.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
+  const events = disposables.adopt(makeUserEvents({ config, host, caller, services: local.self.services, exec }), stop)
   pools.onUserEvent(events.receive)
   if (config.gossip.coordinates) {
     const { datacenter, nodeName } = config
     const { lanMembers: members, coordinate } = pools
-    ends.defer(
+    disposables.defer(
       sendCoordinates({
         host,
         datacenter,
@@ -111,7 +111,7 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
         members,
         coordinate,
         token: tokens.forAgent,
-        accessor: (token) => accessorOf(rights, token),
+        accessor: (token) => accessorOf(resolveToken, token),
         call: caller.call,
         log: host.log,
       }),
@@ -122,11 +122,11 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
   deps.reloads.onReread((fresh) => {
     reloadedConfig = { ...fresh, ports: config.ports }
   })
-  const facts = (): Facts => ({
+  const facts = (): AgentInfo => ({
     config,
-    told: reloadedConfig,
+    reloadedConfig,
     nodeId,
-    role: deps.facts(),
+    role: deps.roleInfo(),
     members: { lan: pools.members('lan'), wan: pools.members('wan') },
     serf: { lan: pools.stats('lan'), wan: pools.stats('wan') },
     coordinate: pools.coordinate(),
@@ -135,12 +135,15 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
     runtime: { arch: goArch(arch()), os: platform(), cpus: cpus().length, version: `node ${process.version}` },
   })
 
-  const cache = ends.adopt(makeCache(host, caller, rights), stop)
-  const leaves = ends.adopt(makeLeaves({ datacenter: config.datacenter, host, caller, cache, certifier }), stop)
+  const cache = disposables.adopt(makeCache(host, caller, resolveToken), stop)
+  const leafCerts = disposables.adopt(
+    makeLeafCerts({ datacenter: config.datacenter, host, caller, cache, certifier: signer }),
+    stop,
+  )
   const calls = host.metrics.counter('client.rpc')
   const backend: Backend = {
     cached: (method, args, context) => cache.get(method, args, context),
-    leaf: (request, context) => leaves.get(request, context?.signal),
+    leaf: (request, context) => leafCerts.get(request, context?.signal),
     call(method, args, context) {
       calls.add(1)
       return caller.call(method, args, context)
@@ -181,17 +184,17 @@ export async function runCommon(deps: CommonParts): Promise<Common> {
     soon: (run) => host.soon(run),
     random: host.random,
     log: host.log,
-    measured: deps.measured,
+    registry: deps.registry,
     ...(host.profiler === undefined ? {} : { profiler: host.profiler }),
-    authorize: authorizeBy(rights),
-    resolveToken: rights,
+    authorize: authorizeWith(resolveToken),
+    resolveToken,
     tokens,
   }
-  const turnAway = () => {
+  const rejectRequests = () => {
     cache.stop()
     stopping.abort()
   }
-  return { backend, cache, leaves, local, turnAway }
+  return { backend, cache, leafCerts, local, rejectRequests }
 }
 
 /** Go's architecture names, which tools expect in `consul info`. */

@@ -35,7 +35,7 @@ async function forward(
       return encodeMessage({ ...QUESTION, flags: FLAG.response | answer })
     },
   })
-  await recursors.take({ recursors: servers, recursorTimeout: 250, recursorStrategy })
+  await recursors.configure({ recursors: servers, recursorTimeout: 250, recursorStrategy })
   return { queried, answer: await recursors.forward(encodeMessage(QUESTION), 'udp') }
 }
 

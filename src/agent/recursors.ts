@@ -33,7 +33,7 @@ export interface Recursors {
    * Replaces the recursors.
    * @throws Error for an invalid address, in which case the previous ones are kept
    */
-  take(config: RecursorConfig): Promise<void>
+  configure(config: RecursorConfig): Promise<void>
 }
 
 export function makeRecursors(
@@ -78,7 +78,7 @@ export function makeRecursors(
 
   return {
     forward,
-    async take({ recursors, recursorStrategy, recursorTimeout }) {
+    async configure({ recursors, recursorStrategy, recursorTimeout }) {
       servers = await Promise.all(recursors.map((text) => recursorAddress(text, host.lookup)))
       timeoutMs = recursorTimeout
       inOrder = recursorStrategy === 'sequential'

@@ -6,16 +6,16 @@ import { close, stop } from '../base/ends.ts'
 import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import type { Server } from '../core/raft/messages.ts'
-import { bound } from '../host/net/bound.ts'
-import { firstCaller } from './dispatch/first-acts.ts'
+import { withListenError } from '../host/net/bound.ts'
+import { bootstrapCaller } from './dispatch/first-acts.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { trackPendingWrites } from './dispatch/pending-writes.ts'
-import { limitedCaller, reloadedLimit } from './dispatch/rate-limit.ts'
+import { limitedCaller, reloadableLimit } from './dispatch/rate-limit.ts'
 import { measureUsage } from './dispatch/usage-meters.ts'
 import { openPools } from './gossip/pools.ts'
 import { watchLaterVersions } from './later-versions.ts'
 import { openLeader } from './leader/open.ts'
-import { type NodeParts, type RunningNode, runCommon } from './node.ts'
+import { type NodeDeps, type RunningNode, runCommon } from './node.ts'
 import { leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { bindServerPort, type ServerPort } from './rpc/accept.ts'
@@ -24,7 +24,7 @@ import { peersHost } from './tls/dial.ts'
 import { trustMesh } from './tls/mesh-roots.ts'
 import { CONSUL_API_VERSION } from './version.ts'
 
-export interface ServerParts extends NodeParts {
+export interface ServerDeps extends NodeDeps {
   /**
    * Initial Raft configuration of a new cluster, identical on all its servers. If omitted, a bootstrapping server
    * starts alone.
@@ -32,10 +32,10 @@ export interface ServerParts extends NodeParts {
   cluster?: Server[]
 }
 
-export async function startServer(deps: ServerParts): Promise<RunningNode> {
-  const { host, disk, tokens, tls, certifier, reloads, ends } = deps
+export async function startServer(deps: ServerDeps): Promise<RunningNode> {
+  const { host, disk, tokens, tls, signer, reloads, disposables } = deps
   const log = host.log.named('server')
-  const port = ends.adopt(await bindPort(deps, log), close)
+  const port = disposables.adopt(await bindPort(deps, log), close)
   const withPort = { ...deps.config, ports: { ...deps.config.ports, server: port.address.port } }
   /** Raft dials its peers before the gossip pools exist. */
   let wanMembers = (): SerfMember[] => []
@@ -46,9 +46,9 @@ export async function startServer(deps: ServerParts): Promise<RunningNode> {
   const pools = await openPools({ ...deps, config: withPort })
   wanMembers = () => pools.wan?.serf.members() ?? []
   const config = { ...withPort, ports: { ...withPort.ports, ...pools.ports } }
-  pools.lanMembers().forEach(raft.meet)
-  pools.onMember('lan', (_, member) => raft.meet(member))
-  const common = { config, host, disk, tokens, certifier, raft, pools, log, ends }
+  pools.lanMembers().forEach(raft.updateAddress)
+  pools.onMember('lan', (_, member) => raft.updateAddress(member))
+  const common = { config, host, disk, tokens, signer, raft, pools, log, disposables }
   const { onReload } = reloads
   const calls = openDispatch({
     ...common,
@@ -59,39 +59,54 @@ export async function startServer(deps: ServerParts): Promise<RunningNode> {
     onReload,
     leader: () => leader,
   })
-  const { dispatch, snapshot, pool, router, rights, own } = calls
-  const { backend, cache, local, turnAway } = await runCommon({
-    ...{ ...deps, config, pools, snapshot, rights },
-    caller: limitedCaller(calls.limited, host, reloadedLimit(config, host, onReload)),
-    facts: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
+  const { dispatch, snapshot, pool, router, resolveToken, serverSecret: internalToken } = calls
+  const { backend, cache, local, rejectRequests } = await runCommon({
+    ...{ ...deps, config, pools, snapshot, resolveToken },
+    caller: limitedCaller(calls.limited, host, reloadableLimit(config, host, onReload)),
+    roleInfo: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
     leave,
   })
-  const leader = openLeader({ ...common, dispatch, own, pool, onReload, onLead: local.leaderChanged })
+  const leader = openLeader({ ...common, dispatch, internalToken, pool, onReload, onLead: local.leaderChanged })
   const { store } = raft
-  ends.defer(store.onReplace(cache.expire))
+  disposables.defer(store.onReplace(cache.expire))
   const { datacenter } = config
   const members = pools.lanMembers
-  ends.defer(
-    measureUsage({ host, datacenter, version: CONSUL_API_VERSION, store, caller: dispatch, members, token: own }),
+  disposables.defer(
+    measureUsage({
+      host,
+      datacenter,
+      version: CONSUL_API_VERSION,
+      store,
+      caller: dispatch,
+      members,
+      token: internalToken,
+    }),
   )
   // Remote callers are admitted last, so that they are shut out before the components that serve them stop.
-  ends.defer(watchLaterVersions({ host, pools, replica: raft.replica, log }))
+  disposables.defer(watchLaterVersions({ host, pools, replica: raft.replica, log }))
   const subscriptions = serveSubscriptions({ ...common, host: peers, ...raft, ...calls })
-  if (config.connect.enabled && (config.automatic.signs || config.automatic.authorization !== undefined)) {
-    ends.adopt(trustMesh({ store, replica: raft.replica, tls, log }), stop)
+  if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
+    disposables.adopt(trustMesh({ store, replica: raft.replica, tls, log }), stop)
   }
-  const first = firstCaller(calls.limited, config)
-  port.open({ caller: calls.limited, first, raft: raft.accept, snapshot, grpc: subscriptions.accept })
-  ends.adopt(port, close)
-  ends.adopt(subscriptions, stop)
+  const bootstrap = bootstrapCaller(calls.limited, config)
+  port.open({ caller: calls.limited, bootstrap, raft: raft.accept, snapshot, grpc: subscriptions.accept })
+  disposables.adopt(port, close)
+  disposables.adopt(subscriptions, stop)
 
   async function leave(): Promise<void> {
     log.info('server starting leave')
     local.leaving()
     const leaveGossip = () => pools.leave().then(local.flush)
     const hasOtherMembers = members().some(({ name, status }) => name !== config.nodeName && status === 'alive')
-    const { holdNobody } = dispatch
-    await leaveRaft({ host, raft, leaveGossip, holdNobody, drainMs: hasOtherMembers ? config.leaveDrainTime : 0, log })
+    const { stopHolding: stopHoldingRequests } = dispatch
+    await leaveRaft({
+      host,
+      raft,
+      leaveGossip,
+      stopHoldingRequests,
+      drainMs: hasOtherMembers ? config.leaveDrainTime : 0,
+      log,
+    })
   }
 
   return {
@@ -99,23 +114,25 @@ export async function startServer(deps: ServerParts): Promise<RunningNode> {
     opened: local.start,
     joinAtStart: pools.joinAtStart,
     leave,
-    turnAway() {
+    rejectRequests() {
       dispatch.stop()
       void subscriptions.stop()
-      turnAway()
+      rejectRequests()
     },
   }
 }
 
-function bindPort({ config, host, tls, reloads }: ServerParts, log: Log): Promise<ServerPort> {
+function bindPort({ config, host, tls, reloads }: ServerDeps, log: Log): Promise<ServerPort> {
   const bind = { host: config.bindAddr, port: config.ports.server }
   const limits = { connsPerClientMax: config.rpcMaxConnsPerClient, handshakeMs: config.rpcHandshakeTimeout }
   reloads.onReload((fresh) => {
     limits.connsPerClientMax = fresh.rpcMaxConnsPerClient
   })
-  return bound('tcp', bind, bindServerPort({ host, bind, limits, tls: tls.port, log: log.named('rpc') })).catch(
-    (error: Error) => {
-      throw new Error(`Failed to start Consul server: Failed to start RPC layer: ${error.message}`, { cause: error })
-    },
-  )
+  return withListenError(
+    'tcp',
+    bind,
+    bindServerPort({ host, bind, limits, tls: tls.port, log: log.named('rpc') }),
+  ).catch((error: Error) => {
+    throw new Error(`Failed to start Consul server: Failed to start RPC layer: ${error.message}`, { cause: error })
+  })
 }

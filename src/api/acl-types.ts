@@ -167,11 +167,11 @@ export interface AclExplained extends AclAccess {
 }
 
 /** All fields are optional: missing ones are generated or left empty. A link needs either an ID or a name. */
-export type AclTokenWish = Partial<Omit<AclToken, 'Policies' | 'Roles'>> & {
+export type AclTokenInput = Partial<Omit<AclToken, 'Policies' | 'Roles'>> & {
   Policies?: Partial<AclLink>[]
   Roles?: Partial<AclLink>[]
 }
-export type AclPolicyWish = Partial<AclPolicy> & { Name: string }
-export type AclRoleWish = Partial<Omit<AclRole, 'Policies'>> & { Name: string; Policies?: Partial<AclLink>[] }
-export type AclBindingRuleWish = Partial<AclBindingRule> & Pick<AclBindingRule, 'AuthMethod'>
-export type AclAuthMethodWish = Partial<AclAuthMethod> & Pick<AclAuthMethod, 'Name' | 'Type'>
+export type AclPolicyInput = Partial<AclPolicy> & { Name: string }
+export type AclRoleInput = Partial<Omit<AclRole, 'Policies'>> & { Name: string; Policies?: Partial<AclLink>[] }
+export type AclBindingRuleInput = Partial<AclBindingRule> & Pick<AclBindingRule, 'AuthMethod'>
+export type AclAuthMethodInput = Partial<AclAuthMethod> & Pick<AclAuthMethod, 'Name' | 'Type'>

@@ -2,21 +2,21 @@
 import type {
   AclAccess,
   AclAuthMethod,
+  AclAuthMethodInput,
   AclAuthMethodListed,
-  AclAuthMethodWish,
   AclBindingRule,
-  AclBindingRuleWish,
+  AclBindingRuleInput,
   AclExplained,
   AclPolicy,
+  AclPolicyInput,
   AclPolicyListed,
-  AclPolicyWish,
   AclReplicationStatus,
   AclRole,
-  AclRoleWish,
+  AclRoleInput,
   AclToken,
   AclTokenExpanded,
+  AclTokenInput,
   AclTokenListed,
-  AclTokenWish,
   LegacyAcl,
 } from './acl-types.ts'
 import {
@@ -44,7 +44,7 @@ export interface AclFilter {
 }
 
 /** CRUD operations on one kind of ACL object, by ID. */
-export interface AclThings<Item, Input, Listed> {
+export interface AclResource<Item, Input, Listed> {
   create(input: Input, options?: RequestOptions): Promise<Item>
   /** @throws ApiError 403 or 404 if it does not exist */
   read(id: string, options?: ReadOptions): Promise<Item>
@@ -53,16 +53,16 @@ export interface AclThings<Item, Input, Listed> {
   list(options?: ReadOptions & AclFilter): Promise<Reply<Listed[]>>
 }
 
-export interface NamedThings<Item, Input, Listed> extends AclThings<Item, Input, Listed> {
+export interface NamedAclResource<Item, Input, Listed> extends AclResource<Item, Input, Listed> {
   readByName(name: string, options?: ReadOptions): Promise<Item>
 }
 
-export interface Tokens extends AclThings<AclToken, AclTokenWish, AclTokenListed> {
+export interface Tokens extends AclResource<AclToken, AclTokenInput, AclTokenListed> {
   /** Reads a token with its full policies and roles. */
   readExpanded(accessor: string, options?: ReadOptions): Promise<AclTokenExpanded>
   /** Reads the request's own token. */
   self(options?: ReadOptions): Promise<AclToken>
-  clone(accessor: string, input?: Pick<AclTokenWish, 'Description'>, options?: RequestOptions): Promise<AclToken>
+  clone(accessor: string, input?: Pick<AclTokenInput, 'Description'>, options?: RequestOptions): Promise<AclToken>
 }
 
 export interface LegacyAcls {
@@ -101,10 +101,10 @@ export interface Acl {
   /** Deletes the request's token, which must have been created by a login. */
   logout(options?: RequestOptions): Promise<void>
   tokens: Tokens
-  policies: NamedThings<AclPolicy, AclPolicyWish, AclPolicyListed>
-  roles: NamedThings<AclRole, AclRoleWish, AclRole>
-  bindingRules: AclThings<AclBindingRule, AclBindingRuleWish, AclBindingRule>
-  authMethods: AclThings<AclAuthMethod, AclAuthMethodWish, AclAuthMethodListed>
+  policies: NamedAclResource<AclPolicy, AclPolicyInput, AclPolicyListed>
+  roles: NamedAclResource<AclRole, AclRoleInput, AclRole>
+  bindingRules: AclResource<AclBindingRule, AclBindingRuleInput, AclBindingRule>
+  authMethods: AclResource<AclAuthMethod, AclAuthMethodInput, AclAuthMethodListed>
   /** Translates legacy rules to the current syntax. */
   translateRules(rules: string, options?: RequestOptions): Promise<string>
   /** Translates the rules of a legacy token. */
@@ -136,7 +136,7 @@ export function makeAcl(caller: Caller): Acl {
   const idOf = async (response: Promise<{ ID: string }>): Promise<string> => (await response).ID
 
   /** @param one the path segment for a single object, and `many` for the list */
-  function resource<Item, Input, Listed>(one: string, many: string): AclThings<Item, Input, Listed> {
+  function resource<Item, Input, Listed>(one: string, many: string): AclResource<Item, Input, Listed> {
     const path = (id: string) => `${one}/${escapePath(id)}`
     return {
       create: (input, options) => put<Item>(one, options, input),
@@ -174,7 +174,7 @@ export function makeAcl(caller: Caller): Acl {
     },
     oidcCallback: async (input, options) => decodeJson<AclToken>(await send('POST', 'oidc/callback', options, input)),
     tokens: {
-      ...resource<AclToken, AclTokenWish, AclTokenListed>('token', 'tokens'),
+      ...resource<AclToken, AclTokenInput, AclTokenListed>('token', 'tokens'),
       readExpanded: async (accessor, options) =>
         (await caller.read<AclTokenExpanded>(`/v1/acl/token/${escapePath(accessor)}`, options, { expanded: true }))
           .value,
@@ -182,12 +182,12 @@ export function makeAcl(caller: Caller): Acl {
       clone: (accessor, input = {}, options = {}) => put(`token/${escapePath(accessor)}/clone`, options, input),
     },
     policies: {
-      ...resource<AclPolicy, AclPolicyWish, AclPolicyListed>('policy', 'policies'),
+      ...resource<AclPolicy, AclPolicyInput, AclPolicyListed>('policy', 'policies'),
       readByName: byName<AclPolicy>('policy'),
     },
-    roles: { ...resource<AclRole, AclRoleWish, AclRole>('role', 'roles'), readByName: byName<AclRole>('role') },
-    bindingRules: resource<AclBindingRule, AclBindingRuleWish, AclBindingRule>('binding-rule', 'binding-rules'),
-    authMethods: resource<AclAuthMethod, AclAuthMethodWish, AclAuthMethodListed>('auth-method', 'auth-methods'),
+    roles: { ...resource<AclRole, AclRoleInput, AclRole>('role', 'roles'), readByName: byName<AclRole>('role') },
+    bindingRules: resource<AclBindingRule, AclBindingRuleInput, AclBindingRule>('binding-rule', 'binding-rules'),
+    authMethods: resource<AclAuthMethod, AclAuthMethodInput, AclAuthMethodListed>('auth-method', 'auth-methods'),
     translateRules: async (rules, options) => bodyText(await send('POST', 'rules/translate', options, rules)),
     translateTokenRules: async (accessor, options) =>
       bodyText(await send('GET', `rules/translate/${escapePath(accessor)}`, options)),

@@ -32,19 +32,19 @@ export async function* followMany(
   const decoder = new TextDecoder()
   let text = ''
   for await (const chunk of response.chunks ?? [response.body]) {
-    const { told: reads, rest } = takeEvents(text + decoder.decode(chunk, { stream: true }))
+    const { reads, rest } = parseEvents(text + decoder.decode(chunk, { stream: true }))
     text = rest
     yield* reads
   }
 }
 
 /** Parses server-sent events. @returns `rest`: the incomplete event at the end */
-export function takeEvents(text: string): { told: FollowedRead[]; rest: string } {
+export function parseEvents(text: string): { reads: FollowedRead[]; rest: string } {
   const events = text.split('\n\n')
   const rest = events.pop()!
   const reads = events.flatMap((event): FollowedRead[] => {
     const [, mark, data] = /^id: (.*)\ndata: (.*)$/s.exec(event) ?? []
     return mark === undefined || data === undefined ? [] : [{ ...JSON.parse(data), mark }]
   })
-  return { told: reads, rest }
+  return { reads, rest }
 }

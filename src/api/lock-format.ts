@@ -25,7 +25,7 @@ export function decodeSlots(list: KVPair | undefined, limit: number): Slots {
 }
 
 /** Drops the holders whose contender key is not held by a session. @param pairs all entries under the prefix */
-export function livingSlots({ Limit, Holders }: Slots, pairs: readonly KVPair[]): Slots {
+export function liveSlots({ Limit, Holders }: Slots, pairs: readonly KVPair[]): Slots {
   const sessions = new Set(pairs.map(({ Session }) => Session).filter(Boolean))
   return { Limit, Holders: Object.fromEntries(Object.entries(Holders).filter(([holder]) => sessions.has(holder))) }
 }

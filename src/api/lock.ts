@@ -15,7 +15,7 @@ import {
   encodeSlots,
   LOCK_FLAGS,
   LOCK_KEY,
-  livingSlots,
+  liveSlots,
   SEMAPHORE_FLAGS,
   type Slots,
 } from './lock-format.ts'
@@ -53,14 +53,14 @@ export class LockConflict extends Error {
   override name = 'LockConflict'
 }
 
-export interface CoordinationParts {
+export interface CoordinationDeps {
   kv: KV
   session: Sessions
 }
 
 /** @returns null if `tryMs` expires. @throws LockConflict, ApiError, or the abort reason of `signal` */
 export async function acquireLock(
-  deps: CoordinationParts,
+  deps: CoordinationDeps,
   key: string,
   options: LockOptions = {},
 ): Promise<Held | null> {
@@ -85,7 +85,7 @@ export async function acquireLock(
             const { value: now, meta: at } = await kv.get(key, read)
             return { held: now?.Session === session, index: at.index }
           },
-          giveBack: async () => void (await kv.put(key, value, { ...request, flags: LOCK_FLAGS, release: session })),
+          unlock: async () => void (await kv.put(key, value, { ...request, flags: LOCK_FLAGS, release: session })),
         }
       }
       const current = await kv.get(key, request)
@@ -97,7 +97,7 @@ export async function acquireLock(
 
 /** Acquires one of `limit` slots. @returns null if `tryMs` expires. @throws the same errors as `acquireLock` */
 export async function acquireSemaphore(
-  deps: CoordinationParts,
+  deps: CoordinationDeps,
   prefix: string,
   limit: number,
   options: LockOptions = {},
@@ -143,7 +143,7 @@ export async function acquireSemaphore(
           const { value: now, meta: seen } = await kv.list(root, read)
           return { held: Object.hasOwn(readSlots(now, root, limit).slots.Holders, session), index: seen.index }
         },
-        giveBack: leave,
+        unlock: leave,
       }
     }
   })
@@ -158,7 +158,7 @@ function readSlots(pairs: readonly KVPair[], root: string, limit: number): { slo
   if (slots.Limit !== limit) {
     throw new LockConflict(`semaphore limit conflict (lock: ${slots.Limit}, local: ${limit})`)
   }
-  return { slots: livingSlots(slots, pairs), at: lock.ModifyIndex }
+  return { slots: liveSlots(slots, pairs), at: lock.ModifyIndex }
 }
 
 function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: RequestOptions): Promise<boolean> {
@@ -168,12 +168,12 @@ function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: Req
 /** The operations on an acquired lock or semaphore slot. */
 interface Acquired {
   isHeld(options: ReadOptions): Promise<{ held: boolean; index: number }>
-  giveBack(): Promise<void>
+  unlock(): Promise<void>
 }
 
 /** The lifecycle that locks and semaphores share: the session, monitoring while held, and release. */
 async function hold(
-  { session: sessions }: CoordinationParts,
+  { session: sessions }: CoordinationDeps,
   sessionRequest: SessionRequest,
   options: LockOptions,
   acquire: (session: string, until: number | undefined) => Promise<Acquired | null>,
@@ -197,7 +197,7 @@ async function hold(
     await own?.release()
     return null
   }
-  const { isHeld, giveBack: unlock } = acquired
+  const { isHeld, unlock } = acquired
   const lost = new AbortController()
   own?.lost.addEventListener('abort', () => lost.abort(own.lost.reason))
   void watch(isHeld, lost, options)

@@ -51,23 +51,23 @@ interface View {
 
 /** Consumes parameters one by one. Any that remain are invalid. */
 class ParamReader {
-  readonly left: Map<string, Plain>
+  readonly remaining: Map<string, Plain>
   constructor(params: Readonly<Record<string, Plain>>) {
-    this.left = new Map(Object.entries(params))
+    this.remaining = new Map(Object.entries(params))
   }
-  text(name: string): string {
+  string(name: string): string {
     const value = this.#take(name)
     if (value === undefined) return ''
     if (typeof value !== 'string') throw new WatchError(`Expecting ${name} to be a string`)
     return value
   }
-  flag(name: string): boolean {
+  boolean(name: string): boolean {
     const value = this.#take(name)
     if (value === undefined) return false
     if (typeof value !== 'boolean') throw new WatchError(`Expecting ${name} to be a boolean`)
     return value
   }
-  texts(name: string): string[] {
+  strings(name: string): string[] {
     const value = this.#take(name)
     if (value === undefined) return []
     if (typeof value === 'string') return [value]
@@ -78,8 +78,8 @@ class ParamReader {
     })
   }
   #take(name: string): Plain | undefined {
-    const value = this.left.get(name)
-    this.left.delete(name)
+    const value = this.remaining.get(name)
+    this.remaining.delete(name)
     return value
   }
 }
@@ -88,20 +88,20 @@ const as = (shape: Field) => (body: Plain) => shaped(body, shape)
 
 /** The parameters shared by list watches. */
 function listParameters(reader: ParamReader): Parameters {
-  return { stale: reader.flag('stale'), filter: reader.text('filter') || undefined }
+  return { stale: reader.boolean('stale'), filter: reader.string('filter') || undefined }
 }
 
 const KINDS: Record<string, (reader: ParamReader) => View> = {
   key(reader) {
-    const parameters = { stale: reader.flag('stale') }
-    const key = reader.text('key')
+    const parameters = { stale: reader.boolean('stale') }
+    const key = reader.string('key')
     if (key === '') throw new WatchError('Must specify a single key to watch')
     const first = (body: Plain) => shaped(Array.isArray(body) ? body[0] : null, PAIR)
     return { path: `/v1/kv/${escapePath(key)}`, parameters, read: first, missing: null }
   },
   keyprefix(reader) {
-    const parameters = { stale: reader.flag('stale'), recurse: true }
-    const prefix = reader.text('prefix')
+    const parameters = { stale: reader.boolean('stale'), recurse: true }
+    const prefix = reader.string('prefix')
     if (prefix === '') throw new WatchError('Must specify a single prefix to watch')
     return { path: `/v1/kv/${escapePath(prefix)}`, parameters, read: as(PAIRS), missing: null }
   },
@@ -113,17 +113,17 @@ const KINDS: Record<string, (reader: ParamReader) => View> = {
   nodes: (reader) => ({ path: '/v1/catalog/nodes', parameters: listParameters(reader), read: as(NODES) }),
   service(reader) {
     const common = listParameters(reader)
-    const service = reader.text('service')
+    const service = reader.string('service')
     if (service === '') throw new WatchError('Must specify a single service to watch')
-    const tag = reader.texts('tag')
-    const passing = reader.flag('passingonly')
+    const tag = reader.strings('tag')
+    const passing = reader.boolean('passingonly')
     const parameters = { ...common, tag: tag.length === 0 ? undefined : tag, passing: passing ? '1' : undefined }
     return { path: `/v1/health/service/${escapePath(service)}`, parameters, read: as(INSTANCES) }
   },
   checks(reader) {
     const parameters = listParameters(reader)
-    const service = reader.text('service')
-    const state = reader.text('state')
+    const service = reader.string('service')
+    const state = reader.string('state')
     if (service !== '' && state !== '') throw new WatchError('Cannot specify service and state')
     const path =
       service === '' ? `/v1/health/state/${escapePath(state || 'any')}` : `/v1/health/checks/${escapePath(service)}`
@@ -131,18 +131,18 @@ const KINDS: Record<string, (reader: ParamReader) => View> = {
   },
   event: (reader) => ({
     path: '/v1/event/list',
-    parameters: { name: reader.text('name') || undefined },
+    parameters: { name: reader.string('name') || undefined },
     read: as(EVENTS),
     events: true,
   }),
   connect_roots: () => ({ path: '/v1/agent/connect/ca/roots', parameters: {}, read: (body) => body }),
   connect_leaf: (reader) => ({
-    path: `/v1/agent/connect/ca/leaf/${escapePath(reader.text('service'))}`,
+    path: `/v1/agent/connect/ca/leaf/${escapePath(reader.string('service'))}`,
     parameters: {},
     read: (body) => body,
   }),
   agent_service: (reader) => ({
-    path: `/v1/agent/service/${escapePath(reader.text('service_id'))}`,
+    path: `/v1/agent/service/${escapePath(reader.string('service_id'))}`,
     parameters: {},
     read: as(SERVICE),
     byHash: true,
@@ -155,20 +155,20 @@ const KINDS: Record<string, (reader: ParamReader) => View> = {
  */
 export function parseWatch(params: Readonly<Record<string, Plain>>, allowed: readonly string[] = []): WatchPlan {
   const reader = new ParamReader(params)
-  const datacenter = reader.text('datacenter') || undefined
-  const token = reader.text('token') || undefined
-  const type = reader.text('type')
+  const datacenter = reader.string('datacenter') || undefined
+  const token = reader.string('token') || undefined
+  const type = reader.string('type')
   if (type === '') throw new WatchError('Watch type must be specified')
   const kind = Object.hasOwn(KINDS, type) ? KINDS[type] : undefined
   if (kind === undefined) throw new WatchError(`Unsupported watch type: ${type}`)
   const view = kind(reader)
   const rest: Record<string, Plain> = {}
   for (const name of allowed) {
-    const value = reader.left.get(name)
+    const value = reader.remaining.get(name)
     if (value !== undefined) rest[name] = value
-    reader.left.delete(name)
+    reader.remaining.delete(name)
   }
-  if (reader.left.size > 0) throw new WatchError(`Invalid parameters: [${[...reader.left.keys()].join(' ')}]`)
+  if (reader.remaining.size > 0) throw new WatchError(`Invalid parameters: [${[...reader.remaining.keys()].join(' ')}]`)
   return { type, datacenter, token, rest, view }
 }
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Agenda } from './agenda.ts'
+import { TimerQueue } from './agenda.ts'
 
 test('a timer queue returns items by time, and in insertion order for equal times', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(9)), fc.nat(9), (times, now) => {
-      const queue = new Agenda<readonly [at: number, added: number]>()
+      const queue = new TimerQueue<readonly [at: number, added: number]>()
       const all = times.map((at, added) => [at, added] as const)
       for (const each of all) queue.add(each[0], each)
       const sorted = all.toSorted(([a], [b]) => a - b)

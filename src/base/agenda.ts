@@ -7,15 +7,15 @@ import type { Instant } from './units.ts'
 interface Item<T> {
   readonly at: Instant
   readonly order: number
-  readonly what: T
+  readonly value: T
 }
 
-export class Agenda<T> {
+export class TimerQueue<T> {
   readonly #heap: Item<T>[] = []
   #nextOrder = 0
 
   add(at: Instant, value: T): void {
-    const item = { at, order: this.#nextOrder++, what: value }
+    const item = { at, order: this.#nextOrder++, value }
     const heap = this.#heap
     let index = heap.length
     heap.push(item)
@@ -39,7 +39,7 @@ export class Agenda<T> {
     if (first === undefined || first.at > now) return undefined
     const last = this.#heap.pop()!
     if (last !== first) this.#siftDown(last)
-    return first.what
+    return first.value
   }
 
   /** Places `item` at the root and sifts it down. */

@@ -10,7 +10,7 @@ suite('arena', () => {
     const arena = new Arena()
     for (const bytes of [0, 1, 16, 17, 511, 512, 513, 5000, 65_535, 65_536]) {
       assert.ok(sizeClass(bytes) >= 0, String(bytes))
-      assert.equal(arena.offset(arena.take(bytes)) % 16, 0)
+      assert.equal(arena.offset(arena.allocate(bytes)) % 16, 0)
     }
     assert.equal(sizeClass(1), sizeClass(16))
     assert.notEqual(sizeClass(16), sizeClass(17))
@@ -18,7 +18,7 @@ suite('arena', () => {
     // The distance between two consecutive slots is the real size of the class.
     for (let bytes = 16; bytes <= 65_536; bytes = Math.ceil(bytes * 1.07)) {
       const fresh = new Arena()
-      const taken = fresh.offset(fresh.take(bytes)) - fresh.offset(fresh.take(bytes))
+      const taken = fresh.offset(fresh.allocate(bytes)) - fresh.offset(fresh.allocate(bytes))
       assert.ok(-taken >= bytes && -taken <= Math.max(bytes + 15, bytes * 1.3), `${bytes} takes ${-taken}`)
     }
   })
@@ -36,10 +36,10 @@ suite('arena', () => {
       if (live.length > 300 || (live.length > 0 && random.int(3) === 0)) {
         const [record] = live.splice(random.int(live.length), 1)
         check(record!)
-        arena.give(record!.handle, record!.bytes)
+        arena.release(record!.handle, record!.bytes)
       } else {
         const bytes = 1 + random.int([40, 3000, 200_000][random.int(3)]!)
-        const record = { handle: arena.take(bytes), bytes, mark: step & 0xff }
+        const record = { handle: arena.allocate(bytes), bytes, mark: step & 0xff }
         arena.page(record.handle).u8.fill(record.mark, arena.offset(record.handle), arena.offset(record.handle) + bytes)
         live.push(record)
       }
@@ -49,12 +49,12 @@ suite('arena', () => {
 
   test('a freed slot is reused, and a dedicated page is released', () => {
     const arena = new Arena()
-    for (let i = 0; i < 100_000; i++) arena.give(arena.take(100), 100)
+    for (let i = 0; i < 100_000; i++) arena.release(arena.allocate(100), 100)
     assert.equal(arena.bytes, MIB)
-    const large = arena.take(3 * MIB)
+    const large = arena.allocate(3 * MIB)
     assert.equal(arena.bytes, 4 * MIB)
-    arena.give(large, 3 * MIB)
+    arena.release(large, 3 * MIB)
     assert.equal(arena.bytes, MIB)
-    assert.equal(arena.take(3 * MIB), large)
+    assert.equal(arena.allocate(3 * MIB), large)
   })
 })

@@ -79,7 +79,7 @@ export class Arena {
    * Allocates an uninitialized slot of at least `bytes`.
    * @returns its handle
    */
-  take(bytes: number): number {
+  allocate(bytes: number): number {
     const kind = sizeClass(bytes)
     if (kind < 0) return this.addPage(bytes) * UNITS_PER_PAGE
     const handle = this.free[kind]!.pop()
@@ -98,7 +98,7 @@ export class Arena {
   }
 
   /** @param bytes the size that was passed to `allocate` */
-  give(handle: number, bytes: number): void {
+  release(handle: number, bytes: number): void {
     const kind = sizeClass(bytes)
     if (kind >= 0) {
       this.free[kind]!.push(handle)

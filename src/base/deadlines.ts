@@ -7,7 +7,7 @@ import type { Instant } from './units.ts'
 interface Item<K> {
   readonly key: K
   at: Instant
-  place: number
+  index: number
 }
 
 export class Deadlines<K> {
@@ -26,7 +26,7 @@ export class Deadlines<K> {
   set(key: K, at: Instant): void {
     const existing = this.#items.get(key)
     if (existing === undefined) {
-      const item = { key, at, place: this.#heap.length }
+      const item = { key, at, index: this.#heap.length }
       this.#items.set(key, item)
       this.#heap.push(item)
       this.#siftUp(item)
@@ -43,7 +43,7 @@ export class Deadlines<K> {
     this.#items.delete(key)
     const last = this.#heap.pop()!
     if (last === item) return
-    this.#put(last, item.place)
+    this.#put(last, item.index)
     this.#siftUp(last)
     this.#siftDown(last)
   }
@@ -67,13 +67,13 @@ export class Deadlines<K> {
   }
 
   #put(item: Item<K>, index: number): void {
-    item.place = index
+    item.index = index
     this.#heap[index] = item
   }
 
   #siftUp(item: Item<K>): void {
-    while (item.place > 0) {
-      const parent = this.#heap[(item.place - 1) >> 1]!
+    while (item.index > 0) {
+      const parent = this.#heap[(item.index - 1) >> 1]!
       if (parent.at <= item.at) return
       this.#swap(item, parent)
     }
@@ -81,9 +81,9 @@ export class Deadlines<K> {
 
   #siftDown(item: Item<K>): void {
     for (;;) {
-      const left = this.#heap[item.place * 2 + 1]
+      const left = this.#heap[item.index * 2 + 1]
       if (left === undefined) return
-      const right = this.#heap[item.place * 2 + 2]
+      const right = this.#heap[item.index * 2 + 2]
       const least = right !== undefined && right.at < left.at ? right : left
       if (least.at >= item.at) return
       this.#swap(item, least)
@@ -91,8 +91,8 @@ export class Deadlines<K> {
   }
 
   #swap(a: Item<K>, b: Item<K>): void {
-    const index = a.place
-    this.#put(a, b.place)
+    const index = a.index
+    this.#put(a, b.index)
     this.#put(b, index)
   }
 }

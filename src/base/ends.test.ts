@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { close, Ends, stop } from './ends.ts'
+import { close, Disposables, stop } from './ends.ts'
 
 suite('Disposables', () => {
   test('runs callbacks once, sequentially and in reverse order', async () => {
     const calls: string[] = []
-    const disposables = new Ends()
+    const disposables = new Disposables()
     const resource = disposables.adopt({ stop: () => calls.push('first') }, stop)
     disposables.adopt(
       { close: () => new Promise<void>((done) => setImmediate(done)).then(() => calls.push('second')) },
@@ -20,7 +20,7 @@ suite('Disposables', () => {
 
   test('runs the remaining callbacks after a failure, then rejects with it', async () => {
     const calls: string[] = []
-    const disposables = new Ends()
+    const disposables = new Disposables()
     disposables.defer(() => calls.push('first'))
     disposables.defer(() => Promise.reject(new Error('stuck')))
     disposables.defer(() => calls.push('third'))

@@ -2,7 +2,7 @@
  * A stack of cleanup callbacks that run in reverse order, so that a failed start and a normal shutdown share the same
  * code. This is the subset of the standard `AsyncDisposableStack` that we use; Node.js has that only from version 24.
  */
-export class Ends {
+export class Disposables {
   #stack: (() => unknown)[] = []
 
   /** Registers a cleanup callback. Its result is awaited before the next callback runs. */

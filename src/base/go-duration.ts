@@ -27,7 +27,7 @@ export function parseGoDuration(text: string): Nanos | undefined {
 }
 
 /** Returns Go's error message for an invalid duration. */
-export function goDurationFault(text: string): string {
+export function goDurationError(text: string): string {
   // Go's package time quotes the input without escaping it.
   const quoted = `"${text}"`
   const body = text.replace(/^[+-]/, '')

@@ -7,7 +7,7 @@ import { quoteGo } from './go-quote.ts'
 
 export { quoteGo }
 
-import { goDurationFault, parseGoDuration } from './go-duration.ts'
+import { goDurationError, parseGoDuration } from './go-duration.ts'
 import type { Nanos } from './units.ts'
 
 /**
@@ -150,7 +150,7 @@ function set(values: Map<string, FlagValue>, spec: FlagSpec, text: string): stri
     case 'bool':
       return store(values, spec, parseGoBool(text), text)
     case 'duration':
-      if (spec.numbers === 'strconv' && parseGoDuration(text) === undefined) return goDurationFault(text)
+      if (spec.numbers === 'strconv' && parseGoDuration(text) === undefined) return goDurationError(text)
       return store(values, spec, parseGoDuration(text), text)
     case 'float':
       return store(values, spec, parseFloatText(text), text)

@@ -12,7 +12,7 @@ test('counts every occurrence and logs each limit once per interval', () => {
     ({ message, fields }) => void lines.push({ message, ...fields }),
     () => 'warn',
   )
-  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const report = limitReporter({ now: () => now, log, metrics })
   const conns = { name: 'conns', message: 'too many connections' }
   for (let i = 0; i < 5; i++) report(conns, { client: `10.0.0.${i}` })

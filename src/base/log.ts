@@ -55,7 +55,7 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
     (message: string, fields: Fields = {}) => {
       const enabled = isEnabled(level)
       if (!enabled && taps.size === 0) return
-      const record = { level, name, message: secrets.shown(message), fields: redactFields(fields, secrets) }
+      const record = { level, name, message: secrets.redact(message), fields: redactFields(fields, secrets) }
       if (enabled) sink(record)
       for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
     }
@@ -80,7 +80,7 @@ function redactFields(fields: Fields, secrets: Secrets): Fields {
   const redacted: Fields = {}
   for (const name in fields) {
     const value = fields[name]
-    redacted[name] = typeof value === 'string' ? secrets.shown(value) : value
+    redacted[name] = typeof value === 'string' ? secrets.redact(value) : value
   }
   return redacted
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type MetricsNaming, quantiles, Registry, standardDeviation } from './metrics.ts'
 
-const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
+const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }
 
 function makeRegistry(overrides: Partial<MetricsNaming> = {}): Registry {
   return new Registry({ ...NAMING, ...overrides }, 0)
@@ -15,16 +15,16 @@ test('an interval contains the values recorded since the previous one', () => {
   puts.add(1)
   puts.add(3)
   registry.counter('rpc.query').add(1)
-  registry.turn(10_000)
+  registry.rotate(10_000)
   puts.add(7)
-  const { began, samples, counters } = registry.latest()
-  assert.equal(began, 0)
+  const { startedAt, samples, counters } = registry.latest()
+  assert.equal(startedAt, 0)
   assert.deepEqual(
     samples.map(({ series, aggregate }) => [series.name, aggregate]),
     [['consul.kvs.apply', { count: 2, sum: 4, sumOfSquares: 10, min: 1, max: 3 }]],
   )
   assert.equal(counters[0]?.series.name, 'consul.rpc.query')
-  registry.turn(20_000)
+  registry.rotate(20_000)
   assert.deepEqual(
     registry.latest().samples.map(({ aggregate }) => aggregate.sum),
     [7],
@@ -37,12 +37,12 @@ test('values for quantiles are dropped after the following interval', () => {
   const puts = registry.sample('kvs.apply')
   const recent = () => registry.series()[0]!.recent()
   puts.add(1)
-  registry.turn(10_000)
+  registry.rotate(10_000)
   puts.add(2)
   assert.deepEqual(recent(), [2, 1])
-  registry.turn(20_000)
+  registry.rotate(20_000)
   assert.deepEqual(recent(), [2])
-  registry.turn(30_000)
+  registry.rotate(30_000)
   assert.deepEqual(recent(), [])
   assert.deepEqual(registry.series()[0]?.total, { count: 2, sum: 3 }, 'totals are not reset')
 })
@@ -73,11 +73,11 @@ test('gauges are read at collection time and include the hostname', () => {
   registry.gauge('raft.last_index', () => value)
   registry.gauge('unknown', () => Number.NaN)
   value = 5
-  registry.turn(1)
+  registry.rotate(1)
   const shown = registry.latest().gauges.map(({ series, value: now }) => [series.name, now])
   assert.deepEqual(shown, [['consul.web1.raft.last_index', 5]])
   assert.deepEqual(
-    registry.series().map(({ common }) => common),
+    registry.series().map(({ nameWithoutHost }) => nameWithoutHost),
     ['consul.raft.last_index', 'consul.unknown'],
   )
 })
@@ -92,7 +92,7 @@ test('the longest matching prefix allows or blocks a name, and block wins a tie'
     'consul.http.put',
     'consul.rpc.query',
   ])
-  assert.deepEqual(names({ otherwise: false, allow: ['consul.rpc'] }), ['consul.rpc.query'])
+  assert.deepEqual(names({ allowByDefault: false, allow: ['consul.rpc'] }), ['consul.rpc.query'])
   assert.deepEqual(names({ block: ['consul.http'], allow: ['consul.http'] }), ['consul.rpc.query'])
 })
 

@@ -71,14 +71,14 @@ export interface Series {
   /** Full name, with the prefix and, for gauges, the hostname if configured. */
   readonly name: string
   /** For sinks that report the hostname separately. */
-  readonly common: string
+  readonly nameWithoutHost: string
   readonly labels: Labels
   /** Help text, or "" if there is none. */
   readonly help: string
   /** True for the unlabelled series of a described metric, which is exported even before it has a value. */
   readonly isDescribed: boolean
   /** True for a gauge whose `read` function has been registered. */
-  readonly isGiven: boolean
+  readonly hasReader: boolean
   /** Aggregate of the current interval. Unused for gauges. */
   readonly current: Aggregate
   /** Totals since startup. */
@@ -91,7 +91,7 @@ export interface Series {
 /** The metrics collected for one interval. */
 export interface Interval {
   /** Unix time in milliseconds. */
-  began: number
+  startedAt: number
   counters: { series: Series; aggregate: Aggregate }[]
   samples: { series: Series; aggregate: Aggregate }[]
   gauges: { series: Series; value: number }[]
@@ -110,7 +110,7 @@ export interface MetricsNaming {
   allow: readonly string[]
   block: readonly string[]
   /** Applies to names that match no prefix. */
-  otherwise: boolean
+  allowByDefault: boolean
 }
 
 /** Length of an interval. Intervals start at multiples of this. */
@@ -122,13 +122,13 @@ const SERIES_MAX = 20_000
 
 class SeriesState implements Series, Instrument {
   readonly kind: MetricKind
-  readonly plain: string
+  readonly baseName: string
   readonly labels: Labels
   name = ''
-  common = ''
+  nameWithoutHost = ''
   help = ''
   isDescribed = false
-  isGiven = false
+  hasReader = false
   allowed = true
   current = emptyAggregate()
   readonly total = { count: 0, sum: 0 }
@@ -139,7 +139,7 @@ class SeriesState implements Series, Instrument {
 
   constructor(kind: MetricKind, plain: string, labels: Labels, read: () => number, taps: readonly Tap[]) {
     this.kind = kind
-    this.plain = plain
+    this.baseName = plain
     this.labels = labels
     this.read = read
     this.#taps = taps
@@ -167,7 +167,7 @@ class SeriesState implements Series, Instrument {
    * Starts the next interval.
    * @returns the aggregate of the previous one
    */
-  turn(): Aggregate {
+  rotate(): Aggregate {
     const { current } = this
     if (this.#values.length > 0 || this.#previousValues.length > 0) {
       this.#previousValues = this.#values
@@ -207,7 +207,7 @@ export class Registry implements Metrics {
     const series = this.#getOrCreate('gauge', name, labels)
     if (!(series instanceof SeriesState)) return
     series.read = read
-    series.isGiven = true
+    series.hasReader = true
   }
 
   /** Must be called before any instrument is created. */
@@ -233,7 +233,7 @@ export class Registry implements Metrics {
   }
 
   /** Finishes the current interval. Call it at multiples of INTERVAL_MS. */
-  turn(date: number): void {
+  rotate(date: number): void {
     this.#finished = this.#collect(this.#startedAt, true)
     this.#startedAt = date
     for (const listener of this.#listeners) listener(this.#finished)
@@ -243,7 +243,7 @@ export class Registry implements Metrics {
    * Calls `listener` with each finished interval.
    * @returns a function that unsubscribes
    */
-  follow(listener: (interval: Interval) => void): () => void {
+  subscribe(listener: (interval: Interval) => void): () => void {
     this.#listeners.add(listener)
     return () => void this.#listeners.delete(listener)
   }
@@ -263,15 +263,15 @@ export class Registry implements Metrics {
     return this.#sorted
   }
 
-  #collect(began: number, reset: boolean): Interval {
-    const interval: Interval = { began, counters: [], samples: [], gauges: [] }
+  #collect(startedAt: number, reset: boolean): Interval {
+    const interval: Interval = { startedAt, counters: [], samples: [], gauges: [] }
     for (const series of this.#allowed()) {
       if (series.kind === 'gauge') {
         const value = series.read()
         if (!Number.isNaN(value)) interval.gauges.push({ series, value })
         continue
       }
-      const aggregate = reset ? series.turn() : { ...series.current }
+      const aggregate = reset ? series.rotate() : { ...series.current }
       if (aggregate.count === 0) continue
       interval[series.kind === 'counter' ? 'counters' : 'samples'].push({ series, aggregate })
     }
@@ -295,18 +295,18 @@ export class Registry implements Metrics {
   #name(series: SeriesState): void {
     const { prefix, host } = this.#naming
     const named = (...parts: string[]) => parts.filter((part) => part !== '').join('.')
-    series.common = named(prefix, series.plain)
-    series.name = series.kind === 'gauge' ? named(prefix, host, series.plain) : series.common
+    series.nameWithoutHost = named(prefix, series.baseName)
+    series.name = series.kind === 'gauge' ? named(prefix, host, series.baseName) : series.nameWithoutHost
     series.allowed = isAllowed(series.name, this.#naming)
   }
 }
 
-function isAllowed(name: string, { allow, block, otherwise }: MetricsNaming): boolean {
+function isAllowed(name: string, { allow, block, allowByDefault }: MetricsNaming): boolean {
   const longest = (prefixes: readonly string[]) =>
     prefixes.reduce((best, prefix) => (name.startsWith(prefix) ? Math.max(best, prefix.length) : best), -1)
   const allowed = longest(allow)
   const blocked = longest(block)
-  return allowed === blocked ? (allowed < 0 ? otherwise : false) : allowed > blocked
+  return allowed === blocked ? (allowed < 0 ? allowByDefault : false) : allowed > blocked
 }
 
 function emptyAggregate(): Aggregate {

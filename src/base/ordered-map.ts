@@ -176,7 +176,7 @@ export class OrderedSnapshot<V> extends OrderedView<V> {
 export class OrderedMap<V> extends OrderedView<V> {
   private epoch = 0
   /** Epochs of the unreleased snapshots. */
-  private readonly alive = new Set<number>()
+  private readonly liveEpochs = new Set<number>()
   /** The newest live epoch, or -1. Nodes with a later stamp are not shared. */
   private frozen = -1
   private previous: V | undefined = undefined
@@ -188,7 +188,7 @@ export class OrderedMap<V> extends OrderedView<V> {
   /** @returns the previous value, if any */
   set(key: string, value: V): V | undefined {
     this.previous = undefined
-    const root = this.own(this.root)
+    const root = this.writable(this.root)
     const right = this.insert(root, key, value, undefined, undefined)
     this.root = right === undefined ? root : this.branch([root.keys[0]!, right.keys[0]!], [root, right])
     return this.previous
@@ -198,7 +198,7 @@ export class OrderedMap<V> extends OrderedView<V> {
   delete(key: string): V | undefined {
     if (this.frozen >= 0 && this.get(key) === undefined) return undefined
     this.previous = undefined
-    let root = this.own(this.root)
+    let root = this.writable(this.root)
     if (!this.remove(root, key, undefined, undefined)) return undefined
     while (!root.leaf && root.items.length === 1) root = root.items[0] as Node<V>
     this.root = root
@@ -209,10 +209,10 @@ export class OrderedMap<V> extends OrderedView<V> {
 
   /** Removes all keys with the prefix. Subtrees entirely inside the range are dropped without reading their keys. */
   deleteUnder(prefix: string): void {
-    const root = this.own(this.root)
+    const root = this.writable(this.root)
     this.prune(root, prefix, prefixEnd(prefix), undefined, undefined)
     this.root = root
-    while (!this.root.leaf && this.root.items.length === 1) this.root = this.own(this.root.items[0] as Node<V>)
+    while (!this.root.leaf && this.root.items.length === 1) this.root = this.writable(this.root.items[0] as Node<V>)
     this.version += 1
   }
 
@@ -225,17 +225,17 @@ export class OrderedMap<V> extends OrderedView<V> {
   snapshot(): OrderedSnapshot<V> {
     const epoch = this.epoch
     this.epoch += 1
-    this.alive.add(epoch)
+    this.liveEpochs.add(epoch)
     this.frozen = epoch
     return new OrderedSnapshot<V>(this.root, this.count, () => {
-      this.alive.delete(epoch)
+      this.liveEpochs.delete(epoch)
       this.frozen = -1
-      for (const other of this.alive) if (other > this.frozen) this.frozen = other
+      for (const other of this.liveEpochs) if (other > this.frozen) this.frozen = other
     })
   }
 
   /** Returns the node, or a copy if a snapshot may reference it. */
-  private own(node: Node<V>): Node<V> {
+  private writable(node: Node<V>): Node<V> {
     if (node.stamp > this.frozen) return node
     return new Node<V>(this.epoch, node.leaf, node.skip, node.heads.slice(), node.keys.slice(), node.items.slice())
   }
@@ -269,7 +269,7 @@ export class OrderedMap<V> extends OrderedView<V> {
       insertInto(node, at + 1, key, value)
     } else {
       const at = childAt(node, key)
-      const child = this.own(node.items[at] as Node<V>)
+      const child = this.writable(node.items[at] as Node<V>)
       node.items[at] = child
       const right = this.insert(child, key, value, lowOf(node, at, low), highOf(node, at, high))
       if (right === undefined) return undefined
@@ -317,7 +317,7 @@ export class OrderedMap<V> extends OrderedView<V> {
         node.items.splice(first + 1, last - first - 1)
       }
       for (let at = first; at <= Math.min(first + 1, last); at++) {
-        const child = this.own(node.items[at] as Node<V>)
+        const child = this.writable(node.items[at] as Node<V>)
         node.items[at] = child
         // Searching by heads is valid only within a node's fences, so drop a bound that lies outside the child.
         const left = at === first ? from : ''
@@ -342,18 +342,18 @@ export class OrderedMap<V> extends OrderedView<V> {
       return true
     }
     const at = childAt(node, key)
-    const child = this.own(node.items[at] as Node<V>)
+    const child = this.writable(node.items[at] as Node<V>)
     node.items[at] = child
     if (!this.remove(child, key, lowOf(node, at, low), highOf(node, at, high))) return false
     if (child.keys.length > WIDTH_MERGE || node.items.length === 1) return true
     const left = at > 0 ? at - 1 : at
     const sum = (node.items[left] as Node<V>).keys.length + (node.items[left + 1] as Node<V>).keys.length
-    if (sum <= WIDTH_MAX) this.join(node, left, low, high)
+    if (sum <= WIDTH_MAX) this.merge(node, left, low, high)
     return true
   }
 
   /** Merges the children at `at` and `at + 1`. The fences widen, so the heads are recomputed. */
-  private join(node: Node<V>, at: number, low: string | undefined, high: string | undefined): void {
+  private merge(node: Node<V>, at: number, low: string | undefined, high: string | undefined): void {
     const left = node.items[at] as Node<V>
     const right = node.items[at + 1] as Node<V>
     assert(left.leaf === right.leaf, 'B-tree siblings must be on the same level')

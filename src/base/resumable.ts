@@ -49,14 +49,14 @@ export class Resumable<T> {
   }
 
   /** Removes and returns the saved state of the loop over `node`. */
-  takeUp(node: object): unknown {
+  restore(node: object): unknown {
     if (this.#savedLoops.size === 0) return undefined
     const state = this.#savedLoops.get(node)
     this.#savedLoops.delete(node)
     return state
   }
 
-  putDown(node: object, state: unknown): void {
+  save(node: object, state: unknown): void {
     this.#savedLoops.set(node, state)
   }
 
@@ -81,14 +81,14 @@ export function loop<S>(node: object, init: () => S, iterate: (state: S) => bool
     while (iterate(state)) {}
     return state
   }
-  const saved = resumable.takeUp(node) as S | undefined
+  const saved = resumable.restore(node) as S | undefined
   const state = saved ?? init()
   try {
     // Resuming a loop uses no budget, so every slice makes progress at any depth.
     if (saved === undefined) resumable.spend()
     while (iterate(state)) resumable.spend()
   } catch (thrown) {
-    if (thrown === PAUSE) resumable.putDown(node, state)
+    if (thrown === PAUSE) resumable.save(node, state)
     throw thrown
   }
   return state

@@ -8,7 +8,7 @@ const OTHER_ID = '5d3b1ca4-0f5f-4d5e-8b0a-7b4c0c3e2a12'
 
 suite('secret redaction', () => {
   test('redacts tokens and passwords by pattern, even unregistered ones', () => {
-    const { shown } = makeSecrets()
+    const { redact } = makeSecrets()
     const cases = {
       '/v1/kv/a?token=s3cret&x=1': '/v1/kv/a?token=<hidden>&x=1',
       '/v1/kv/a?x=1;%74oken=s3cret': '/v1/kv/a?x=1;%74oken=<hidden>',
@@ -20,14 +20,14 @@ suite('secret redaction', () => {
       'any requests that require authorization: ACL not found':
         'any requests that require authorization: ACL not found',
     }
-    for (const [text, expected] of Object.entries(cases)) assert.equal(shown(text), expected)
+    for (const [text, expected] of Object.entries(cases)) assert.equal(redact(text), expected)
   })
 
   test('redacts registered secrets anywhere and leaves other text alone', () => {
-    const { hide, shown } = makeSecrets()
+    const { hide, redact } = makeSecrets()
     for (const secret of [ID, 'my own token', 'a', '']) hide(secret)
-    assert.equal(shown(`key ${ID.toUpperCase()} of ${OTHER_ID}`), `key hidden of ${OTHER_ID}`)
-    assert.equal(shown('a key my own token b'), 'a key hidden b')
+    assert.equal(redact(`key ${ID.toUpperCase()} of ${OTHER_ID}`), `key hidden of ${OTHER_ID}`)
+    assert.equal(redact('a key my own token b'), 'a key hidden b')
   })
 
   test('redacts log records for both the sink and taps', () => {

@@ -7,7 +7,7 @@ import { HIDDEN, withoutPassword } from './without-password.ts'
 export interface Secrets {
   /** Registers a secret for redaction. Very short secrets are ignored, since they would match ordinary words. */
   hide(secret: string): void
-  shown(text: string): string
+  redact(text: string): string
 }
 
 /** Maximum number of UUID secrets tracked; the oldest are evicted. One regexp finds all of them. */
@@ -50,7 +50,7 @@ export function makeSecrets(): Secrets {
       if (EXACT_ID.test(secret)) remember(ids, secret.toLowerCase(), IDS_MAX)
       else if (secret.length >= SECRET_LENGTH_MIN) remember(others, secret, OTHER_SECRETS_MAX)
     },
-    shown(text) {
+    redact(text) {
       let out = redactPatterns(text)
       if (ids.size > 0) out = out.replace(ID, (id) => (ids.has(id.toLowerCase()) ? HIDDEN : id))
       for (const secret of others) if (out.includes(secret)) out = out.replaceAll(secret, HIDDEN)

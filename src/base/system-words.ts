@@ -53,20 +53,20 @@ const MESSAGES: Record<string, string> = {
  * Returns Go's message for a system error, without Node's code and syscall name. For other errors, returns their own
  * message.
  */
-export function systemWords(error: unknown): string {
-  return wordsOfCode(codeOf(error)) ?? messageOf(error)
+export function systemErrorMessage(error: unknown): string {
+  return errnoMessage(codeOf(error)) ?? messageOf(error)
 }
 
 /** Formats a file read error like Go: `open /x: no such file or directory`. */
 export function openError(error: unknown, path: string): string {
   const code = codeOf(error)
-  const reason = wordsOfCode(code)
+  const reason = errnoMessage(code)
   if (reason === undefined) return messageOf(error)
   return `${code === 'EISDIR' ? 'read' : 'open'} ${path}: ${reason}`
 }
 
 /** @returns undefined for an unknown code */
-export function wordsOfCode(code: string | undefined): string | undefined {
+export function errnoMessage(code: string | undefined): string | undefined {
   return code !== undefined && Object.hasOwn(MESSAGES, code) ? MESSAGES[code] : undefined
 }
 

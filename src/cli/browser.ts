@@ -4,16 +4,16 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { joinHostPort } from '../base/host-port.ts'
 
-export interface Answered {
+export interface CallbackParams {
   State: string
   Code: string
 }
 
-export interface Awaited {
+export interface CallbackServer {
   /** The redirect URI. */
   url: string
   /** Rejects with the provider's error if the login is denied, or when the signal aborts. */
-  answer: Promise<Answered>
+  result: Promise<CallbackParams>
   close(): void
 }
 
@@ -23,13 +23,13 @@ const PATH = '/oidc/callback'
  * Starts the callback server.
  * @param address host and port to listen on
  */
-export async function awaitBrowser(address: string, signal: AbortSignal): Promise<Awaited> {
+export async function listenForCallback(address: string, signal: AbortSignal): Promise<CallbackServer> {
   const [, bracketed, plain, port] = /^(?:\[([^\]]*)\]|([^:]*)):(\d+)$/.exec(address) ?? []
   const host = bracketed ?? plain
   if (host === undefined) throw new Error(`cannot listen on "${address}": expected host:port`)
-  const { promise: answer, resolve, reject } = Promise.withResolvers<Answered>()
+  const { promise: result, resolve, reject } = Promise.withResolvers<CallbackParams>()
   // Avoids an unhandled rejection if the caller fails before awaiting the result.
-  answer.catch(() => {})
+  result.catch(() => {})
   const server = createServer((request, response) => {
     const url = URL.parse(request.url ?? '', 'http://localhost')
     if (url?.pathname !== PATH) return page(response, 404, 'Not found.')
@@ -48,7 +48,7 @@ export async function awaitBrowser(address: string, signal: AbortSignal): Promis
   const { port: boundPort } = server.address() as AddressInfo
   return {
     url: `http://${joinHostPort(host, boundPort)}${PATH}`,
-    answer,
+    result,
     close() {
       server.close()
       server.closeIdleConnections()

@@ -4,7 +4,7 @@
  */
 import { PROGRAM } from '../host/x509/program.ts'
 import type * as main from './main.ts'
-import { codeOf, openPieces, type Piece, type Text } from './pieces.ts'
+import { type Bundle, type BundleName, codeCacheFile, makeBundleLoader } from './pieces.ts'
 
 const { readFileSync, statSync } = process.getBuiltinModule('node:fs')
 const { getRawAsset, isSea } = process.getBuiltinModule('node:sea')
@@ -13,30 +13,30 @@ const { getRawAsset, isSea } = process.getBuiltinModule('node:sea')
 export const { href: url } = process.getBuiltinModule('node:url').pathToFileURL(__filename)
 
 /** The sources of a bundle, recorded in a checkout to detect a stale build. */
-export interface Origin {
+export interface BundleSources {
   /** The bundle's entry module. */
   entry: string
   /** Paths relative to the bundle's directory, with size and mtime. */
   files: [path: string, size: number, changedMs: number][]
 }
 
-function inExecutable(name: Piece): Text {
+function inExecutable(name: BundleName): Bundle {
   const asset = (path: string) => Buffer.from(getRawAsset(path))
   let code: Uint8Array | undefined
   try {
-    code = asset(codeOf(name))
+    code = asset(codeCacheFile(name))
   } catch {
     // An executable built on another platform has no code cache.
   }
   return { source: asset(`${name}.cjs`).toString('latin1'), code }
 }
 
-function onDisk(name: Piece): Text | string {
+function onDisk(name: BundleName): Bundle | string {
   const path = `${__dirname}/${name}`
   const sourceEntry = IN_CHECKOUT ? entryIfStale(path) : undefined
   if (sourceEntry !== undefined) return sourceEntry
   try {
-    const code = readFileSync(`${__dirname}/${codeOf(name)}`)
+    const code = readFileSync(`${__dirname}/${codeCacheFile(name)}`)
     return { source: readFileSync(`${path}.cjs`).toString('latin1'), code }
   } catch {
     // No code cache: let Node.js load the file and use its own compile cache (see bin/consul).
@@ -49,8 +49,8 @@ function onDisk(name: Piece): Text | string {
  * @returns the entry module to load instead, if any source has changed
  */
 function entryIfStale(path: string): string | undefined {
-  const { entry, files }: Origin = JSON.parse(readFileSync(`${path}.json`, 'utf8'))
-  const isUnchanged = ([file, size, changedMs]: Origin['files'][number]) => {
+  const { entry, files }: BundleSources = JSON.parse(readFileSync(`${path}.json`, 'utf8'))
+  const isUnchanged = ([file, size, changedMs]: BundleSources['files'][number]) => {
     const now = statSync(`${__dirname}/${file}`, { throwIfNoEntry: false })
     return now?.size === size && now.mtimeMs === changedMs
   }
@@ -60,7 +60,7 @@ function entryIfStale(path: string): string | undefined {
 /** Defined at build time. */
 declare const IN_CHECKOUT: boolean
 
-const load = openPieces(__filename, isSea() ? inExecutable : onDisk, require)
+const load = makeBundleLoader(__filename, isSea() ? inExecutable : onDisk, require)
 
 const argv = process.argv.slice(2)
 // The certificate signer runs as a child process of this same program.

@@ -6,14 +6,14 @@ import { after } from 'node:test'
 import type { Io } from './command.ts'
 import { main } from './main.ts'
 
-export interface Ran {
+export interface RunResult {
   code: number
   out: string
   err: string
 }
 
 /** Runs `consul ARGV` with an isolated environment. */
-export async function run(argv: string[], options: { env?: Io['env']; stdin?: string } = {}): Promise<Ran> {
+export async function run(argv: string[], options: { env?: Io['env']; stdin?: string } = {}): Promise<RunResult> {
   const out: Uint8Array[] = []
   let err = ''
   const io: Io = {
@@ -29,7 +29,7 @@ export async function run(argv: string[], options: { env?: Io['env']; stdin?: st
   return { code, out: Buffer.concat(out).toString('latin1'), err }
 }
 
-export interface Asked {
+export interface RecordedRequest {
   method: string
   url: string
   headers: IncomingMessage['headers']
@@ -41,7 +41,7 @@ export interface CannedAgent {
   address: string
   env: Io['env']
   /** All requests received so far. */
-  asked: Asked[]
+  requests: RecordedRequest[]
 }
 
 type CannedResponse = { status?: number; headers?: Record<string, string>; body?: unknown }
@@ -51,7 +51,7 @@ type CannedResponse = { status?: number; headers?: Record<string, string>; body?
  * and bytes are sent as JSON. The server closes after the file's tests.
  */
 export async function cannedAgent(responses: Record<string, CannedResponse>, socket?: string): Promise<CannedAgent> {
-  const asked: Asked[] = []
+  const requests: RecordedRequest[] = []
   const server: Server = createServer((request, response) => {
     let body = ''
     request.setEncoding('latin1')
@@ -60,7 +60,7 @@ export async function cannedAgent(responses: Record<string, CannedResponse>, soc
     })
     request.on('end', () => {
       const { method = '', url = '', headers } = request
-      asked.push({ method, url, headers, body })
+      requests.push({ method, url, headers, body })
       const canned = responses[`${method} ${url}`] ?? { status: 404 }
       response.writeHead(canned.status ?? 200, canned.headers)
       const isRaw = typeof canned.body === 'string' || canned.body instanceof Uint8Array
@@ -73,5 +73,5 @@ export async function cannedAgent(responses: Record<string, CannedResponse>, soc
   })
   after(() => server.close())
   const address = socket === undefined ? `127.0.0.1:${(server.address() as AddressInfo).port}` : `unix://${socket}`
-  return { address, env: { CONSUL_HTTP_ADDR: address }, asked }
+  return { address, env: { CONSUL_HTTP_ADDR: address }, requests }
 }

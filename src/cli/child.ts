@@ -4,16 +4,16 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { codeOf, isNotOnPath, wordsOfCode } from '../base/system-words.ts'
-import { inBytes } from '../host/process/child-bytes.ts'
+import { codeOf, errnoMessage, isNotOnPath } from '../base/system-words.ts'
+import { withRawBytes } from '../host/process/child-bytes.ts'
 import { childInput, writeInput } from '../host/process/child-input.ts'
-import { withUsualOpenFiles } from '../host/process/open-files.ts'
+import { withOriginalFileLimit } from '../host/process/open-files.ts'
 import type { Io } from './command.ts'
 
 export interface Child {
   pid: number
   /** Resolves when the process has exited. */
-  ended: Promise<{ code: number | null; signal: string | null }>
+  exited: Promise<{ code: number | null; signal: string | null }>
   kill(signal: NodeJS.Signals): void
 }
 
@@ -34,7 +34,7 @@ const FORWARDED = ['SIGHUP', 'SIGUSR2', 'SIGWINCH', 'SIGCONT'] as const
 /** Rejects with Go's error message if the process cannot be started. */
 export async function startChild({ args, shell, env, stdin, group = false }: ChildOptions): Promise<Child> {
   const line = shell ? [env.SHELL || '/bin/sh', '-c', args.join(' ')] : args
-  const [program = '', ...rest] = await withUsualOpenFiles(await inBytes(line, env))
+  const [program = '', ...rest] = await withOriginalFileLimit(await withRawBytes(line, env))
   const input = stdin === undefined || stdin === 'inherit' ? undefined : await childInput(stdin)
   const stdinMode = stdin === 'inherit' ? 'inherit' : stdin === undefined ? 'ignore' : (input?.fd ?? 'pipe')
   const child = spawn(program, rest, {
@@ -46,7 +46,7 @@ export async function startChild({ args, shell, env, stdin, group = false }: Chi
   const kill = (signal: NodeJS.Signals) => signalChild(child, signal, group)
   const forward = FORWARDED.map((signal) => [signal, () => kill(signal)] as const)
   for (const [signal, run] of forward) process.on(signal, run)
-  const ended = new Promise<{ code: number | null; signal: string | null }>((resolve) => {
+  const exited = new Promise<{ code: number | null; signal: string | null }>((resolve) => {
     child.once('close', (code, signal) => {
       for (const [name, run] of forward) process.off(name, run)
       resolve({ code, signal })
@@ -56,7 +56,7 @@ export async function startChild({ args, shell, env, stdin, group = false }: Chi
     child.once('error', (error) => reject(new Error(startError(error, program))))
     child.once('spawn', () => {
       if (stdin !== undefined) writeInput(child.stdin, stdin)
-      resolve({ pid: child.pid ?? 0, ended, kill })
+      resolve({ pid: child.pid ?? 0, exited, kill })
     })
   })
 }
@@ -73,12 +73,12 @@ function signalChild(child: ChildProcess, signal: NodeJS.Signals, group: boolean
 function startError(error: Error, program: string): string {
   const code = codeOf(error)
   if (isNotOnPath(program, code)) return `exec: ${JSON.stringify(program)}: executable file not found in $PATH`
-  const reason = wordsOfCode(code)
+  const reason = errnoMessage(code)
   return reason === undefined ? error.message : `fork/exec ${program}: ${reason}`
 }
 
 /** Describes the exit status as Go does; undefined on success. */
-export function childFault({ code, signal }: { code: number | null; signal: string | null }): string | undefined {
+export function exitError({ code, signal }: { code: number | null; signal: string | null }): string | undefined {
   if (signal !== null) return `signal: ${SIGNAL_DESCRIPTIONS[signal] ?? signal}`
   return code === 0 ? undefined : `exit status ${code}`
 }

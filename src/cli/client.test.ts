@@ -34,9 +34,9 @@ suite('agent address', () => {
     assert.deepEqual(await run([...LIST_DATACENTERS, '--http-addr', agent.address], { env }), success)
   })
   test('may be a Unix socket', async () => {
-    const { env, asked } = await cannedAgent(DATACENTERS, join(folder, 'agent.sock'))
+    const { env, requests } = await cannedAgent(DATACENTERS, join(folder, 'agent.sock'))
     assert.deepEqual(await run(LIST_DATACENTERS, { env }), success)
-    assert.equal(asked.length, 1)
+    assert.equal(requests.length, 1)
   })
   test('is rejected if the scheme is unknown', async () => {
     const { code, err } = await run(LIST_DATACENTERS, { env: { CONSUL_HTTP_ADDR: 'ftp://x' } })
@@ -48,7 +48,7 @@ suite('agent address', () => {
 suite('redirects and proxies', () => {
   const redirect = (status: number, Location: string) => ({ status, headers: { Location }, body: '' })
   test('follows redirects with the same token, and turns a PUT into a GET on 301', async () => {
-    const { env, asked } = await cannedAgent({
+    const { env, requests } = await cannedAgent({
       'GET /v1/catalog/datacenters': redirect(301, '/elsewhere?x=1'),
       'GET /elsewhere?x=1': redirect(307, 'here'),
       'GET /here': { body: ['dc7'] },
@@ -60,7 +60,7 @@ suite('redirects and proxies', () => {
       err: '',
     })
     assert.deepEqual(
-      asked.map(({ url, headers }) => [url, headers['x-consul-token']]),
+      requests.map(({ url, headers }) => [url, headers['x-consul-token']]),
       [
         ['/v1/catalog/datacenters', 't'],
         ['/elsewhere?x=1', 't'],
@@ -70,7 +70,7 @@ suite('redirects and proxies', () => {
     const { code, err } = await run(['kv', 'put', 'a//b', 'v'], { env })
     assert.deepEqual([code, err], [1, 'Error! Failed writing data: Unexpected response code: 404 ()\n'])
     assert.deepEqual(
-      asked.slice(3).map(({ method, url, body }) => [method, url, body]),
+      requests.slice(3).map(({ method, url, body }) => [method, url, body]),
       [
         ['PUT', '/v1/kv/a//b', 'v'],
         ['GET', '/v1/kv/a/b', ''],
@@ -78,13 +78,13 @@ suite('redirects and proxies', () => {
     )
   })
   test('repeats a PUT on 308', async () => {
-    const { env, asked } = await cannedAgent({
+    const { env, requests } = await cannedAgent({
       'PUT /v1/kv/a': redirect(308, '/v1/kv/b'),
       'PUT /v1/kv/b': { body: true },
     })
     assert.equal((await run(['kv', 'put', 'a', 'v'], { env })).code, 0)
     assert.deepEqual(
-      asked.map(({ url, body }) => [url, body]),
+      requests.map(({ url, body }) => [url, body]),
       [
         ['/v1/kv/a', 'v'],
         ['/v1/kv/b', 'v'],
@@ -99,7 +99,7 @@ suite('redirects and proxies', () => {
     })
     const { code } = await run(LIST_DATACENTERS, { env: { ...env, CONSUL_HTTP_TOKEN: 't', CONSUL_HTTP_AUTH: 'u:p' } })
     assert.equal(code, 0)
-    const [{ headers }] = other.asked as [(typeof other.asked)[number]]
+    const [{ headers }] = other.requests as [(typeof other.requests)[number]]
     assert.deepEqual([headers['x-consul-token'], headers.authorization], [undefined, undefined])
   })
   test('uses the HTTP proxy for remote hosts but not for localhost', async () => {
@@ -108,21 +108,21 @@ suite('redirects and proxies', () => {
     const proxies = { http_proxy: `http://me:pw@${proxy.address}` }
     const far = await run(LIST_DATACENTERS, { env: { CONSUL_HTTP_ADDR: 'consul.example:8500', ...proxies } })
     assert.deepEqual([far.code, far.out], [0, 'far\n'])
-    const [{ headers }] = proxy.asked as [(typeof proxy.asked)[number]]
+    const [{ headers }] = proxy.requests as [(typeof proxy.requests)[number]]
     assert.deepEqual([headers.host, headers['proxy-authorization']], ['consul.example:8500', 'Basic bWU6cHc='])
     const near = await cannedAgent(DATACENTERS)
     const port = near.address.split(':')[1]
     assert.equal((await run(LIST_DATACENTERS, { env: { CONSUL_HTTP_ADDR: `localhost:${port}`, ...proxies } })).code, 0)
-    assert.equal(proxy.asked.length, 1)
+    assert.equal(proxy.requests.length, 1)
   })
   test('stops after 10 redirects', async () => {
-    const { env, asked } = await cannedAgent({
+    const { env, requests } = await cannedAgent({
       'GET /v1/catalog/datacenters': redirect(301, '/v1/catalog/datacenters'),
     })
     const { code, err } = await run(LIST_DATACENTERS, { env })
     assert.equal(code, 1)
     assert.match(err, /stopped after 10 redirects\n$/)
-    assert.equal(asked.length, 10)
+    assert.equal(requests.length, 10)
   })
 })
 
@@ -130,7 +130,7 @@ suite('credentials and scope', () => {
   const tokenOf = async (argv: string[], env: Record<string, string>) => {
     const { code } = await run([...LIST_DATACENTERS, ...argv], { env: { ...agent.env, ...env } })
     assert.equal(code, 0)
-    return agent.asked.at(-1)!.headers['x-consul-token']
+    return agent.requests.at(-1)!.headers['x-consul-token']
   }
   test('sends no token by default', async () => assert.equal(await tokenOf([], {}), undefined))
   test('takes the token from the environment, a flag or a file', async () => {
@@ -155,9 +155,9 @@ suite('credentials and scope', () => {
   })
   test('sends basic auth credentials', async () => {
     await run(LIST_DATACENTERS, { env: { ...agent.env, CONSUL_HTTP_AUTH: 'u:p:q' } })
-    assert.equal(agent.asked.at(-1)!.headers.authorization, `Basic ${Buffer.from('u:p:q').toString('base64')}`)
+    assert.equal(agent.requests.at(-1)!.headers.authorization, `Basic ${Buffer.from('u:p:q').toString('base64')}`)
     await run(LIST_DATACENTERS, { env: { ...agent.env, CONSUL_HTTP_AUTH: 'u' } })
-    assert.equal(agent.asked.at(-1)!.headers.authorization, `Basic ${Buffer.from('u:').toString('base64')}`)
+    assert.equal(agent.requests.at(-1)!.headers.authorization, `Basic ${Buffer.from('u:').toString('base64')}`)
   })
   test('uses credentials in the address unless CONSUL_HTTP_AUTH is set', async () => {
     const address = `http://me:p%40ss@${agent.address}`
@@ -167,7 +167,7 @@ suite('credentials and scope', () => {
         out: 'dc1\ndc2\n',
         err: '',
       })
-      const [, encoded = ''] = agent.asked.at(-1)!.headers.authorization!.split(' ')
+      const [, encoded = ''] = agent.requests.at(-1)!.headers.authorization!.split(' ')
       return atob(encoded)
     }
     assert.deepEqual(
@@ -180,13 +180,13 @@ suite('credentials and scope', () => {
   })
   test('sends datacenter, namespace and partition', async () => {
     await run(['catalog', 'services', '-datacenter=dc2', '-namespace=n'], { env: agent.env })
-    assert.equal(agent.asked.at(-1)!.url, '/v1/catalog/services?dc=dc2&ns=n')
+    assert.equal(agent.requests.at(-1)!.url, '/v1/catalog/services?dc=dc2&ns=n')
     await run(['catalog', 'services'], { env: { ...agent.env, CONSUL_NAMESPACE: 'e' } })
-    assert.equal(agent.asked.at(-1)!.url, '/v1/catalog/services?ns=e')
+    assert.equal(agent.requests.at(-1)!.url, '/v1/catalog/services?ns=e')
     await run(['catalog', 'services', '-partition=p'], { env: { ...agent.env, CONSUL_PARTITION: 'q' } })
-    assert.equal(agent.asked.at(-1)!.url, '/v1/catalog/services?partition=p')
+    assert.equal(agent.requests.at(-1)!.url, '/v1/catalog/services?partition=p')
     await run(['catalog', 'services'], { env: { ...agent.env, CONSUL_PARTITION: 'q' } })
-    assert.equal(agent.asked.at(-1)!.url, '/v1/catalog/services?partition=q')
+    assert.equal(agent.requests.at(-1)!.url, '/v1/catalog/services?partition=q')
   })
 })
 

@@ -15,7 +15,7 @@ export function command<const Flags extends readonly Flag[]>(spec: {
   about: string
   flags: Flags
   /** Prefix with which Consul repeats a parse error after the list of flags. */
-  unparsed?: string
+  parseErrorPrefix?: string
   /** @param help prints the command's help to stderr and returns the exit code */
   run(io: Io, flags: ParsedFlags<Flags>['values'], args: string[], help: () => Promise<number>): Promise<number>
 }): Command {
@@ -39,7 +39,8 @@ export function command<const Flags extends readonly Flag[]>(spec: {
           )
           if (suggestion !== undefined) io.err(`Did you mean -${suggestion}?`)
         }
-        if (spec.unparsed !== undefined) for (const error of parsed.errors) io.err(`${spec.unparsed}: ${error}`)
+        if (spec.parseErrorPrefix !== undefined)
+          for (const error of parsed.errors) io.err(`${spec.parseErrorPrefix}: ${error}`)
         return 1
       }
       return spec.run(io, parsed.values, parsed.rest, help)
@@ -56,7 +57,7 @@ export function group(usage: string, about: string): Command {
  * Defines a Consul command that is not implemented yet: it has help, and fails when run.
  * @param why the missing feature, as a clause to which " yet" is appended
  */
-export function notBuilt(usage: string, about: string, flags: readonly Flag[], why?: string): Command {
+export function notImplemented(usage: string, about: string, flags: readonly Flag[], why?: string): Command {
   // The command name is the part of the usage line before the first option or argument.
   const name = /^consul((?: [a-z][a-z-]*)+)/.exec(usage)?.[1] ?? ''
   return {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { test } from 'node:test'
-import { allEnded, familyOf, signalFamily } from './family.ts'
+import { processTree, signalTree, waitForExit } from './family.ts'
 
 const skip = !existsSync('/proc/self/stat') && 'requires /proc'
 
@@ -12,17 +12,17 @@ test('signals a shell and all its descendants', { skip }, async () => {
   })
   const exited = new Promise((done) => child.once('exit', (_, signal) => done(signal)))
   await new Promise((done) => child.stdout.once('data', done))
-  let tree = familyOf(child.pid!)
+  let tree = processTree(child.pid!)
   while (tree.length < 4) {
     await new Promise((done) => setTimeout(done, 5))
-    tree = familyOf(child.pid!)
+    tree = processTree(child.pid!)
   }
   assert.equal(tree[0]!.pid, child.pid)
   // A reused PID is not signalled.
-  signalFamily([{ pid: tree[1]!.pid, began: '1' }], 'SIGKILL')
-  assert.equal(familyOf(child.pid!).length, 4)
-  signalFamily(tree, 'SIGTERM')
-  await allEnded(tree)
+  signalTree([{ pid: tree[1]!.pid, startTime: '1' }], 'SIGKILL')
+  assert.equal(processTree(child.pid!).length, 4)
+  signalTree(tree, 'SIGTERM')
+  await waitForExit(tree)
   assert.equal(await exited, 'SIGTERM')
-  assert.deepEqual(familyOf(child.pid!).slice(1), [])
+  assert.deepEqual(processTree(child.pid!).slice(1), [])
 })

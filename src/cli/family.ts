@@ -7,29 +7,29 @@ import { readFileSync } from 'node:fs'
 /** Polling interval: there is no exit notification for processes that are not our children. */
 const POLL_INTERVAL_MS = 50
 
-export interface Member {
+export interface ProcessRef {
   pid: number
   /** Start time in clock ticks since boot, to detect PID reuse. */
-  began: string
+  startTime: string
 }
 
 /** Returns the process and its descendants, in breadth-first order. */
-export function familyOf(pid: number): Member[] {
-  const tree: Member[] = []
+export function processTree(pid: number): ProcessRef[] {
+  const tree: ProcessRef[] = []
   for (const queue = [pid]; queue.length > 0; ) {
     const next = queue.shift()!
     const began = startTimeOf(next)
     if (began === undefined && next !== pid) continue
-    tree.push({ pid: next, began: began ?? '' })
+    tree.push({ pid: next, startTime: began ?? '' })
     queue.push(...childrenOf(next))
   }
   return tree
 }
 
 /** Signals the processes that are still running. */
-export function signalFamily(tree: readonly Member[], signal: NodeJS.Signals): void {
-  for (const { pid, began } of tree) {
-    if ((startTimeOf(pid) ?? '') !== began) continue
+export function signalTree(tree: readonly ProcessRef[], signal: NodeJS.Signals): void {
+  for (const { pid, startTime } of tree) {
+    if ((startTimeOf(pid) ?? '') !== startTime) continue
     try {
       process.kill(pid, signal)
     } catch {
@@ -39,8 +39,8 @@ export function signalFamily(tree: readonly Member[], signal: NodeJS.Signals): v
 }
 
 /** Resolves when all the processes have exited. */
-export async function allEnded(tree: readonly Member[]): Promise<void> {
-  while (tree.some(({ pid, began }) => began !== '' && startTimeOf(pid) === began)) {
+export async function waitForExit(tree: readonly ProcessRef[]): Promise<void> {
+  while (tree.some(({ pid, startTime }) => startTime !== '' && startTimeOf(pid) === startTime)) {
     await new Promise((done) => setTimeout(done, POLL_INTERVAL_MS))
   }
 }

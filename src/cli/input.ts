@@ -1,7 +1,7 @@
 /** Reads command input given as a literal, as `@file`, or as `-` for stdin. */
 import { readFileSync } from 'node:fs'
 import { messageOf } from '../base/message-of.ts'
-import { codeOf, openError, wordsOfCode } from '../base/system-words.ts'
+import { codeOf, errnoMessage, openError } from '../base/system-words.ts'
 import { bytesFromText } from '../base/text.ts'
 import type { Io } from './command.ts'
 
@@ -37,7 +37,7 @@ export function readStdin(io: Io): Uint8Array<ArrayBuffer> {
   try {
     return Uint8Array.from(io.stdin())
   } catch (error) {
-    const reason = wordsOfCode(codeOf(error)) ?? messageOf(error)
+    const reason = errnoMessage(codeOf(error)) ?? messageOf(error)
     throw new InputError(`Failed to read stdin: read /dev/stdin: ${reason}`, { cause: error })
   }
 }

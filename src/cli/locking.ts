@@ -11,7 +11,7 @@ import {
   encodeSlots,
   LOCK_FLAGS,
   LOCK_KEY,
-  livingSlots,
+  liveSlots,
   SEMAPHORE_FLAGS,
   type Slots,
 } from '../api/lock-format.ts'
@@ -27,7 +27,7 @@ export class LockConflict extends LockError {}
 /** The lock cannot be destroyed because it is held. */
 export class InUseError extends LockError {}
 
-export interface LockWish {
+export interface LockOptions {
   /** A key for a lock, a prefix for a semaphore. */
   path: string
   /** Maximum number of holders; more than one makes it a semaphore. */
@@ -41,7 +41,7 @@ export interface LockWish {
   value?: string | Uint8Array<ArrayBuffer>
 }
 
-export interface Held {
+export interface HeldLock {
   session: string
   /** Aborted when the lock is lost or released. */
   lost: AbortSignal
@@ -54,13 +54,13 @@ export interface Lock {
    * @returns null on timeout or abort
    * @throws LockError
    */
-  acquire(signal: AbortSignal): Promise<Held | null>
+  acquire(signal: AbortSignal): Promise<HeldLock | null>
   /** Deletes the lock key if nobody holds it. Throws `InUseError` or `LockError`. */
   destroy(): Promise<void>
 }
 
 /** The parts of the API client that locks use. */
-export interface Store {
+export interface LockClient {
   kv: KV
   session: Sessions
 }
@@ -72,7 +72,7 @@ const RETRY_MS = 5_000
 const MONITOR_RETRY_MS = 1_000
 
 /** @param semaphore use a semaphore even if the limit is 1 */
-export function makeLock(store: Store, options: LockWish, semaphore = options.limit > 1): Lock {
+export function makeLock(store: LockClient, options: LockOptions, semaphore = options.limit > 1): Lock {
   return !semaphore ? makeMutex(store, options) : makeSemaphore(store, options)
 }
 
@@ -86,7 +86,7 @@ export function joinPath(...parts: string[]): string {
   return out.join('/')
 }
 
-function makeMutex({ kv, session }: Store, options: LockWish): Lock {
+function makeMutex({ kv, session }: LockClient, options: LockOptions): Lock {
   const { path, value: content = '' } = options
 
   /** @returns true once the session holds the key, false on timeout */
@@ -114,7 +114,7 @@ function makeMutex({ kv, session }: Store, options: LockWish): Lock {
   return {
     acquire: (signal) =>
       withSession(
-        { session, wish: options, behavior: 'release', signal, take },
+        { session, options, behavior: 'release', signal, take },
         {
           holds: async (id, read) => {
             const { value, meta } = await kv.get(path, read)
@@ -136,13 +136,13 @@ function makeMutex({ kv, session }: Store, options: LockWish): Lock {
   }
 }
 
-function makeSemaphore({ kv, session }: Store, options: LockWish): Lock {
+function makeSemaphore({ kv, session }: LockClient, options: LockOptions): Lock {
   const { path: prefix, limit } = options
   const key = joinPath(prefix, LOCK_KEY)
   const contender = (id: string) => joinPath(prefix, id)
   const find = (pairs: KVPair[]) => pairs.find((pair) => pair.Key === key)
 
-  const alive = (list: KVPair | undefined, pairs: KVPair[]) => livingSlots(decodeHolders(list, limit), pairs)
+  const alive = (list: KVPair | undefined, pairs: KVPair[]) => liveSlots(decodeHolders(list, limit), pairs)
   const write = (lock: Slots, list: KVPair | undefined) => {
     const options = { flags: SEMAPHORE_FLAGS, cas: list?.ModifyIndex ?? 0 }
     return withContext('failed to update lock', kv.put(key, encodeSlots(lock), options))
@@ -180,7 +180,7 @@ function makeSemaphore({ kv, session }: Store, options: LockWish): Lock {
   return {
     acquire: (signal) =>
       withSession(
-        { session, wish: options, behavior: 'delete', signal, take },
+        { session, options, behavior: 'delete', signal, take },
         {
           holds: async (id, read) => {
             const { value: pairs, meta } = await kv.list(prefix, read)
@@ -220,7 +220,7 @@ function decodeHolders(list: KVPair | undefined, limit: number): Slots {
 
 interface Acquisition {
   session: Sessions
-  wish: LockWish
+  options: LockOptions
   behavior: 'release' | 'delete'
   signal: AbortSignal
   take(id: string, signal: AbortSignal): Promise<boolean>
@@ -234,9 +234,9 @@ interface LockOperations {
 
 /** Creates a session and renews it until acquisition fails or the lock is released, then destroys it. */
 async function withSession(
-  { session, wish: options, behavior, signal, take }: Acquisition,
+  { session, options, behavior, signal, take }: Acquisition,
   operations: LockOperations,
-): Promise<Held | null> {
+): Promise<HeldLock | null> {
   const request = { Name: options.sessionName, TTL: SESSION_TTL, Behavior: behavior }
   const heldSession = await withContext('failed to create session', holdSession(session, request))
   const { id } = heldSession
@@ -290,7 +290,7 @@ async function monitorLock(id: string, retries: number, signal: AbortSignal, { h
  * Returns a function that gives the wait time of the next read, or 0 or less after the timeout. The first read is
  * always made.
  */
-function deadline({ timeoutMs }: LockWish): () => number {
+function deadline({ timeoutMs }: LockOptions): () => number {
   const start = performance.now()
   let tries = 0
   return () => {

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { run } from './canned.suite.ts'
 import type { Command } from './command.ts'
-import { takeApart } from './main.ts'
+import { parseInvocation } from './main.ts'
 import { TABLE } from './table.ts'
 
 const NAMES = Object.keys(TABLE)
@@ -18,7 +18,7 @@ async function commandOf(name: string): Promise<Command> {
 }
 
 suite('argument parsing', () => {
-  const cases: [string, string[], ReturnType<typeof takeApart>][] = [
+  const cases: [string, string[], ReturnType<typeof parseInvocation>][] = [
     ['nothing', [], { name: '', argv: [], help: false, version: false, flagsFirst: false }],
     [
       'the longest name wins',
@@ -62,7 +62,7 @@ suite('argument parsing', () => {
     ],
     ['a flag first', ['-x', 'members'], { name: 'members', argv: [], help: false, version: false, flagsFirst: true }],
   ]
-  for (const [what, argv, expected] of cases) test(what, () => assert.deepEqual(takeApart(argv), expected))
+  for (const [what, argv, expected] of cases) test(what, () => assert.deepEqual(parseInvocation(argv), expected))
 })
 
 suite('usage', () => {

@@ -27,7 +27,7 @@ export interface Invocation {
 }
 
 /** @param argv the arguments without the program name */
-export function takeApart(argv: readonly string[]): Invocation {
+export function parseInvocation(argv: readonly string[]): Invocation {
   const found: Invocation = { name: '', argv: [], help: false, version: false, flagsFirst: false }
   for (let at = 0; at < argv.length; at++) {
     const word = argv[at]!
@@ -61,7 +61,7 @@ function longestName(words: string[]): string {
 export async function main(argv: readonly string[], io: Io): Promise<number> {
   const autocomplete = autocompleteAction(argv)
   if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
-  const invocation = takeApart(argv)
+  const invocation = parseInvocation(argv)
   if (invocation.version) return (await load('version')).run(io, [], async () => 1)
   const entry = Object.hasOwn(TABLE, invocation.name)
   if (!entry) {
@@ -198,8 +198,8 @@ function restoreEnvironment(env: NodeJS.ProcessEnv): void {
 const SAVED_ENV_PREFIX = 'PROCONSUL_ASIDE_'
 
 async function complete(io: Io, line: string, argv: readonly string[]): Promise<number> {
-  const { answerShell } = await import('./completion/run.ts')
-  return answerShell(io, line, argv, { names: Object.keys(TABLE), load })
+  const { runCompletion } = await import('./completion/run.ts')
+  return runCompletion(io, line, argv, { names: Object.keys(TABLE), load })
 }
 
 /**
@@ -216,12 +216,12 @@ export async function start(argv: string[]): Promise<number> {
     const line = process.env.COMP_LINE
     return line === undefined ? main(argv, io) : complete(io, line, argv)
   }
-  const { wholeArguments } = await import('./raw-arguments.ts')
+  const { rawArguments } = await import('./raw-arguments.ts')
   const { bytesFromText } = await import('../base/text.ts')
   const io = processIo(bytesFromText)
   let rawArgv: string[]
   try {
-    rawArgv = wholeArguments(argv)
+    rawArgv = rawArguments(argv)
   } catch (error) {
     io.err(`Error! ${(error as Error).message}`)
     return 1

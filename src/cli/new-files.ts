@@ -10,10 +10,10 @@ export interface NewFile {
   secret?: boolean
 }
 
-export const isThere = existsSync
+export const fileExists = existsSync
 
 /** @throws Error with Go's message */
-export function saveNew(files: readonly NewFile[]): void {
+export function createFiles(files: readonly NewFile[]): void {
   const created: string[] = []
   for (const { path, text, secret } of files) {
     try {

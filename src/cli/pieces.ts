@@ -7,12 +7,13 @@ const { Script } = process.getBuiltinModule('node:vm')
 /** The entry bundle. Files shipped with the program are located relative to its URL. */
 export const START = './consul.cjs'
 /** Names of the other bundles. */
-export type Piece = 'commands' | 'large' | 'certifier' | 'regexps'
+export type BundleName = 'commands' | 'large' | 'certifier' | 'regexps'
 
 /** File name of a code cache, which is specific to the platform, architecture and Node.js version. */
-export const codeOf = (bundleName: Piece) => `${bundleName}.${process.platform}-${process.arch}-${process.version}.code`
+export const codeCacheFile = (bundleName: BundleName) =>
+  `${bundleName}.${process.platform}-${process.arch}-${process.version}.code`
 
-export interface Text {
+export interface Bundle {
   source: string
   /** V8 code cache; ignored if it comes from another V8 version or other flags. */
   code?: Uint8Array
@@ -27,17 +28,17 @@ type ModuleWrapper = (exports: object, require: Require, module: { exports: obje
  * @param fallback loads modules that are not bundles
  * @param onLoad called for each bundle that has run
  */
-export function openPieces(
+export function makeBundleLoader(
   filename: string,
-  read: (name: Piece) => Text | string,
+  read: (name: BundleName) => Bundle | string,
   fallback: Require,
-  onLoad: (name: Piece, script: InstanceType<typeof Script>) => void = () => {},
-): (name: Piece) => unknown {
+  onLoad: (name: BundleName, script: InstanceType<typeof Script>) => void = () => {},
+): (name: BundleName) => unknown {
   const url = process.getBuiltinModule('node:url').pathToFileURL(filename).href
   const loaded = new Map<string, unknown>([[START, { url }]])
   const require: Require = (name) => {
     if (loaded.has(name)) return loaded.get(name)
-    const bundleName = /^\.\/(\w+)\.cjs$/.exec(name)?.[1] as Piece | undefined
+    const bundleName = /^\.\/(\w+)\.cjs$/.exec(name)?.[1] as BundleName | undefined
     const bundle = bundleName === undefined ? name : read(bundleName)
     if (typeof bundle === 'string') return fallback(bundle)
     const script = new Script(`(function(exports,require,module,__filename){${bundle.source}\n})`, {

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { bytesFromText } from '../base/text.ts'
-import { wholeArguments } from './raw-arguments.ts'
+import { rawArguments } from './raw-arguments.ts'
 
 const parse = (...args: (string | Buffer)[]) => {
   const bytes = args.map((arg) => Buffer.from(arg as string))
   const line = Buffer.concat(['node', 'main.ts', ...bytes].flatMap((arg) => [Buffer.from(arg), Buffer.alloc(1)]))
-  return wholeArguments(bytes.map(String), line)
+  return rawArguments(bytes.map(String), line)
 }
 const LATIN_1 = Buffer.from('Größe', 'latin1')
 

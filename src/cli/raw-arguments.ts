@@ -15,7 +15,7 @@ const BINARY_SAFE_COMMANDS = new Set(['kv', 'lock', 'watch'])
  * @returns the arguments with their original bytes
  * @throws Error if the command cannot accept an argument that is not UTF-8
  */
-export function wholeArguments(argv: readonly string[], line = readFileSync('/proc/self/cmdline')): string[] {
+export function rawArguments(argv: readonly string[], line = readFileSync('/proc/self/cmdline')): string[] {
   const given = line.subarray(0, -1).toString('latin1').split('\0').slice(-argv.length)
   const raw = given.map((text) => textFromBytes(Buffer.from(text, 'latin1')))
   const changed = raw.findIndex((text, at) => text !== argv[at])

@@ -1,7 +1,7 @@
 /** HTTPS requests of the API client: node:http over connections that host/tls/tls.ts has verified before a request is written. */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
-import { secured, type TlsWish } from '../host/tls/tls.ts'
+import { type TlsClientOptions, upgradeToTls } from '../host/tls/tls.ts'
 
 export interface TlsOptions {
   /** PEM certificates; undefined for the system CAs. */
@@ -21,7 +21,7 @@ const HTTPS_PORT = 443
 const http = process.getBuiltinModule('node:http')
 
 /** Per client, so that a connection is never reused under other credentials or trust anchors. */
-const clients = new WeakMap<ClientOptions, { tls: Omit<TlsWish, 'host'>; pool: Agent | undefined }>()
+const clients = new WeakMap<ClientOptions, { tls: Omit<TlsClientOptions, 'host'>; pool: Agent | undefined }>()
 
 /** @param socket an open connection to use, such as a tunnel through a proxy */
 export function openHttps(settings: RequestOptions, options: ClientOptions, socket?: Socket): ClientRequest {
@@ -35,7 +35,7 @@ export function openHttps(settings: RequestOptions, options: ClientOptions, sock
     defaultPort: HTTPS_PORT,
     agent: socket === undefined ? client.pool : undefined,
     createConnection(_, done) {
-      secured(socket ?? dial().on('error', () => {}), { ...client.tls, host }, signal).then(
+      upgradeToTls(socket ?? dial().on('error', () => {}), { ...client.tls, host }, signal).then(
         (verified) => done(null, verified),
         (error: Error) => done(error, undefined as never),
       )
@@ -46,8 +46,8 @@ export function openHttps(settings: RequestOptions, options: ClientOptions, sock
 
 function tlsOf({ ca, cert = '', key = '', serverName = '', verify }: TlsOptions = { verify: true }) {
   // An empty list would select the system CAs, but an empty CA directory must trust nothing.
-  const papers = { ca: ca?.length === 0 ? [''] : (ca ?? []), cert, key }
-  return { papers, serverName, skipVerify: !verify, protocol: '' }
+  const credentials = { ca: ca?.length === 0 ? [''] : (ca ?? []), cert, key }
+  return { credentials, serverName, skipVerify: !verify, protocol: '' }
 }
 
 /** Delegates to the request's `createConnection`, which Node otherwise ignores when an agent is set. */

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net'
 import type { ApiRequest, ApiResponse, Transport } from '../api/client.ts'
 import { quoteGo } from '../base/go-flags.ts'
 import { joinHostPort } from '../base/host-port.ts'
-import { systemWords } from '../base/system-words.ts'
+import { systemErrorMessage } from '../base/system-words.ts'
 import { alertOf } from '../host/tls/alerts.ts'
 import type { TlsOptions } from './https.ts'
 
@@ -111,20 +111,20 @@ async function dialRoute({ url, signal }: ApiRequest, { host, port }: Target, en
       ),
     }
   }
-  const { openFor, openTunnel } = await import('../host/http-client/open.ts')
-  const { proxiesOf } = await import('../host/http-client/proxies.ts')
+  const { openConnection, openTunnel } = await import('../host/http-client/open.ts')
+  const { makeProxySelector } = await import('../host/http-client/proxies.ts')
   const [scheme = ''] = url.split('://')
   const to = { scheme, host: joinHostPort(host, port).replace(/:$/, ''), path: '', opaque: '' }
   const tls = { skipVerify: false, serverName: '' }
   const options = {
     tls,
     protocol: '',
-    patience: DIAL_MS,
+    timeoutMs: DIAL_MS,
     signal: abortSignal,
-    choose: proxiesOf(env),
+    selectProxy: makeProxySelector(env),
   }
   if (scheme === 'https') return { socket: await openTunnel(to, options) }
-  const { socket, proxy } = await openFor(to, options)
+  const { socket, proxy } = await openConnection(to, options)
   if (proxy === undefined) return { socket }
   const headers = proxy.authorization === '' ? {} : { 'Proxy-Authorization': proxy.authorization }
   return { socket, path: url, headers }
@@ -267,12 +267,12 @@ function goReason(error: unknown, host: string, socket: string | undefined): str
   if (!(error instanceof Error)) return String(error)
   if (error.name === 'ProxyFault') return `proxyconnect tcp: ${goReason(error.cause, host, socket)}`
   const { code, syscall, address, port } = error as NodeJS.ErrnoException & { address?: string; port?: number }
-  if (syscall === 'getaddrinfo') return `dial tcp: lookup ${host}: ${systemWords(error)}`
+  if (syscall === 'getaddrinfo') return `dial tcp: lookup ${host}: ${systemErrorMessage(error)}`
   if (syscall === 'connect') {
     const peer = socket === undefined ? `tcp ${joinHostPort(String(address), Number(port))}` : `unix ${socket}`
-    return `dial ${peer}: connect: ${systemWords(error)}`
+    return `dial ${peer}: connect: ${systemErrorMessage(error)}`
   }
-  if (code === 'ECONNRESET') return syscall === 'read' ? `read: ${systemWords(error)}` : 'EOF'
+  if (code === 'ECONNRESET') return syscall === 'read' ? `read: ${systemErrorMessage(error)}` : 'EOF'
   if (error.message.includes('wrong version number')) {
     return 'http: server gave HTTP response to HTTPS client'
   }

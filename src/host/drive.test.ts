@@ -66,7 +66,7 @@ suite('a driven core', () => {
     timers(900)
     assert.deepEqual(inputs, [])
     // Sockets are read between the timer phase and the end of the tick.
-    driven.tell({ kind: 'received', what: 'a reply' })
+    driven.send({ kind: 'received', what: 'a reply' })
     turn()
     assert.deepEqual(inputs, ['a reply at 900', 'tick at 900'])
   })
@@ -76,7 +76,7 @@ suite('a driven core', () => {
     timers(900)
     driven.stop()
     turn()
-    driven.tell({ kind: 'received', what: 'too late' })
+    driven.send({ kind: 'received', what: 'too late' })
     assert.deepEqual(inputs, [])
   })
 })

@@ -9,9 +9,9 @@ import type { Cancel, Host } from './host.ts'
 
 export interface Driven<In> {
   /** Passes an input; its effects are performed at the end of this tick. */
-  tell(input: In): void
+  send(input: In): void
   /** Passes an input and performs the effects immediately, for inputs that gain nothing from batching. */
-  tellNow(input: In): void
+  sendNow(input: In): void
   /** Performs the pending effects without waiting for the end of the tick. */
   flush(): void
   /** Stops performing effects and cancels the timer. */
@@ -83,12 +83,12 @@ export function drive<In, Out>(
   schedule()
 
   return {
-    tell(input) {
+    send(input) {
       if (stopped) return
       core.step(host.now(), input)
       schedule()
     },
-    tellNow(input) {
+    sendNow(input) {
       if (stopped) return
       core.step(host.now(), input)
       flush()

@@ -9,7 +9,7 @@ import type { Metrics } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
 import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
-import type { Probe, ProbePapers, ProbeResult } from '../model/check-run.ts'
+import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-run.ts'
 import type { Memory } from './process/memory.ts'
 import type { TlsServer } from './tls/tls-terms.ts'
 
@@ -36,9 +36,9 @@ export interface NetworkInterface {
   /** True for loopback addresses. */
   internal: boolean
   /** Prefix length of the network. */
-  bits: number
+  prefixLength: number
   /** The default route uses this interface. */
-  outward: boolean
+  defaultRoute: boolean
 }
 
 export interface HttpRequest {
@@ -57,11 +57,11 @@ export interface HttpRequest {
   chunks?: AsyncIterable<Uint8Array> | undefined
   remote: Address
   /** Minimum interval between two events of a streamed response. Set for the agent's internal requests. */
-  eventsApartMs?: number
+  eventIntervalMs?: number
   /** Set when the agent retries an internal request: the error of the previous attempt, which was already logged. */
   previousError?: string | undefined
   /** Calls `run` once if the client disconnects before the response is sent. */
-  onGone(run: () => void): void
+  onAbort(run: () => void): void
 }
 
 export interface HttpResponse {
@@ -82,7 +82,7 @@ export interface HttpResponse {
 export type BodyChunks = (Iterable<string> & object) | AsyncIterable<Uint8Array>
 
 /** An HTTP request to an external server, sent the way Go's client would send it. */
-export interface Errand {
+export interface OutboundRequest {
   method: 'GET' | 'POST' | 'DELETE'
   url: string
   headers: Record<string, string>
@@ -90,7 +90,7 @@ export interface Errand {
   /** CA certificates (PEM) to trust instead of the system's. */
   ca?: string
   /** Client certificate, and CA certificates that take precedence over `ca` and the system's. */
-  papers?: ProbePapers
+  credentials?: ProbeCredentials
   /** The name to verify the server's certificate against. Defaults to the URL's host. */
   serverName?: string
   /** Skip verification of the server's certificate. */
@@ -102,7 +102,7 @@ export interface Errand {
   timeoutMs: number
 }
 
-export interface ErrandAnswer {
+export interface OutboundResponse {
   status: number
   /** Status code and reason phrase: "200 OK". */
   reason: string
@@ -113,17 +113,17 @@ export interface ErrandAnswer {
 }
 
 /** A request to forward unchanged, as a reverse proxy does. Redirects are not followed. */
-export interface Relay {
+export interface RelayRequest {
   /** The upstream URL, `http` or `https`. */
   url: string
   /** Alternating names and values. */
   headers: readonly string[]
   /** Timeout for the response headers, and idle timeout between body chunks. */
-  patienceMs: Millis
+  timeoutMs: Millis
   /** Maximum size of the response body; a longer response is aborted. */
   bodyBytesMax: number
   /** Aborted when the caller no longer needs the response. */
-  gone: AbortSignal
+  signal: AbortSignal
 }
 
 /** TLS settings of an HTTPS listener. */
@@ -230,7 +230,7 @@ export interface LoadedLog {
 
 export interface LostLog {
   /** Describes the damage and its location. */
-  why: string
+  reason: string
   /** The end of the log and this server's term before the damage; undefined if they cannot be determined. */
   known: { end: LogEnd; term: Term } | undefined
 }
@@ -252,7 +252,7 @@ export interface LogDisk {
     compactTo: number | null
   }): Promise<void>
   /** Describes why only the space needed for compaction is left on the disk; undefined if there is enough space. */
-  scarce?(): string | undefined
+  lowSpace?(): string | undefined
   /** Releases the space reserved for a snapshot on a full disk, and suspends preallocation while `save` runs. */
   withReserve?(save: () => Promise<void>): Promise<void>
   close(): Promise<void>
@@ -356,7 +356,7 @@ export type Program =
   | { kind: 'command'; command: string }
   | { kind: 'script'; bytes: Uint8Array }
 
-export interface ProfileWish {
+export interface ProfileRequest {
   kind: 'profile' | 'heap' | 'allocs' | 'goroutine'
   /** Duration of the profile; 0 selects the default of its kind. */
   ms: number
@@ -364,7 +364,7 @@ export interface ProfileWish {
   collect?: boolean
   asText?: boolean
   /** Stops profiling early. */
-  gone: AbortSignal
+  signal: AbortSignal
 }
 
 /** Profiles the CPU and memory use of the process. */
@@ -372,7 +372,7 @@ export interface Profiler {
   /**
    * Returns the profile in gzipped pprof format, or as text. Rejects if a profile of the same type is already running.
    */
-  take(request: ProfileWish): Promise<Uint8Array>
+  take(request: ProfileRequest): Promise<Uint8Array>
   /** Active handles and requests, the closest equivalent of goroutines: counts by kind, in descending order. */
   resources(): [kind: string, count: number][]
   /** The program and its arguments. */
@@ -412,12 +412,12 @@ export interface Host {
    * Sends an HTTP request, honoring the proxy environment variables. Rejects with Go's error message if there is no
    * response. If absent, no outbound requests are made.
    */
-  ask?(request: Errand): Promise<ErrandAnswer>
+  fetch?(request: OutboundRequest): Promise<OutboundResponse>
   /**
    * Forwards a GET request to an external server and streams the response back, without hop-by-hop headers. Rejects if
    * there is no response. If absent, nothing is forwarded.
    */
-  relay?(request: Relay): Promise<HttpResponse>
+  relay?(request: RelayRequest): Promise<HttpResponse>
   /**
    * Opens and locks the data directory. Rejects if it is in use, unreadable or not Proconsul's. With the path "",
    * nothing is persisted.

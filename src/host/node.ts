@@ -61,9 +61,9 @@ export function nodeHost(log: Log): Host {
       )
     },
     // Loaded lazily: only auth methods and Vault need it.
-    ask: async (request) => (await loadOutboundRequest()).runErrand(request),
+    fetch: async (request) => (await loadOutboundRequest()).sendRequest(request),
     // Loaded lazily: only the web UI's metrics proxy needs it.
-    relay: async (request) => (await loadRelay()).passOn(request),
+    relay: async (request) => (await loadRelay()).relayRequest(request),
     // Loaded lazily, so that dev mode never loads the storage engine.
     disk: async (path, encryption) => {
       if (path === '') return (await import('./disk/memory.ts')).memoryDisk()
@@ -74,7 +74,7 @@ export function nodeHost(log: Log): Host {
     // Loaded lazily: only agents that run checks need the probe clients.
     probe: (probe, signal) =>
       loadProbes().then(
-        ({ tryProbe }) => tryProbe(probe, signal),
+        ({ runProbe }) => runProbe(probe, signal),
         (error: unknown) => ({ status: 'critical', output: messageOf(error) }),
       ),
     run: (program, print, signal) =>

@@ -47,7 +47,7 @@ export function trackResources(host: Host): ResourceTracker {
         running = false
         abandoned.delete(id)
       }
-      request.onGone(() => void (running && abandoned.set(id, request.url)))
+      request.onAbort(() => void (running && abandoned.set(id, request.url)))
       response.then(finish, finish)
       return response
     }
@@ -82,7 +82,7 @@ export function trackResources(host: Host): ResourceTracker {
           dueInMs: at - host.now(),
           callback: String(run).replace(/\s+/g, ' ').slice(0, CALLBACK_CHARS_MAX),
         })),
-        abandonedReads: [...abandoned].map(([id, url]) => ({ id, url: host.log.secrets.shown(url) })),
+        abandonedReads: [...abandoned].map(([id, url]) => ({ id, url: host.log.secrets.redact(url) })),
         blockingQueries: gauge('rpc.queries_blocking') ?? 0,
         subscriptions: gauge('grpc.server.streams') ?? 0,
       }

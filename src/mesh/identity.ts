@@ -25,7 +25,7 @@ export interface Identity {
  * Resolves once there is a certificate, which takes a moment in a new cluster. Rejects if the agent denies the request
  * or it times out. Later failures go to `onError`, and the current credentials stay in use.
  */
-export async function takeIdentity(
+export async function watchIdentity(
   consul: Consul,
   service: string,
   signal: AbortSignal,
@@ -45,7 +45,7 @@ export async function takeIdentity(
     context = undefined
     for (const listener of listeners) listener({ ...current })
   }
-  keepFollowing(
+  watchWithBackoff(
     (options) => consul.connect.leaf(service, options),
     signal,
     onError,
@@ -55,7 +55,7 @@ export async function takeIdentity(
       notify()
     },
   )
-  keepFollowing(consul.connect.agentRoots, signal, onError, ({ Roots }) => {
+  watchWithBackoff(consul.connect.agentRoots, signal, onError, ({ Roots }) => {
     current.ca = Roots.map(({ RootCert }) => RootCert)
     notify()
   })
@@ -83,7 +83,7 @@ async function withRetry<T>(run: () => Promise<T>, signal: AbortSignal): Promise
 }
 
 /** Watches with blocking queries, and retries failures with exponential backoff. */
-export function keepFollowing<T>(
+export function watchWithBackoff<T>(
   read: (options: ReadOptions) => Promise<Reply<T>>,
   signal: AbortSignal,
   onError: (error: unknown) => void,

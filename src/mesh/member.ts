@@ -13,9 +13,9 @@ import { type Credentials, meshContextOptions } from '../host/tls/contexts.ts'
 import { connectTls, peerChain, verifyPeer } from '../host/tls/handshake.ts'
 import type { Certificate } from '../host/x509/parse.ts'
 import { trustStoreOf } from '../host/x509/trust-store.ts'
-import { type Identity, takeIdentity } from './identity.ts'
+import { type Identity, watchIdentity } from './identity.ts'
 import { type Destination, findInstances, type Instance } from './instances.ts'
-import { ROOMY, TCP_OPTIONS } from './relay.ts'
+import { LARGE_BUFFER, TCP_OPTIONS } from './relay.ts'
 
 const CONNECT_MS: Millis = 10_000
 const HANDSHAKE_MS: Millis = 10_000
@@ -53,7 +53,7 @@ export async function joinMesh(service: string, options: MeshOptions = {}): Prom
   const consul = 'kv' in agent ? agent : connectAgent({ keepAlive: true, ...agent })
   const report = (error: unknown) => options.onError?.(error instanceof Error ? error : new Error(String(error)))
   const stopped = new AbortController()
-  const identity = await takeIdentity(consul, service, stopped.signal, report)
+  const identity = await watchIdentity(consul, service, stopped.signal, report)
   const leave = async () => stopped.abort()
   return {
     service,
@@ -179,7 +179,7 @@ async function dial({ host, port, id }: Instance, identity: Identity, deadline: 
     // A service is identified by the SPIFFE ID in its certificate, not by a host name.
     name: undefined,
     signal: deadline,
-    socketOptions: ROOMY,
+    socketOptions: LARGE_BUFFER,
   }).catch((error: unknown) => {
     throw deadline.aborted ? new Error(`timed out connecting to ${host}:${port}`) : error
   })

@@ -11,7 +11,7 @@ import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { joinMesh, type MeshMember } from './member.ts'
 import { type ProxySettings, type PublicListener, type Upstream, upstreamText } from './proxy-settings.ts'
-import { ROOMY, relay, TCP_OPTIONS } from './relay.ts'
+import { LARGE_BUFFER, relay, TCP_OPTIONS } from './relay.ts'
 
 export interface MeshProxy {
   /** Resolves when the listeners match the settings. Listeners that fail to start are logged. */
@@ -81,13 +81,13 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
 
   function openUpstream(self: MeshMember, upstream: Upstream): Server {
     const { name, query, datacenter, connectMs } = upstream
-    return createServer({ allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }, (socket) => {
+    return createServer({ allowHalfOpen: true, ...TCP_OPTIONS, ...LARGE_BUFFER }, (socket) => {
       void forward(socket, (signal) => self.connect({ name, query, datacenter }, { timeoutMs: connectMs, signal }))
     })
   }
 
   function openPublic(self: MeshMember, { target, connectMs, handshakeMs }: PublicListener): Server {
-    const options = { handshakeTimeout: handshakeMs, allowHalfOpen: true, ...TCP_OPTIONS, ...ROOMY }
+    const options = { handshakeTimeout: handshakeMs, allowHalfOpen: true, ...TCP_OPTIONS, ...LARGE_BUFFER }
     return self.createServer(
       (socket) => void forward(socket, (signal) => dialLocal(target, connectMs, signal)),
       options,
@@ -159,7 +159,7 @@ function closeListener(server: Server): Promise<void> {
 
 function dialLocal({ host, port }: PublicListener['target'], timeoutMs: Millis, signal: AbortSignal): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = connectTcp({ host, port, allowHalfOpen: true, signal, ...TCP_OPTIONS, ...ROOMY })
+    const socket = connectTcp({ host, port, allowHalfOpen: true, signal, ...TCP_OPTIONS, ...LARGE_BUFFER })
     const timer = setTimeout(
       () => socket.destroy(new Error(`timed out connecting to ${joinHostPort(host, port)}`)),
       timeoutMs,

@@ -6,7 +6,7 @@ import type { Millis } from '../base/units.ts'
 const RECORD_BYTES = 16 * 1024
 
 /** Socket buffer size before backpressure applies. A smaller one makes bulk transfers pause and resume constantly. */
-export const ROOMY = { highWaterMark: 256 * 1024 }
+export const LARGE_BUFFER = { highWaterMark: 256 * 1024 }
 
 /** Go's defaults: small writes are sent immediately, and TCP keepalive detects a dead peer. */
 export const TCP_OPTIONS = { noDelay: true, keepAlive: true, keepAliveInitialDelay: 15_000 }

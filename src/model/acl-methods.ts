@@ -18,7 +18,7 @@ import type { Infer } from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 import type { GoTime } from './time.ts'
 
-export interface Reading extends QueryOptions, ToDatacenter {}
+export interface AclReadRequest extends QueryOptions, ToDatacenter {}
 interface AclWriteRequest extends WriteRequest, ToDatacenter {}
 
 export interface AclBootstrapRequest extends DCSpecificRequest {
@@ -32,7 +32,7 @@ export interface AclTokenSetRequest extends AclWriteRequest {
   Create?: boolean
 }
 
-export interface AclTokenGetRequest extends Reading {
+export interface AclTokenGetRequest extends AclReadRequest {
   TokenID: string
   TokenIDType: 'accessor' | 'secret'
   /** Also returns its roles and effective policies. */
@@ -44,7 +44,7 @@ export interface AclTokenDeleteRequest extends AclWriteRequest {
   TokenID: string
 }
 
-export interface AclTokenListRequest extends Reading {
+export interface AclTokenListRequest extends AclReadRequest {
   IncludeLocal: boolean
   IncludeGlobal: boolean
   /** This and the following filters match any token when "". Policy and role are IDs. */
@@ -54,7 +54,7 @@ export interface AclTokenListRequest extends Reading {
   ServiceName?: string
 }
 
-export interface AclTokenBatchGetRequest extends Reading {
+export interface AclTokenBatchGetRequest extends AclReadRequest {
   AccessorIDs: string[] | null
 }
 
@@ -62,7 +62,7 @@ export interface AclPolicySetRequest extends AclWriteRequest {
   Policy: AclPolicy
 }
 
-export interface AclPolicyGetRequest extends Reading {
+export interface AclPolicyGetRequest extends AclReadRequest {
   PolicyID?: string
   /** Used if no ID is given. */
   PolicyName?: string
@@ -72,7 +72,7 @@ export interface AclPolicyDeleteRequest extends AclWriteRequest {
   PolicyID: string
 }
 
-export interface AclPolicyBatchGetRequest extends Reading {
+export interface AclPolicyBatchGetRequest extends AclReadRequest {
   PolicyIDs: string[] | null
 }
 
@@ -80,7 +80,7 @@ export interface AclRoleSetRequest extends AclWriteRequest {
   Role: AclRole
 }
 
-export interface AclRoleGetRequest extends Reading {
+export interface AclRoleGetRequest extends AclReadRequest {
   RoleID?: string
   /** Used if no ID is given. */
   RoleName?: string
@@ -90,12 +90,12 @@ export interface AclRoleDeleteRequest extends AclWriteRequest {
   RoleID: string
 }
 
-export interface AclRoleListRequest extends Reading {
+export interface AclRoleListRequest extends AclReadRequest {
   /** Filters by policy ID; "" for all roles. */
   Policy?: string
 }
 
-export interface AclRoleBatchGetRequest extends Reading {
+export interface AclRoleBatchGetRequest extends AclReadRequest {
   RoleIDs: string[] | null
 }
 
@@ -103,7 +103,7 @@ export interface AclBindingRuleSetRequest extends AclWriteRequest {
   BindingRule: AclBindingRule
 }
 
-export interface AclBindingRuleGetRequest extends Reading {
+export interface AclBindingRuleGetRequest extends AclReadRequest {
   BindingRuleID: string
 }
 
@@ -111,7 +111,7 @@ export interface AclBindingRuleDeleteRequest extends AclWriteRequest {
   BindingRuleID: string
 }
 
-export interface AclBindingRuleListRequest extends Reading {
+export interface AclBindingRuleListRequest extends AclReadRequest {
   AuthMethod?: string
 }
 
@@ -119,7 +119,7 @@ export interface AclAuthMethodSetRequest extends AclWriteRequest {
   AuthMethod: AclAuthMethod
 }
 
-export interface AclAuthMethodGetRequest extends Reading {
+export interface AclAuthMethodGetRequest extends AclReadRequest {
   AuthMethodName: string
 }
 
@@ -161,7 +161,7 @@ export interface AclAuthorization {
   Access: string
 }
 
-export interface AclAuthorizeRequest extends Reading {
+export interface AclAuthorizeRequest extends AclReadRequest {
   Requests: AclAuthorization[] | null
 }
 
@@ -220,7 +220,7 @@ export interface AclMethods {
   'ACL.PolicySet': { args: AclPolicySetRequest; reply: AclPolicy }
   /** Returns the policy's name. */
   'ACL.PolicyDelete': { args: AclPolicyDeleteRequest; reply: string }
-  'ACL.PolicyList': { args: Reading; reply: QueryMeta & { Policies: AclPolicyListed[] | null } }
+  'ACL.PolicyList': { args: AclReadRequest; reply: QueryMeta & { Policies: AclPolicyListed[] | null } }
   'ACL.PolicyBatchRead': { args: AclPolicyBatchGetRequest; reply: QueryMeta & { Policies: AclPolicy[] | null } }
   /** Returns the requested policies that the calling token links to. */
   'ACL.PolicyResolve': { args: AclPolicyBatchGetRequest; reply: QueryMeta & { Policies: AclPolicy[] | null } }
@@ -242,7 +242,7 @@ export interface AclMethods {
   'ACL.AuthMethodRead': { args: AclAuthMethodGetRequest; reply: QueryMeta & { AuthMethod: AclAuthMethod | null } }
   'ACL.AuthMethodSet': { args: AclAuthMethodSetRequest; reply: AclAuthMethod }
   'ACL.AuthMethodDelete': { args: AclAuthMethodDeleteRequest; reply: boolean }
-  'ACL.AuthMethodList': { args: Reading; reply: QueryMeta & { AuthMethods: AclAuthMethodListed[] | null } }
+  'ACL.AuthMethodList': { args: AclReadRequest; reply: QueryMeta & { AuthMethods: AclAuthMethodListed[] | null } }
   'ACL.Login': { args: AclLoginRequest; reply: AclToken }
   'ACL.Logout': { args: AclWriteRequest; reply: boolean }
   /** Returns the authorization URL. */
@@ -251,7 +251,7 @@ export interface AclMethods {
   'ACL.Authorize': { args: AclAuthorizeRequest; reply: (AclAuthorization & { Allow: boolean })[] }
   'ACL.ReplicationStatus': { args: DCSpecificRequest; reply: AclReplicationStatus }
   /** Proconsul's own. Blocks while `After` is the server's latest `Index`. */
-  'ACL.WatchChanges': { args: Reading & { After: number }; reply: AclChanges }
+  'ACL.WatchChanges': { args: AclReadRequest & { After: number }; reply: AclChanges }
 }
 
 /** Tokens, policies and roles that were updated or deleted. */

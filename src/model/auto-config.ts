@@ -16,18 +16,18 @@ export interface AutoConfigRequest extends WriteRequest, ToDatacenter {
 }
 
 /** The settings that the server provides; "" where unset. */
-export interface GivenConfig {
+export interface AutoConfigSettings {
   Datacenter: string
   PrimaryDatacenter: string
   NodeName: string
   SegmentName: string
   Partition: string
-  ACL: GivenAcl | null
-  Gossip: GivenGossip | null
-  TLS: GivenTls | null
+  ACL: AutoConfigAcl | null
+  Gossip: AutoConfigGossip | null
+  TLS: AutoConfigTls | null
 }
 
-export interface GivenAcl {
+export interface AutoConfigAcl {
   Enabled: boolean
   PolicyTTL: string
   RoleTTL: string
@@ -35,11 +35,11 @@ export interface GivenAcl {
   DownPolicy: string
   DefaultPolicy: string
   EnableKeyListPolicy: boolean
-  Tokens: GivenTokens | null
+  Tokens: AutoConfigTokens | null
   EnableTokenPersistence: boolean
 }
 
-export interface GivenTokens {
+export interface AutoConfigTokens {
   InitialManagement: string
   Replication: string
   AgentRecovery: string
@@ -47,12 +47,12 @@ export interface GivenTokens {
   Agent: string
 }
 
-export interface GivenGossip {
+export interface AutoConfigGossip {
   Encryption: { Key: string; VerifyIncoming: boolean; VerifyOutgoing: boolean } | null
   RetryJoinLAN: string[] | null
 }
 
-export interface GivenTls {
+export interface AutoConfigTls {
   VerifyOutgoing: boolean
   VerifyServerHostname: boolean
   CipherSuites: string
@@ -60,7 +60,7 @@ export interface GivenTls {
 }
 
 export interface AutoConfigResponse {
-  Config: GivenConfig | null
+  Config: AutoConfigSettings | null
   CARoots: IndexedCaRoots | null
   Certificate: IssuedCert | null
   /** PEM CA certificates for verifying the servers. */

@@ -42,7 +42,7 @@ export function checkType(run: HealthCheckDefinition): string {
 }
 
 /** The agent's TLS credentials for a probe, in PEM. */
-export interface ProbePapers {
+export interface ProbeCredentials {
   /** Trusted CA certificates; empty to use the system's. */
   ca: readonly string[]
   /** "" for none. */
@@ -56,7 +56,7 @@ export interface ProbeTls {
   serverName: string
   /** PEM CA certificates to trust instead of the system's. */
   ca?: string
-  papers?: ProbePapers
+  credentials?: ProbeCredentials
 }
 
 /** One execution of a check. Output beyond `outputMax` bytes is dropped from the start. */

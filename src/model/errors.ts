@@ -55,7 +55,8 @@ export class ConsulError extends Error {
 }
 
 /** Whether this agent or the server is shutting down, which is expected and not worth logging. */
-export const isGoingDown = (error: unknown): boolean => error instanceof ConsulError && error.code === 'shutting-down'
+export const isShuttingDown = (error: unknown): boolean =>
+  error instanceof ConsulError && error.code === 'shutting-down'
 
 const KNOWN_TEXTS = (Object.entries(ERRORS) as [ErrorCode, { text: string }][]).filter(([, { text }]) => text !== '')
 

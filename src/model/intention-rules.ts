@@ -2,7 +2,7 @@
 import { bytesFromText } from '../base/text.ts'
 import { WILDCARD } from './config-entries/config-entry.ts'
 import type { Intention } from './intention.ts'
-import { allOf, META_VALUE_BYTES_MAX, metaFaults } from './meta-rules.ts'
+import { joinErrors, META_VALUE_BYTES_MAX, metaErrors } from './meta-rules.ts'
 
 /** Precedence is 9 if both ends are exact. The destination's specificity outweighs the source's. */
 const DESTINATION_PRECEDENCE = [3, 6, 9]
@@ -27,7 +27,7 @@ function exactness(namespace: string, name: string): 0 | 1 | 2 {
 }
 
 /** @returns all errors in one message, or undefined */
-export function intentionFault(row: Intention): string | undefined {
+export function intentionError(row: Intention): string | undefined {
   const errors: string[] = []
   for (const name of ['SourceNS', 'SourceName', 'DestinationNS', 'DestinationName'] as const) {
     if (row[name] === '') errors.push(`${name} must be set`)
@@ -37,10 +37,10 @@ export function intentionFault(row: Intention): string | undefined {
   if (bytesFromText(row.Description).length > META_VALUE_BYTES_MAX) {
     errors.push(`Description exceeds maximum length ${META_VALUE_BYTES_MAX}`)
   }
-  errors.push(...metaFaults(row.Meta))
+  errors.push(...metaErrors(row.Meta))
   if (row.Action !== 'allow' && row.Action !== 'deny') errors.push("Action must be set to 'allow' or 'deny'")
   if (row.SourceType !== 'consul') errors.push("SourceType must be set to 'consul'")
-  return allOf(errors)
+  return joinErrors(errors)
 }
 
 function checkWildcards(

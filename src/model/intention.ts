@@ -153,7 +153,7 @@ export interface IntentionMethods {
 }
 
 /** Formats an intention as in authorization reasons. */
-export function intentionText(row: Intention): string {
+export function describeIntention(row: Intention): string {
   const from = row.SourcePeer === '' ? '' : `peer(${row.SourcePeer})/`
   const id = row.ID === '' ? '' : `ID: ${row.ID}, `
   const count = row.Permissions?.length ?? 0

@@ -1,6 +1,6 @@
 /** Validation of metadata, and validation helpers shared by several types. */
 import { bytesFromText } from '../base/text.ts'
-import { listed } from './service-rules.ts'
+import { formatMultiError } from './service-rules.ts'
 
 const META_PAIRS_MAX = 64
 const META_KEY_BYTES_MAX = 128
@@ -9,7 +9,7 @@ export const META_VALUE_BYTES_MAX = 512
 const LABEL_BYTES_MAX = 63
 const HOST_BYTES_MAX = 254
 
-export function metaFaults(meta: Record<string, string> | null): string[] {
+export function metaErrors(meta: Record<string, string> | null): string[] {
   const pairs = Object.entries(meta ?? {})
   const errors: string[] = []
   if (pairs.length > META_PAIRS_MAX) errors.push(`Meta exceeds maximum element count ${META_PAIRS_MAX}`)
@@ -24,17 +24,17 @@ export function metaFaults(meta: Record<string, string> | null): string[] {
   return errors
 }
 
-export function metaFault(meta: Record<string, string> | null): string | undefined {
-  return allOf(metaFaults(meta))
+export function metaError(meta: Record<string, string> | null): string | undefined {
+  return joinErrors(metaErrors(meta))
 }
 
 /** Combines errors into one message; undefined if there are none. */
-export function allOf(errors: string[]): string | undefined {
-  return errors.length === 0 ? undefined : listed(errors)
+export function joinErrors(errors: string[]): string | undefined {
+  return errors.length === 0 ? undefined : formatMultiError(errors)
 }
 
 /** The first item's error, prefixed with `path[index]`. */
-export function firstFault<T>(
+export function firstError<T>(
   items: readonly T[] | null,
   path: string,
   validate: (item: T) => string | undefined,
@@ -47,11 +47,11 @@ export function firstFault<T>(
 }
 
 /** Number of fields that are set. */
-export function given(...fields: readonly unknown[]): number {
+export function countSet(...fields: readonly unknown[]): number {
   return fields.filter((field) => field !== '' && field !== false && field !== null).length
 }
 
-export function repeated(texts: readonly string[]): string | undefined {
+export function findDuplicate(texts: readonly string[]): string | undefined {
   const seen = new Set<string>()
   for (const text of texts) {
     if (seen.has(text)) return text
@@ -84,22 +84,22 @@ interface RequestMatch {
   Methods: string[] | null
 }
 
-export function requestMatchFault(match: RequestMatch): string | undefined {
+export function requestMatchError(match: RequestMatch): string | undefined {
   for (const name of ['PathExact', 'PathPrefix'] as const) {
     if (match[name] !== '' && !match[name].startsWith('/')) return `${name} doesn't start with '/': "${match[name]}"`
   }
-  if (given(match.PathExact, match.PathPrefix, match.PathRegex) > 1) {
+  if (countSet(match.PathExact, match.PathPrefix, match.PathRegex) > 1) {
     return 'should only contain at most one of PathExact, PathPrefix, or PathRegex'
   }
   for (const [i, header] of (match.Header ?? []).entries()) {
     if (header.Name === '') return `Header[${i}] missing required Name field`
-    if (given(header.Present, header.Exact, header.Regex, header.Prefix, header.Suffix) !== 1) {
+    if (countSet(header.Present, header.Exact, header.Regex, header.Prefix, header.Suffix) !== 1) {
       return `Header[${i}] should only contain one of Present, Exact, Prefix, Suffix, or Regex`
     }
   }
   const invalid = match.Methods?.find((method) => !isHttpMethod(method))
   if (invalid !== undefined) return `Methods contains an invalid method "${invalid}"`
-  const duplicate = repeated(match.Methods ?? [])
+  const duplicate = findDuplicate(match.Methods ?? [])
   return duplicate === undefined ? undefined : `Methods contains "${duplicate}" more than once`
 }
 
@@ -115,7 +115,7 @@ const CIPHER_SUITES = new Set(
   ]),
 )
 
-export function tlsFault(min: string, max: string, suites: readonly string[] | null): string | undefined {
+export function tlsError(min: string, max: string, suites: readonly string[] | null): string | undefined {
   for (const version of [min, max]) {
     if (version === '' || version === TLS_AUTO || TLS_VERSIONS.includes(version)) continue
     return `no matching TLS version found for ${version}, only for ${[TLS_AUTO, ...TLS_VERSIONS].join(', ')}`

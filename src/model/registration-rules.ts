@@ -7,7 +7,7 @@ import { quoteGo } from '../base/go-quote.ts'
 import type { NodeService, Weights } from './catalog.ts'
 import type { CheckRun } from './check-run.ts'
 
-export function runFault(run: CheckRun): string | undefined {
+export function checkRunError(run: CheckRun): string | undefined {
   const targets = [run.HTTP, run.TCP, run.GRPC, run.UDP, run.H2PING, run.OSService]
   const timed = (run.ScriptArgs?.length ?? 0) > 0 || targets.some((target) => target !== '')
   const alias = run.AliasNode !== '' || run.AliasService !== ''
@@ -23,7 +23,7 @@ export function runFault(run: CheckRun): string | undefined {
 
 const WEIGHT_MAX = 65535
 
-export function weightsFault(weights: Weights | null): string | undefined {
+export function weightsError(weights: Weights | null): string | undefined {
   if (weights === null) return undefined
   const { Passing, Warning } = weights
   if (Passing < 1) return 'Passing must be greater than 0'
@@ -40,7 +40,7 @@ const META_RESERVED = 'consul-'
 /** The only reserved key that a mesh gateway may set. */
 const META_MESH_GATEWAY_KEY = 'consul-wan-federation'
 
-export function metaFault({ Kind, Meta }: Pick<NodeService, 'Kind' | 'Meta'>): string | undefined {
+export function serviceMetaError({ Kind, Meta }: Pick<NodeService, 'Kind' | 'Meta'>): string | undefined {
   const pairs = Object.entries(Meta ?? {})
   if (pairs.length > META_PAIRS_MAX) {
     return `Node metadata cannot contain more than ${META_PAIRS_MAX} key/value pairs`
@@ -66,7 +66,7 @@ function metaPairError(key: string, value: string, isMeshGateway: boolean): stri
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/
 
 /** An address whose tag names an IP family must be of that family. Like Consul, this does not check wan_ipv6. */
-export function taggedAddressFault({ TaggedAddresses }: NodeService): string | undefined {
+export function taggedAddressError({ TaggedAddresses }: NodeService): string | undefined {
   for (const [name, family] of [
     ['lan_ipv4', 'ipv4'] as const,
     ['wan_ipv4', 'ipv4'] as const,

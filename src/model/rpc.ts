@@ -56,7 +56,7 @@ export type Reply<M extends Method> = Methods[M]['reply']
  * The subset of AbortSignal that calls use. A full AbortSignal allocates many objects, and thousands of calls may be
  * blocked.
  */
-export interface Gone {
+export interface CancelSignal {
   readonly aborted: boolean
   addEventListener(type: 'abort', run: () => void): void
   removeEventListener(type: 'abort', run: () => void): void
@@ -64,7 +64,7 @@ export interface Gone {
 
 export interface CallContext {
   /** Aborted when the caller disconnects, so that a blocking query frees its resources. */
-  signal?: Gone
+  signal?: CancelSignal
 }
 
 export interface Caller {

@@ -21,12 +21,12 @@ export function isProxyOrGateway(kind: ServiceKind): boolean {
 }
 
 /** @returns all validation errors in Consul's multierror format, or undefined */
-export function serviceFault(service: NodeService): string | undefined {
+export function serviceError(service: NodeService): string | undefined {
   const errors: string[] = []
   if (service.Kind === 'connect-proxy') validateProxy(service, errors)
   if (GATEWAYS.has(service.Kind)) validateGateway(service, errors)
   validateSidecar(service.Connect.SidecarService, errors)
-  return errors.length === 0 ? undefined : listed(errors)
+  return errors.length === 0 ? undefined : formatMultiError(errors)
 }
 
 function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
@@ -34,7 +34,7 @@ function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
 }
 
 /** Formats several errors as HashiCorp's go-multierror does. */
-export function listed(errors: string[]): string {
+export function formatMultiError(errors: string[]): string {
   const head = errors.length === 1 ? '1 error occurred:' : `${errors.length} errors occurred:`
   return `${head}\n\t* ${errors.join('\n\t* ')}\n\n`
 }

@@ -11,7 +11,7 @@ export interface SnapshotRequest {
   Op: 'save' | 'restore'
 }
 
-export interface SnapshotAnswer {
+export interface SnapshotResponse {
   /** `Index` is the index of the archive, or 0 after a restore. */
   meta: QueryMeta
   /** The archive's bytes; empty after a restore. */
@@ -33,6 +33,6 @@ export interface UnknownRecord {
  * Saves or restores a snapshot; rejects with a `ConsulError`.
  * @param archive read to its end for a restore, not read for a save
  */
-export type SnapshotCaller = (request: SnapshotRequest, archive: AsyncIterable<Uint8Array>) => Promise<SnapshotAnswer>
+export type SnapshotCaller = (request: SnapshotRequest, archive: AsyncIterable<Uint8Array>) => Promise<SnapshotResponse>
 
 export async function* noArchive(): AsyncGenerator<Uint8Array> {}

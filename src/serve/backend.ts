@@ -148,7 +148,7 @@ export type CachedMethod =
   | 'PreparedQuery.Execute'
 
 /** A request for a leaf certificate. */
-export interface LeafWish {
+export interface LeafRequest {
   service: string
   /** A client agent's node name, instead of a service. */
   agent?: string
@@ -170,12 +170,12 @@ export interface CachedReply<M extends Method> {
 }
 
 export interface ResolvedToken {
-  readonly can: Authorizer
+  readonly authorizer: Authorizer
   /**
    * Calls back once when the token has to be resolved again because it changed, expired or was deleted.
    * @returns a function that unsubscribes
    */
-  onEnd(run: () => void): () => void
+  onRevoke(run: () => void): () => void
 }
 
 export interface Backend extends Caller {
@@ -190,13 +190,13 @@ export interface Backend extends Caller {
   random: Random
   log: Log
   /** The agent's metrics registry. */
-  measured: Registry
+  registry: Registry
   /** Absent if the host cannot profile. */
   profiler?: Profiler
   /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
   /** Returns a service's leaf certificate, which is cached and renewed automatically. Rejects like `call`. */
-  leaf(request: LeafWish, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
+  leaf(request: LeafRequest, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
   /** Like `authorize`, for long-lived responses. Absent if permissions never change. */

@@ -161,15 +161,15 @@ function handlersOf(catalog: FakeCatalog): Handlers {
 
 export interface FakeBackend extends Backend {
   /** The RPC methods called, in order. */
-  asked: string[]
+  calls: string[]
 }
 
 /** @param style whether replies are synchronous (`peek`) or asynchronous (`call`) */
 export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek', seed = 1): FakeBackend {
   const handlers = handlersOf(catalog)
-  const asked: string[] = []
+  const calls: string[] = []
   function reply<M extends Method>(method: M, args: Args<M>): Reply<M> {
-    asked.push(method)
+    calls.push(method)
     const { Datacenter } = args as { Datacenter?: string }
     if (Datacenter !== undefined && Datacenter !== 'dc1') throw new ConsulError('no-path-to-datacenter')
     const handler = handlers[method]
@@ -177,7 +177,7 @@ export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek
     return handler(args)
   }
   return {
-    asked,
+    calls,
     peek: (method, args) => (style === 'peek' ? reply(method, args) : undefined),
     call: async (method, args) => reply(method, args),
     snapshot: () => Promise.reject(new ConsulError('not-built')),
@@ -191,7 +191,7 @@ export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek
     random: seededRandom(seed),
     log: silentLog,
     cached: async (method, args) => ({ reply: reply(method, args), hit: false, ageMs: 0 }),
-    measured: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+    registry: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     authorize: () => allowAll,
   }
 }

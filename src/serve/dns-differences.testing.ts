@@ -1,7 +1,7 @@
 /** The known differences between our DNS responses and Consul's, with reasons. For tests only. */
 
 /** Normalizes our response by removing the improvements that apply to all queries. */
-export function withoutBetter(ours: readonly string[], theirs: readonly string[]): string[] {
+export function withoutImprovements(ours: readonly string[], theirs: readonly string[]): string[] {
   const theirsHas = (start: string) => theirs.some((line) => line.startsWith(start))
   // With udp_answer_limit 0, Consul drops all answers and we keep one.
   if (theirs[0]!.includes(' truncated ') && !theirsHas('answers') && ours.some((line) => line.startsWith('answers'))) {

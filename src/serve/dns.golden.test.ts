@@ -10,7 +10,7 @@ import { DEFAULT_ZONE, makeServiceTtls, type Zone } from '../core/dns/resolve.ts
 import { decodeHeader, decodeMessage } from '../wire/dns/dns.ts'
 import { makeDns } from './dns.ts'
 import { fakeBackend, fakeCatalog } from './dns-catalog.testing.ts'
-import { DIFFERENCES, explain, withoutBetter } from './dns-differences.testing.ts'
+import { DIFFERENCES, explain, withoutImprovements } from './dns-differences.testing.ts'
 import { DNS_TESTDATA, describeAnswer, readCatalog, readQuestions } from './dns-questions.testing.ts'
 
 /** The recorded agent's own registration. */
@@ -97,7 +97,7 @@ suite("DNS responses match Consul's", () => {
             if (!random) assertSameBytes(answer, golden, line)
             continue
           }
-          const comparable = withoutBetter(ours, expected)
+          const comparable = withoutImprovements(ours, expected)
           if (comparable.join() === expected.join()) continue
           const reason = explain(line, { configuration: name, version })
           if (reason === undefined) different.push({ line, ours: comparable, expected })

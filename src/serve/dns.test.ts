@@ -62,7 +62,7 @@ suite('DNS handler', () => {
     const pending = makeDns(there, options()).udp(bytes)
     assert.ok(pending instanceof Promise)
     assert.deepEqual(await asyncResponse(pending), reply)
-    assert.deepEqual([here.asked, there.asked], [['Health.ServiceNodes'], ['Health.ServiceNodes']])
+    assert.deepEqual([here.calls, there.calls], [['Health.ServiceNodes'], ['Health.ServiceNodes']])
   })
 
   test('RPC errors, bugs and unencodable answers are SERVFAIL', async () => {

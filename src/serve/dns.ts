@@ -20,7 +20,14 @@ import {
   typeNumber,
   UDP_SIZE_DEFAULT,
 } from '../core/dns/message.ts'
-import { type Answer, type Answered, type Ask, type Query, resolve, type Zone } from '../core/dns/resolve.ts'
+import {
+  type Answer,
+  type DnsReply as Answered,
+  type DnsRequest,
+  type Query,
+  resolve,
+  type Zone,
+} from '../core/dns/resolve.ts'
 import { ConsulError } from '../model/errors.ts'
 import { type Counts, DnsError, decodeHeader, decodeMessage, encodeMessage, measureMessage } from '../wire/dns/dns.ts'
 import type { Backend, CachedMethod } from './backend.ts'
@@ -47,7 +54,7 @@ export interface DnsOptions {
   reportLimit?: ReportLimit
 }
 
-type Resolution = Generator<Ask, Answer, Answered>
+type Resolution = Generator<DnsRequest, Answer, Answered>
 
 const OPCODE_QUERY = 0
 /** Handled like a query, as Consul does. */
@@ -77,9 +84,9 @@ function plausible(counts: Counts): boolean {
 export function makeDns(backend: Backend, options: DnsOptions): Dns {
   const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
   let waiting = 0
-  const names = backend.measured.sample('dns.domain_query', { node: backend.self.nodeName })
-  const staleReplies = backend.measured.counter('dns.stale_queries')
-  const addresses = backend.measured.sample('dns.ptr_query', { node: backend.self.nodeName })
+  const names = backend.registry.sample('dns.domain_query', { node: backend.self.nodeName })
+  const staleReplies = backend.registry.counter('dns.stale_queries')
+  const addresses = backend.registry.sample('dns.ptr_query', { node: backend.self.nodeName })
 
   function handle(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
     const header = decodeHeader(bytes)
@@ -110,7 +117,7 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
       network,
       udpSize,
       ednsBytes: ednsBytes(edns),
-      asker: clientIp,
+      clientIp,
     }
     if (edns?.subnet !== undefined) query.subnet = edns.subnet.address
     env.unixTime = Math.floor(backend.date() / 1000)
@@ -160,13 +167,13 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
   }
 
   /** Counts replies that were stale but within `max_stale`. */
-  function countStale(rpc: Ask, reply: Answered): void {
+  function countStale(rpc: DnsRequest, reply: Answered): void {
     if (rpc.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
     const { LastContact } = reply
     if (LastContact > STALE_NANOS_MIN && LastContact <= options.zone.maxStaleMs * NANOS_PER_MS) staleReplies.add(1)
   }
 
-  async function runLater(resolution: Resolution, first: Ask): Promise<Answer> {
+  async function runLater(resolution: Resolution, first: DnsRequest): Promise<Answer> {
     waiting += 1
     try {
       return await runAsync(resolution, first)
@@ -175,7 +182,7 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
     }
   }
 
-  async function runAsync(resolution: Resolution, first: Ask): Promise<Answer> {
+  async function runAsync(resolution: Resolution, first: DnsRequest): Promise<Answer> {
     let rpc = first
     for (;;) {
       let reply: Answered | undefined
@@ -192,7 +199,7 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
     }
   }
 
-  async function fetchReply(rpc: Ask): Promise<Answered> {
+  async function fetchReply(rpc: DnsRequest): Promise<Answered> {
     if (rpc.method === 'Recurse') return recurse(rpc.question, rpc.otherwise)
     const { cache, zone } = options
     // Bypass the cache when retrying a result that was too stale, since it would return the same one.
@@ -292,10 +299,10 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
   }
 }
 
-type CachedRequest = Extract<Ask, { method: CachedMethod }>
+type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
 
 /** Reverse lookups do not use the cache. */
-function isCached(rpc: Ask): rpc is CachedRequest {
+function isCached(rpc: DnsRequest): rpc is CachedRequest {
   const { method } = rpc
   return method === 'Health.ServiceNodes' || method === 'Catalog.NodeServices' || method === 'PreparedQuery.Execute'
 }

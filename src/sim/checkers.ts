@@ -6,11 +6,11 @@
  */
 import type { Index, Term } from '../base/units.ts'
 import type { Entry, RaftEffect, RaftInput, SnapshotMeta } from '../core/raft/messages.ts'
-import type { Raft, RaftStatus, Saved } from '../core/raft/raft.ts'
+import type { PersistedState, Raft, RaftStatus } from '../core/raft/raft.ts'
 import type { Commit } from '../core/store/store.ts'
 import type { DirEntry } from '../model/kv.ts'
-import type { Past, Value } from './history.ts'
-import type { Judges, SimServer } from './server.ts'
+import type { KvState, Value } from './history.ts'
+import type { ServerObserver, SimServer } from './server.ts'
 
 /** A committed entry. */
 interface Committed {
@@ -26,7 +26,7 @@ interface Committed {
 interface Fork {
   meta: SnapshotMeta
   chain: number
-  past: Past
+  past: KvState
 }
 
 /** Events on which a fault can be triggered. */
@@ -39,7 +39,7 @@ interface ServerRecord {
   /** Its votes, by term. */
   votes: Map<Term, string>
   /** Candidates of pending vote requests, by request ID. */
-  asking: Map<number, string>
+  voteRequests: Map<number, string>
   /** The highest index that this incarnation has emitted as committed. */
   committed: Index
   /** Digest of all changes applied to its state. */
@@ -50,7 +50,7 @@ interface ServerRecord {
   replacing: SnapshotMeta | undefined
 }
 
-export class Checkers implements Judges {
+export class Checkers implements ServerObserver {
   violation: string | undefined
   readonly counts = {
     steps: 0,
@@ -74,7 +74,7 @@ export class Checkers implements Judges {
   /** Each key's values, with the index at which each was written. */
   readonly versions = new Map<string, { index: Index; value: Value }[]>()
   /** By index; the first element represents the empty log. */
-  private readonly canon: (Committed | undefined)[] = [undefined]
+  private readonly committedLog: (Committed | undefined)[] = [undefined]
   /** Digest of the state after the command at each index. */
   private readonly chains: (number | undefined)[] = [0]
   /** By index and term. */
@@ -92,7 +92,7 @@ export class Checkers implements Judges {
   }
 
   get lastCommitted(): Index {
-    return this.canon.length - 1
+    return this.committedLog.length - 1
   }
 
   fail(what: string): void {
@@ -109,7 +109,7 @@ export class Checkers implements Judges {
         this.mix(server.server.address, input.kind, now)
         if (input.kind !== 'tick') {
           this.trace?.(`${server.id} < ${JSON.stringify(input, brief)}`)
-          this.told(server, input)
+          this.onInput(server, input)
         }
         raft.step(now, input)
       },
@@ -117,22 +117,22 @@ export class Checkers implements Judges {
         const effects = raft.take()
         for (const effect of effects) {
           this.trace?.(`${server.id} > ${JSON.stringify(effect, brief)}`)
-          this.said(server, raft, effect)
+          this.onEffect(server, raft, effect)
         }
         return effects
       },
     }
   }
 
-  started(server: SimServer, saved: Saved): void {
+  started(server: SimServer, saved: PersistedState): void {
     const { hardState, snapshot, entries } = saved
     this.trace?.(
       `${server.id} starts: term ${hardState.term}, snapshot ${snapshot?.index}, entries ${entries[0]?.index}..${entries.at(-1)?.index}`,
     )
     const record = this.of(server)
     record.term = saved.hardState.term
-    this.logsAgree(saved.entries)
-    record.asking.clear()
+    this.checkLogMatching(saved.entries)
+    record.voteRequests.clear()
     record.committed = snapshot?.index ?? 0
     record.chain = snapshot === null ? 0 : this.chainOf(snapshot)
   }
@@ -156,7 +156,7 @@ export class Checkers implements Judges {
   }
 
   /** Called when a leader starts storing a user-supplied snapshot at `meta`. */
-  restores(server: SimServer, meta: SnapshotMeta, past: Past): void {
+  restores(server: SimServer, meta: SnapshotMeta, past: KvState): void {
     const record = this.of(server)
     record.replacing = meta
     const chain = hash(hash(hash(0, 'restored'), meta.index), meta.term)
@@ -193,12 +193,12 @@ export class Checkers implements Judges {
     }
   }
 
-  private told(server: SimServer, input: Exclude<RaftInput, { kind: 'tick' }>): void {
+  private onInput(server: SimServer, input: Exclude<RaftInput, { kind: 'tick' }>): void {
     if (input.kind === 'request' && input.body.type === 'vote') {
-      this.of(server).asking.set(input.id, input.body.candidate)
+      this.of(server).voteRequests.set(input.id, input.body.candidate)
     }
     // Check only once persisted: a sole leader may withdraw an entry after a failed write and reuse its index.
-    if (input.kind === 'persisted') this.logsAgree(this.of(server).writing)
+    if (input.kind === 'persisted') this.checkLogMatching(this.of(server).writing)
     if (input.kind === 'snapshot-taken') this.snapshot(server, input.meta)
     if (input.kind === 'replaced' && input.ok) {
       this.counts.restores++
@@ -206,7 +206,7 @@ export class Checkers implements Judges {
     }
   }
 
-  private said(server: SimServer, raft: Raft, effect: RaftEffect): void {
+  private onEffect(server: SimServer, raft: Raft, effect: RaftEffect): void {
     switch (effect.kind) {
       case 'role':
         this.mix(server.id, effect.role, effect.term)
@@ -220,12 +220,12 @@ export class Checkers implements Judges {
         return
       case 'send':
         this.mix(effect.peer, effect.body.type, effect.id)
-        if (effect.body.type === 'append') this.logsAgree(effect.body.entries ?? [])
+        if (effect.body.type === 'append') this.checkLogMatching(effect.body.entries ?? [])
         else if (effect.body.type === 'vote') this.vote(server, effect.body.term, effect.body.candidate)
         return
       case 'answer':
         this.mix(server.id, effect.body.type, effect.id)
-        this.answered(server, effect)
+        this.onResponse(server, effect)
         if (effect.body.type === 'vote' && effect.body.granted) this.moment(server, 'votes')
         else if (effect.body.type === 'append') this.moment(server, 'answers')
         return
@@ -250,7 +250,7 @@ export class Checkers implements Judges {
   private role(server: SimServer, raft: Raft, role: string, term: Term): void {
     this.termOf(server, term)
     if (role !== 'leader') return
-    const incarnation = `${server.id}/${server.life}`
+    const incarnation = `${server.id}/${server.incarnation}`
     const other = this.leaders.get(term)
     if (other === incarnation) return
     if (other !== undefined) return this.fail(`term ${term} has two leaders: ${other} and ${incarnation}`)
@@ -266,7 +266,7 @@ export class Checkers implements Judges {
     }
     const { lastIndex, snapshotIndex } = raft.status(server.now())
     for (let index = this.lastCommitted; index > Math.max(snapshotIndex, this.lastCommitted - 200); index--) {
-      const committed = this.canon[index]
+      const committed = this.committedLog[index]
       if (committed === undefined || committed.term >= term) continue
       const own = index > lastIndex ? undefined : server.disk.termAt(index)
       // Entries that are still being written are not on the disk yet.
@@ -282,10 +282,10 @@ export class Checkers implements Judges {
     record.term = Math.max(record.term, term)
   }
 
-  private answered(server: SimServer, { id, body }: Extract<RaftEffect, { kind: 'answer' }>): void {
-    const { asking } = this.of(server)
-    const candidate = asking.get(id)
-    asking.delete(id)
+  private onResponse(server: SimServer, { id, body }: Extract<RaftEffect, { kind: 'answer' }>): void {
+    const { voteRequests } = this.of(server)
+    const candidate = voteRequests.get(id)
+    voteRequests.delete(id)
     if (body.type === 'vote' && body.granted && candidate !== undefined) this.vote(server, body.term, candidate)
   }
 
@@ -300,7 +300,7 @@ export class Checkers implements Judges {
   }
 
   /** An index and a term must identify one entry and all its predecessors. */
-  private logsAgree(entries: readonly Entry[]): void {
+  private checkLogMatching(entries: readonly Entry[]): void {
     for (let i = 0; i < entries.length; i++) {
       const entry = entries[i]!
       const before = entries[i - 1]?.term
@@ -326,21 +326,21 @@ export class Checkers implements Judges {
     }
     const last = entries.at(-1)!.index
     const { term: lastTerm } = entries.at(-1)!
-    if (last > this.lastCommitted && status.role === 'leader' && lastTerm < term && !this.ownIsShared(status)) {
+    if (last > this.lastCommitted && status.role === 'leader' && lastTerm < term && !this.hasOwnTermOnQuorum(status)) {
       this.fail(`${server.id} in term ${term} committed ${last} of term ${lastTerm} by counting`)
     }
     record.committed = last
     if (last > server.disk.last) this.fail(`${server.id} committed ${last} with ${server.disk.last} on its disk`)
     for (const entry of entries) {
       const { index } = entry
-      const other = this.canon[index]
+      const other = this.committedLog[index]
       if (other === undefined) {
-        if (index !== this.canon.length && !this.settles(status, index - 1)) {
+        if (index !== this.committedLog.length && !this.commitsFork(status, index - 1)) {
           this.fail(`${server.id} committed ${index} before what comes before it`)
         }
-        this.canon[index] = { entry, term }
+        this.committedLog[index] = { entry, term }
         this.counts.commits++
-        this.onMajority(entry, status)
+        this.checkOnQuorum(entry, status)
       } else {
         if (!sameEntry(entry, other.entry)) this.fail(`${server.id} committed another entry at ${index}`)
         other.term = Math.min(other.term, term)
@@ -352,11 +352,11 @@ export class Checkers implements Judges {
    * Commits the user-supplied snapshot at `index`, because the entry after it has committed.
    * @returns false if there is no such snapshot
    */
-  private settles({ snapshotIndex, snapshotTerm: term }: RaftStatus, index: Index): boolean {
+  private commitsFork({ snapshotIndex, snapshotTerm: term }: RaftStatus, index: Index): boolean {
     const fork = this.forks.get(`${index}/${term}`)
     if (fork === undefined || snapshotIndex !== index || index <= this.lastCommitted) return false
     this.counts.settled++
-    this.canon[index] = { entry: { index, term, type: 'noop', data: NOTHING, extensions: null }, term }
+    this.committedLog[index] = { entry: { index, term, type: 'noop', data: NOTHING, extensions: null }, term }
     this.chains[index] = fork.chain
     for (const [key, versions] of this.versions) versions.push({ index, value: fork.past.get(key)?.value ?? null })
     return true
@@ -365,7 +365,7 @@ export class Checkers implements Judges {
   /**
    * Entries of earlier terms commit only once a quorum has an entry of the leader's own term (paper, section 5.4.2).
    */
-  private ownIsShared({ term, configuration, committedConfiguration }: RaftStatus): boolean {
+  private hasOwnTermOnQuorum({ term, configuration, committedConfiguration }: RaftStatus): boolean {
     return [configuration, committedConfiguration].some(({ servers }) => {
       const voters = servers.filter(({ suffrage }) => suffrage === 'voter')
       const holders = voters.filter(({ id }) => {
@@ -377,7 +377,7 @@ export class Checkers implements Judges {
   }
 
   /** A newly committed entry must be on the disks of a quorum. */
-  private onMajority(entry: Entry, { configuration, committedConfiguration }: RaftStatus): void {
+  private checkOnQuorum(entry: Entry, { configuration, committedConfiguration }: RaftStatus): void {
     // Accept either configuration, since the leader may already have started the next change.
     const found = [configuration, committedConfiguration].map(({ servers }) => {
       const voters = servers.filter(({ suffrage }) => suffrage === 'voter')
@@ -385,7 +385,7 @@ export class Checkers implements Judges {
         const disk = this.servers().find((server) => server.id === id)?.disk
         return (
           disk !== undefined &&
-          (disk.termAt(entry.index) === entry.term || disk.first > entry.index || disk.owes(entry))
+          (disk.termAt(entry.index) === entry.term || disk.first > entry.index || disk.floorCovers(entry))
         )
       })
       return { having: holders.length, voters: voters.length }
@@ -397,7 +397,7 @@ export class Checkers implements Judges {
 
   private snapshot(server: SimServer, meta: SnapshotMeta): void {
     this.counts.snapshots++
-    const term = this.canon[meta.index]?.entry.term
+    const term = this.committedLog[meta.index]?.entry.term
     if (term !== meta.term && !this.forks.has(`${meta.index}/${meta.term}`))
       this.fail(`${server.id} says of its snapshot at ${meta.index} that its term is ${meta.term}`)
   }
@@ -428,7 +428,7 @@ export class Checkers implements Judges {
       record = {
         term: 0,
         votes: new Map(),
-        asking: new Map(),
+        voteRequests: new Map(),
         committed: 0,
         chain: 0,
         writing: [],

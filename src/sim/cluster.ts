@@ -36,9 +36,9 @@ export class Cluster {
   /** Faults waiting to be triggered by a server's next event of some kind. */
   readonly ambushes: { when: Moment; strike(server: SimServer): void }[] = []
   /** The one server whose log has been damaged. */
-  decayed: SimServer | undefined
+  damagedServer: SimServer | undefined
   /** Set when fault injection ends. */
-  calm = false
+  faultsStopped = false
   private readonly seed: number
   private sources = 0
 
@@ -91,13 +91,13 @@ export class Cluster {
         this.world.after(START_RETRY_MS, () => this.start(server))
         return
       }
-      const damaged = disk.rotten || disk.restoreLog()
+      const damaged = disk.newestSnapshotCorrupt || disk.repairLog()
       if (!damaged || !(error instanceof ConsulError || error instanceof DiskError)) {
         this.checkers.fail(`${server.id} did not start: ${String(error)}`)
         return
       }
       // The server correctly refused to start after losing acknowledged data. Simulate an operator restoring the disk.
-      disk.rotten = false
+      disk.newestSnapshotCorrupt = false
       this.checkers.counts.refusals++
       this.start(server)
     })
@@ -121,8 +121,8 @@ export class Cluster {
     const { world, history } = this
     const restore: Restore = {
       past: archive.past,
-      asked: world.now,
-      answered: Number.POSITIVE_INFINITY,
+      invokedAt: world.now,
+      completedAt: Number.POSITIVE_INFINITY,
       done: undefined,
     }
     history.restores.push(restore)

@@ -10,7 +10,7 @@ import { endsBefore } from '../core/raft/log.ts'
 import type { LogEnd } from '../core/raft/messages.ts'
 import { memoryDisk } from '../host/disk/memory.ts'
 import type { Disk, LogDisk, ReceivedState, SnapshotDisk } from '../host/host.ts'
-import { changed, EMPTY_LEDGER, type Ledger } from '../host/log/ledger.ts'
+import { applyBody, EMPTY_WAL_STATE, type WalState } from '../host/log/ledger.ts'
 import { openLog } from '../host/log/log.ts'
 import { decodeMeta } from '../wire/archive/snapshot-meta.ts'
 import { SimLogFiles } from './log-files.ts'
@@ -34,16 +34,16 @@ const SNAPSHOTS_RETAINED = 2
 export class SimDisk {
   readonly logFiles: SimLogFiles
   /** The part of the log that is known to be durable. */
-  private ledger: Ledger = EMPTY_LEDGER
+  private walState: WalState = EMPTY_WAL_STATE
   private begun = false
   /** Undoes the last damage to the log. */
   private repair: (() => void) | undefined
   /** Snapshots, newest first. */
   snapshots: Snapshot[] = []
   /** The newest snapshot is unreadable, so the previous one is used. */
-  rotten = false
+  newestSnapshotCorrupt = false
   /** Incremented when a snapshot replaces all others. */
-  private swept = 0
+  private generation = 0
   private readonly world: World
   private readonly random: Random
   private mounts = 0
@@ -74,16 +74,16 @@ export class SimDisk {
   }
 
   get first(): Index {
-    return this.ledger.first
+    return this.walState.first
   }
 
   get last(): Index {
-    return this.ledger.last
+    return this.walState.last
   }
 
   /** The term of the durable entry at `index`, or undefined if there is none. */
   termAt(index: Index): number | undefined {
-    const { first, last, terms } = this.ledger
+    const { first, last, terms } = this.walState
     return index < first || index > last ? undefined : terms.findLast((since) => since.index <= index)?.term
   }
 
@@ -96,7 +96,7 @@ export class SimDisk {
   }
 
   /** Flips a bit in the log, or deletes its newest segments. */
-  decayLog(): void {
+  damageLog(): void {
     if (this.random.float() < 0.4) {
       // The newest is usually the unused spare.
       this.repair = this.logFiles.delete(this.logFiles.segments().slice(-2 - this.random.int(2)))
@@ -107,15 +107,15 @@ export class SimDisk {
     if (names.length === 0) return
     const name = names[this.random.int(names.length)]!
     // Bias towards low offsets, since most of a segment may be unwritten.
-    const at = this.random.int(files.get(name)!.seen.length) >> this.random.int(6)
-    if (this.logFiles.decay(name, at)) this.repair = () => void this.logFiles.decay(name, at)
+    const at = this.random.int(files.get(name)!.cached.length) >> this.random.int(6)
+    if (this.logFiles.flipBit(name, at)) this.repair = () => void this.logFiles.flipBit(name, at)
   }
 
   /**
    * Undoes the last damage to the log.
    * @returns whether there was any
    */
-  restoreLog(): boolean {
+  repairLog(): boolean {
     const { repair } = this
     this.repair = undefined
     repair?.()
@@ -123,14 +123,14 @@ export class SimDisk {
   }
 
   /** Whether the vote floor covers this entry, so that the server rejects candidates that lack it. */
-  owes({ index, term }: LogEnd): boolean {
-    const { floor } = this.ledger.hardState
+  floorCovers({ index, term }: LogEnd): boolean {
+    const { floor } = this.walState.hardState
     return floor !== null && !endsBefore(floor, { index, term })
   }
 
   /** Corrupts the newest snapshot, if there is a fallback. */
-  rot(): void {
-    this.rotten = this.snapshots.length > 1
+  corruptSnapshot(): void {
+    this.newestSnapshotCorrupt = this.snapshots.length > 1
   }
 
   mount(): Disk {
@@ -147,7 +147,7 @@ export class SimDisk {
 
   private async openLog(): Promise<LogDisk> {
     const files = this.logFiles.open()
-    const disk = await openLog({ files, log: silentLog, begun: this.begun, segmentBytes: SEGMENT_BYTES })
+    const disk = await openLog({ files, log: silentLog, mustExist: this.begun, segmentBytes: SEGMENT_BYTES })
     this.begun = true
     return {
       ...disk,
@@ -156,14 +156,14 @@ export class SimDisk {
         const { entries, last } = loaded
         // A write that was in flight during a crash may have survived.
         const first = entries[0]?.index ?? last + 1
-        const before = this.ledger.terms.filter(({ index }) => index < first)
+        const before = this.walState.terms.filter(({ index }) => index < first)
         const terms = entries.map(({ index, term }) => ({ index, term }))
-        this.ledger = { ...this.ledger, first: Math.min(this.first, first), last, terms: [...before, ...terms] }
+        this.walState = { ...this.walState, first: Math.min(this.first, first), last, terms: [...before, ...terms] }
         return loaded
       },
       write: async (change) => {
         await disk.write(change)
-        this.ledger = changed(this.ledger, { standing: null, ...change }, 0) as Ledger
+        this.walState = applyBody(this.walState, { manifest: null, ...change }, 0) as WalState
       },
     }
   }
@@ -171,7 +171,7 @@ export class SimDisk {
   private snapshotDisk(live: () => boolean): SnapshotDisk {
     return {
       open: async () => {
-        const found = this.snapshots[this.rotten ? 1 : 0]
+        const found = this.snapshots[this.newestSnapshotCorrupt ? 1 : 0]
         return found === undefined
           ? null
           : {
@@ -181,13 +181,14 @@ export class SimDisk {
             }
       },
       save: async (_name, meta, state, alone = false) => {
-        const startGeneration = this.swept
+        const startGeneration = this.generation
         const chunks = await copied(state)
         const snapshot = { meta, state: chunks }
         await this.rename(live, 4, () => {
-          if (startGeneration === this.swept) this.keep(snapshot, alone ? Number.POSITIVE_INFINITY : SNAPSHOTS_RETAINED)
+          if (startGeneration === this.generation)
+            this.keep(snapshot, alone ? Number.POSITIVE_INFINITY : SNAPSHOTS_RETAINED)
         })
-        if (startGeneration !== this.swept) throw new Error('superseded by another snapshot')
+        if (startGeneration !== this.generation) throw new Error('superseded by another snapshot')
         if (alone) await this.rename(live, 1, () => this.sweep(snapshot), false)
       },
       receive: async (state): Promise<ReceivedState> => {
@@ -217,8 +218,8 @@ export class SimDisk {
 
   /** Snapshots are ordered by term and index, not by time. */
   private keep(snapshot: Snapshot, max = SNAPSHOTS_RETAINED): void {
-    if (this.rotten) this.snapshots.shift()
-    this.rotten = false
+    if (this.newestSnapshotCorrupt) this.snapshots.shift()
+    this.newestSnapshotCorrupt = false
     this.snapshots.push(snapshot)
     const metas = new Map(this.snapshots.map((each) => [each, decodeMeta(each.meta)]))
     this.snapshots.sort((a, b) => {
@@ -230,14 +231,14 @@ export class SimDisk {
   }
 
   private sweep(snapshot: Snapshot): void {
-    this.swept++
+    this.generation++
     this.snapshots = [snapshot]
-    this.rotten = false
+    this.newestSnapshotCorrupt = false
   }
 
   private forget(snapshot: Snapshot | undefined): void {
     this.snapshots = this.snapshots.filter((each) => each !== snapshot)
-    this.rotten &&= this.snapshots.length > 1
+    this.newestSnapshotCorrupt &&= this.snapshots.length > 1
   }
 }
 

@@ -7,7 +7,7 @@ import type { Millis } from '../base/units.ts'
 import type { ServerChange } from '../core/raft/messages.ts'
 import { MOMENTS, type Moment } from './checkers.ts'
 import type { Cluster } from './cluster.ts'
-import { FAIR } from './network.ts'
+import { HEALTHY_NETWORK } from './network.ts'
 import type { SimServer } from './server.ts'
 
 export type Fault = { at: Millis } & (
@@ -169,7 +169,7 @@ export function drawRestores(random: Random, servers: number, untilMs: Millis): 
   return faults
 }
 
-export function inflict(cluster: Cluster, fault: Fault): void {
+export function injectFault(cluster: Cluster, fault: Fault): void {
   const { world, network, servers } = cluster
   const pick = (n: number): SimServer | undefined => (n === LEADER ? cluster.leader() : servers[n % servers.length])
   switch (fault.kind) {
@@ -203,7 +203,12 @@ export function inflict(cluster: Cluster, fault: Fault): void {
       cluster.heal()
       return
     case 'weather':
-      network.weather = { ...FAIR, loss: fault.loss, duplicates: fault.duplicates, delayMsMax: fault.delayMs }
+      network.conditions = {
+        ...HEALTHY_NETWORK,
+        loss: fault.loss,
+        duplicates: fault.duplicates,
+        delayMsMax: fault.delayMs,
+      }
       return
     case 'disk-full': {
       const server = pick(fault.server)
@@ -217,9 +222,9 @@ export function inflict(cluster: Cluster, fault: Fault): void {
     }
     case 'log-decays': {
       const server = pick(fault.server)
-      if (server === undefined || (cluster.decayed ?? server) !== server) return
-      cluster.decayed = server
-      server.disk.decayLog()
+      if (server === undefined || (cluster.damagedServer ?? server) !== server) return
+      cluster.damagedServer = server
+      server.disk.damageLog()
       bounce(cluster, server)
       return
     }
@@ -236,7 +241,7 @@ export function inflict(cluster: Cluster, fault: Fault): void {
       }
       return
     case 'rot':
-      pick(fault.server)!.disk.rot()
+      pick(fault.server)!.disk.corruptSnapshot()
       return
     case 'clock':
       pick(fault.server)!.setRate(fault.rate)
@@ -271,7 +276,7 @@ export function inflict(cluster: Cluster, fault: Fault): void {
 }
 
 function injectTriggered(cluster: Cluster, server: SimServer, blow: TriggeredFault): void {
-  if (cluster.calm) return
+  if (cluster.faultsStopped) return
   switch (blow) {
     case 'crash':
       server.crash()
@@ -301,10 +306,10 @@ function bounce(cluster: Cluster, server: SimServer | undefined): void {
 
 function pause({ world }: Cluster, server: SimServer | undefined, ms: Millis): void {
   if (server?.running === undefined) return
-  const { life: incarnation } = server
+  const { incarnation } = server
   server.pause()
   world.after(ms, () => {
-    if (server.life === incarnation) server.resume()
+    if (server.incarnation === incarnation) server.resume()
   })
 }
 

@@ -31,7 +31,7 @@ export function textOf(bytes: Uint8Array | null): string {
 }
 
 /** For a write, whether it succeeded. For a read, what it saw. */
-export type Answer = boolean | Seen
+export type OperationResult = boolean | Seen
 
 export interface Operation {
   /** The client's name. Each client has one operation in flight at a time. */
@@ -39,11 +39,11 @@ export interface Operation {
   key: string
   action: Action
   /** All times are from one clock, in any unit. */
-  asked: number
+  invokedAt: number
   /** Infinity if there was no response, or an error that leaves the outcome unknown. */
-  answered: number
+  completedAt: number
   /** Undefined if the outcome is unknown. */
-  answer: Answer | undefined
+  result: OperationResult | undefined
 }
 
 /** A read of one server's local state, which may be stale. */
@@ -57,13 +57,13 @@ export interface StaleRead {
 }
 
 /** The KV state at some point. Keys that are not in it were absent. */
-export type Past = ReadonlyMap<string, Seen>
+export type KvState = ReadonlyMap<string, Seen>
 
 /** A snapshot restore, with times as for an operation. */
 export interface Restore {
-  past: Past
-  asked: number
-  answered: number
+  past: KvState
+  invokedAt: number
+  completedAt: number
   /** Undefined if the outcome is unknown. */
   done: true | undefined
 }
@@ -76,10 +76,17 @@ export class History {
   /** All operations, plus one reset per key for each restore. */
   all(): Operation[] {
     const keys = new Set(this.operations.map(({ key }) => key))
-    const resets = this.restores.flatMap(({ past, asked, answered, done }) =>
+    const resets = this.restores.flatMap(({ past, invokedAt, completedAt, done }) =>
       [...keys].map((key): Operation => {
         const { value, session } = past.get(key) ?? { value: null, session: '' }
-        return { client: 'restore', key, action: { kind: 'reset', value, session }, asked, answered, answer: done }
+        return {
+          client: 'restore',
+          key,
+          action: { kind: 'reset', value, session },
+          invokedAt,
+          completedAt,
+          result: done,
+        }
       }),
     )
     return [...this.operations, ...resets]
@@ -91,18 +98,18 @@ export class History {
       client,
       key,
       action,
-      asked: now,
-      answered: Number.POSITIVE_INFINITY,
-      answer: undefined,
+      invokedAt: now,
+      completedAt: Number.POSITIVE_INFINITY,
+      result: undefined,
     }
     this.operations.push(operation)
     return {
-      answered: (answer, at) => {
-        operation.answered = at
-        operation.answer = answer
+      complete: (answer, at) => {
+        operation.completedAt = at
+        operation.result = answer
       },
       /** The operation definitely had no effect. */
-      refused: () => {
+      discard: () => {
         const place = this.operations.lastIndexOf(operation)
         if (place >= 0) this.operations.splice(place, 1)
       },
@@ -111,16 +118,16 @@ export class History {
 }
 
 export interface Pending {
-  answered(answer: Answer, at: number): void
-  refused(): void
+  complete(answer: OperationResult, at: number): void
+  discard(): void
 }
 
-export function describe({ client, key, action, asked, answered, answer }: Operation): string {
+export function describe({ client, key, action, invokedAt, completedAt, result }: Operation): string {
   const { kind, ...rest } = action
   const what = Object.entries(rest)
     .map(([name, value]) => ` ${name}=${String(value)}`)
     .join('')
   const seen =
-    answer === undefined ? '?' : typeof answer === 'boolean' ? String(answer) : `${answer.value}/${answer.session}`
-  return `${asked.toFixed(3)}..${answered.toFixed(3)} ${client} ${kind} ${key}${what} -> ${seen}`
+    result === undefined ? '?' : typeof result === 'boolean' ? String(result) : `${result.value}/${result.session}`
+  return `${invokedAt.toFixed(3)}..${completedAt.toFixed(3)} ${client} ${kind} ${key}${what} -> ${seen}`
 }

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Random, seededRandom, shuffle } from '../base/random.ts'
-import type { Action, Answer, Operation } from './history.ts'
+import type { Action, Operation, OperationResult } from './history.ts'
 import { checkLinearizable } from './linearizable.ts'
 
 let clients = 0
-const op = (asked: number, answered: number, action: Action, answer?: Answer): Operation => ({
+const op = (invokedAt: number, answered: number, action: Action, result?: OperationResult): Operation => ({
   client: `c${++clients}`,
   key: 'k',
   action,
-  asked,
-  answered: answer === undefined ? Number.POSITIVE_INFINITY : answered,
-  answer,
+  invokedAt,
+  completedAt: result === undefined ? Number.POSITIVE_INFINITY : answered,
+  result,
 })
 const put = (asked: number, answered: number, value: string) => op(asked, answered, { kind: 'put', value }, true)
 const get = (asked: number, answered: number, value: string | null) =>
@@ -67,7 +67,7 @@ function correctHistory(random: Random, length: number): Operation[] {
     const draw = random.int(4)
     const fresh = `v${n}`
     let action: Action = { kind: 'get' }
-    let answer: Answer = { value, session: '' }
+    let answer: OperationResult = { value, session: '' }
     if (draw === 0) {
       action = { kind: 'put', value: fresh }
       answer = true
@@ -94,11 +94,11 @@ test('accepts every history of a correct store', () => {
 
 /** Tries all orders. */
 function explains(operations: Operation[], value: string | null = null): boolean {
-  if (operations.every(({ answer }) => answer === undefined)) return true
-  const end = Math.min(...operations.map(({ answered }) => answered))
+  if (operations.every(({ result }) => result === undefined)) return true
+  const end = Math.min(...operations.map(({ completedAt }) => completedAt))
   return operations.some((operation) => {
-    if (operation.asked > end) return false
-    const { action, answer } = operation
+    if (operation.invokedAt > end) return false
+    const { action, result: answer } = operation
     let next = value
     let result: boolean | string | null = true
     if (action.kind === 'put') next = action.value
@@ -121,8 +121,8 @@ test('agrees with the brute-force search, also on invalid histories', () => {
   for (let n = 0; n < 3000; n++) {
     const operations = correctHistory(random, 7)
     const changed = operations[random.int(operations.length)]!
-    if (typeof changed.answer === 'boolean') changed.answer = !changed.answer || changed.action.kind === 'put'
-    else if (changed.answer !== undefined) changed.answer = { value: `v${random.int(7)}`, session: '' }
+    if (typeof changed.result === 'boolean') changed.result = !changed.result || changed.action.kind === 'put'
+    else if (changed.result !== undefined) changed.result = { value: `v${random.int(7)}`, session: '' }
     const expected = explains(operations)
     if (!expected) violated++
     assert.equal(verdict(...operations), expected ? 'linearizable' : 'violated')

@@ -42,38 +42,38 @@ export function checkLinearizable(operations: readonly Operation[], stepsMax = S
 }
 
 /** @returns the next state, or undefined if the operation's result is impossible in this state */
-function apply(state: Readonly<State>, { action, answer }: Operation): State | undefined {
+function apply(state: Readonly<State>, { action, result }: Operation): State | undefined {
   switch (action.kind) {
     case 'put':
-      return answer === false ? undefined : { value: action.value, session: state.session }
+      return result === false ? undefined : { value: action.value, session: state.session }
     case 'delete':
-      return answer === false ? undefined : { ...ABSENT }
+      return result === false ? undefined : { ...ABSENT }
     case 'cas': {
       const done = state.value === action.expected
-      if (answer !== undefined && answer !== done) return undefined
+      if (result !== undefined && result !== done) return undefined
       return done ? { value: action.value, session: state.session } : { ...state }
     }
     case 'delete-cas': {
       const done = state.value === null || state.value === action.expected
-      if (answer !== undefined && answer !== done) return undefined
+      if (result !== undefined && result !== done) return undefined
       return done ? { ...ABSENT } : { ...state }
     }
     case 'lock': {
       const done = state.session === '' || state.session === action.session
-      if (answer !== undefined && answer !== done) return undefined
+      if (result !== undefined && result !== done) return undefined
       return done ? { value: action.value, session: action.session } : { ...state }
     }
     case 'unlock': {
       const done = state.value !== null && state.session === action.session
-      if (answer !== undefined && answer !== done) return undefined
+      if (result !== undefined && result !== done) return undefined
       return done ? { value: action.value, session: '' } : { ...state }
     }
     case 'reset':
       return { value: action.value, session: action.session }
     case 'get':
-      if (answer === undefined) return { ...state }
-      if (typeof answer === 'boolean') return undefined
-      return answer.value === state.value && answer.session === state.session ? { ...state } : undefined
+      if (result === undefined) return { ...state }
+      if (typeof result === 'boolean') return undefined
+      return result.value === state.value && result.session === state.session ? { ...state } : undefined
   }
 }
 
@@ -101,7 +101,7 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   const tried = new Set<string>()
   const order: number[] = []
   let bestOrder: number[] = []
-  let completedLeft = operations.filter(({ answer }) => answer !== undefined).length
+  let completedLeft = operations.filter(({ result }) => result !== undefined).length
   const path: Step[] = [{ state: ABSENT, candidates: candidates(), next: 0 }]
   for (let steps = 0; completedLeft > 0; steps++) {
     if (steps > stepsMax) return { kind: 'undecided', key }
@@ -122,7 +122,7 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
     if (!seen.has(state.value)) state.value = UNSEEN
     // An operation with an unknown outcome need not be tried where it has no effect.
     const idle = state.value === step.state.value && state.session === step.state.session
-    if ((operation.answer === undefined && idle) || !isNew(of, state)) continue
+    if ((operation.result === undefined && idle) || !isNew(of, state)) continue
     take(of)
     order.push(of)
     if (order.length > bestOrder.length) bestOrder = order.slice()
@@ -136,8 +136,8 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
     const open: number[] = []
     let unseenPut = false
     for (let at = head.after; at?.isCall === true; at = at.after) {
-      const { action, answer } = operations[at.of]!
-      if (answer !== undefined) answered.push(at.of)
+      const { action, result } = operations[at.of]!
+      if (result !== undefined) answered.push(at.of)
       else if (action.kind !== 'put' || seen.has(action.value)) open.push(at.of)
       else if (!unseenPut) {
         // One unobserved put represents all of them, since the others can still happen later.
@@ -149,14 +149,14 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   }
 
   function take(of: number): void {
-    if (operations[of]!.answer !== undefined) completedLeft--
+    if (operations[of]!.result !== undefined) completedLeft--
     flip(of)
     lift(calls[of]!)
     lift(returns[of]!)
   }
 
   function put(of: number): void {
-    if (operations[of]!.answer !== undefined) completedLeft++
+    if (operations[of]!.result !== undefined) completedLeft++
     flip(of)
     unlift(returns[of]!)
     unlift(calls[of]!)
@@ -182,10 +182,10 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
  */
 function isInformative(all: readonly Operation[], seen: ReadonlySet<Value>): (operation: Operation) => boolean {
   const mismatch = all.some(
-    ({ action, answer }) => (action.kind === 'cas' || action.kind === 'delete-cas') && answer === false,
+    ({ action, result }) => (action.kind === 'cas' || action.kind === 'delete-cas') && result === false,
   )
-  return ({ action, answer }) => {
-    if (answer !== undefined) return true
+  return ({ action, result }) => {
+    if (result !== undefined) return true
     if (action.kind === 'get') return false
     return (action.kind !== 'put' && action.kind !== 'cas') || mismatch || seen.has(action.value)
   }
@@ -194,8 +194,8 @@ function isInformative(all: readonly Operation[], seen: ReadonlySet<Value>): (op
 /** Null, plus every value that an operation observed or expected. */
 function seenValues(all: readonly Operation[]): Set<Value> {
   const seen = new Set<Value>([null])
-  for (const { action, answer } of all) {
-    if (typeof answer === 'object') seen.add(answer.value)
+  for (const { action, result } of all) {
+    if (typeof result === 'object') seen.add(result.value)
     if (action.kind === 'cas' || action.kind === 'delete-cas') seen.add(action.expected)
     if (action.kind === 'reset') seen.add(action.value)
   }
@@ -207,9 +207,9 @@ function buildEventList(operations: Operation[]): { head: Event; calls: Event[];
   const calls = operations.map((_, of) => event(of, true))
   const returns = operations.map((_, of) => event(of, false))
   const at = ({ of, isCall }: Event): number => {
-    const { asked, answered, answer } = operations[of]!
+    const { invokedAt, completedAt, result } = operations[of]!
     // An operation with an unknown outcome returns after everything else.
-    return isCall ? asked : answer === undefined ? Number.POSITIVE_INFINITY : answered
+    return isCall ? invokedAt : result === undefined ? Number.POSITIVE_INFINITY : completedAt
   }
   const events = [...calls, ...returns].map((each) => ({ at: at(each), each }))
   // At equal times, calls precede returns, which is the more permissive order.
@@ -236,7 +236,7 @@ function unlift(event: Event): void {
 
 function violated(key: string, operations: Operation[], order: number[]): Verdict {
   const explained = order.map((of) => operations[of]!)
-  const left = operations.filter((operation) => !explained.includes(operation) && operation.answer !== undefined)
-  left.sort((a, b) => a.answered - b.answered)
+  const left = operations.filter((operation) => !explained.includes(operation) && operation.result !== undefined)
+  left.sort((a, b) => a.completedAt - b.completedAt)
   return { kind: 'violated', key, operations, stuck: [...explained.slice(-6), ...left.slice(0, 4)].map(describe) }
 }

@@ -11,7 +11,7 @@ const SECTOR_BYTES = 512
 
 interface SimFile {
   /** The content in the page cache. */
-  seen: Uint8Array
+  cached: Uint8Array
   /** The content that survives a power loss. */
   stored: Uint8Array
   /** Sectors that await writeback. */
@@ -51,15 +51,15 @@ export class SimLogFiles {
     for (const file of this.files.values()) {
       for (const sector of file.dirty) if (this.random.float() < 0.5) store(file, sector)
       file.dirty.clear()
-      file.seen = file.stored.slice()
+      file.cached = file.stored.slice()
     }
   }
 
   /** @returns whether the file and offset exist */
-  decay(name: string, at: number): boolean {
+  flipBit(name: string, at: number): boolean {
     const file = this.files.get(name)
-    if (file === undefined || at >= file.seen.length) return false
-    for (const bytes of [file.seen, file.stored]) bytes[at]! ^= 16
+    if (file === undefined || at >= file.cached.length) return false
+    for (const bytes of [file.cached, file.stored]) bytes[at]! ^= 16
     return true
   }
 
@@ -100,14 +100,14 @@ export class SimLogFiles {
         this.removed.clear()
         return [...files.keys()]
       },
-      read: async (name) => fileOf(name).seen.slice(),
+      read: async (name) => fileOf(name).cached.slice(),
       create: async (name, head, fill, bytes) => {
         await ioDelay()
         if (this.outOfDescriptors) throw tooManyFiles()
         if (this.full) throw noSpace()
         const content = new Uint8Array(Buffer.alloc(bytes, fill))
         content.set(head)
-        files.set(name, { seen: content, stored: content.slice(), dirty: new Set() })
+        files.set(name, { cached: content, stored: content.slice(), dirty: new Set() })
         // Creating a file fsyncs the directory.
         this.removed.clear()
       },
@@ -115,7 +115,7 @@ export class SimLogFiles {
         const file = fileOf(name)
         return {
           write: async (at, bytes) => {
-            file.seen.set(bytes, at)
+            file.cached.set(bytes, at)
             const sectors: number[] = []
             for (let n = Math.floor(at / SECTOR_BYTES); n * SECTOR_BYTES < at + bytes.length; n++) sectors.push(n)
             for (const sector of sectors) file.dirty.add(sector)
@@ -147,9 +147,9 @@ export class SimLogFiles {
   }
 }
 
-function store({ seen, stored }: SimFile, sector: number): void {
+function store({ cached, stored }: SimFile, sector: number): void {
   const from = sector * SECTOR_BYTES
-  stored.set(seen.subarray(from, from + SECTOR_BYTES), from)
+  stored.set(cached.subarray(from, from + SECTOR_BYTES), from)
 }
 
 function tooManyFiles(): Error {

@@ -36,9 +36,9 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
   /** The states that a restart may find. The first is acknowledged, and the others were submitted since. */
   let possible: State[] = [{ hardState: NO_HARD_STATE, first: 1, entries: [] }]
   let term = 1
-  let begun = false
+  let mustExist = false
   const start = (view: LogFiles) =>
-    within(world, open({ files: view, log: silentLog, begun, segmentBytes: SEGMENT_BYTES }))
+    within(world, open({ files: view, log: silentLog, mustExist, segmentBytes: SEGMENT_BYTES }))
   for (let round = 0; round <= ROUNDS; round++) {
     // The last round has a healthy disk, so that the tail marker is current.
     const injectsFaults = round < ROUNDS
@@ -50,11 +50,11 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     const opened = await start(happens(0.25) ? withoutTailMarker(files.open()) : files.open())
     if (opened instanceof Error) {
       // Opening may fail only for a new log on a full disk, or while writes are failing.
-      assert.ok((files.full && !begun) || failures > 0, `seed ${seed}, round ${round}: ${opened.message}`)
+      assert.ok((files.full && !mustExist) || failures > 0, `seed ${seed}, round ${round}: ${opened.message}`)
       files.crash()
       continue
     }
-    begun = true
+    mustExist = true
     const loaded = await opened.load()
     const where = `seed ${seed}, round ${round}`
     assert.equal(loaded.lost, undefined, where)

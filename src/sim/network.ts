@@ -6,7 +6,7 @@ import type { Random } from '../base/random.ts'
 import type { Millis } from '../base/units.ts'
 import type { World } from './world.ts'
 
-export interface Weather {
+export interface NetworkConditions {
   /** Probability that a message is dropped. */
   loss: number
   duplicates: number
@@ -14,10 +14,10 @@ export interface Weather {
   delayMsMax: Millis
 }
 
-export const FAIR: Weather = { loss: 0, duplicates: 0, delayMsMin: 0.2, delayMsMax: 3 }
+export const HEALTHY_NETWORK: NetworkConditions = { loss: 0, duplicates: 0, delayMsMin: 0.2, delayMsMax: 3 }
 
 export class Network {
-  weather: Weather = FAIR
+  conditions: NetworkConditions = HEALTHY_NETWORK
   /** Blocked links, as "from>to". */
   readonly cuts = new Set<string>()
   private readonly world: World
@@ -29,13 +29,13 @@ export class Network {
   }
 
   /** Sends a message that may be dropped or duplicated. */
-  carry(from: string, to: string, arrive: () => void): void {
-    this.once(from, to, arrive)
-    if (this.random.float() < this.weather.duplicates) this.once(from, to, arrive)
+  send(from: string, to: string, arrive: () => void): void {
+    this.sendOnce(from, to, arrive)
+    if (this.random.float() < this.conditions.duplicates) this.sendOnce(from, to, arrive)
   }
 
   /** Always delivers a message, after a random delay of up to `msMax`. */
-  late(msMax: Millis, arrive: () => void): void {
+  sendLate(msMax: Millis, arrive: () => void): void {
     this.world.after(this.random.float() * msMax, arrive)
   }
 
@@ -43,8 +43,8 @@ export class Network {
    * Delivers a message at most once, like a connection.
    * @param lost called instead of `arrive` if it is dropped
    */
-  once(from: string, to: string, arrive: () => void, lost: () => void = () => {}): void {
-    const { loss, delayMsMin, delayMsMax } = this.weather
+  sendOnce(from: string, to: string, arrive: () => void, lost: () => void = () => {}): void {
+    const { loss, delayMsMin, delayMsMax } = this.conditions
     const dropped = this.random.float() < loss
     const delayMs = delayMsMin + this.random.float() ** 3 * (delayMsMax - delayMsMin)
     this.world.after(delayMs, () => {

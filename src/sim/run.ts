@@ -7,9 +7,9 @@ import { seededRandom } from '../base/random.ts'
 import type { Millis } from '../base/units.ts'
 import { makeRaft } from '../core/raft/raft.ts'
 import { Cluster } from './cluster.ts'
-import { drawFaults, drawRestores, type Fault, inflict } from './faults.ts'
+import { drawFaults, drawRestores, type Fault, injectFault } from './faults.ts'
 import { checkLinearizable } from './linearizable.ts'
-import { FAIR } from './network.ts'
+import { HEALTHY_NETWORK } from './network.ts'
 import type { Settings } from './server.ts'
 import { checkStaleReads } from './stale.ts'
 import { Client } from './workload.ts'
@@ -100,13 +100,13 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
   for (const fault of plan.faults) {
     world.after(fault.at, () => {
       checkers.trace?.(`fault ${JSON.stringify(fault)}`)
-      inflict(cluster, fault)
+      injectFault(cluster, fault)
     })
   }
   await world.run(world.now + plan.chaosMs)
 
-  cluster.calm = true
-  network.weather = FAIR
+  cluster.faultsStopped = true
+  network.conditions = HEALTHY_NETWORK
   cluster.heal()
   for (const server of servers) {
     Object.assign(server.disk, { full: false, delayMs: 2 })
@@ -149,7 +149,7 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
       ...checkers.counts,
       events: world.events,
       operations: history.operations.length,
-      unknown: history.operations.filter(({ answer }) => answer === undefined).length,
+      unknown: history.operations.filter(({ result }) => result === undefined).length,
       staleReads: history.staleReads.length,
       undecided,
     },
@@ -203,13 +203,13 @@ async function converge(cluster: Cluster): Promise<boolean> {
 /**
  * A cluster of two voters needs both. If one lost entries that the other never had, only an operator can recover it.
  */
-function isExpectedOutage({ decayed, servers }: Cluster): boolean {
-  if (decayed === undefined) return false
-  const others = servers.filter((server) => server !== decayed && server.running !== undefined)
+function isExpectedOutage({ damagedServer, servers }: Cluster): boolean {
+  if (damagedServer === undefined) return false
+  const others = servers.filter((server) => server !== damagedServer && server.running !== undefined)
   const [newest] = others
     .map((server) => server.running!.raft.status(server.now()))
     .sort((a, b) => b.lastTerm - a.lastTerm || b.lastIndex - a.lastIndex)
   const voters = newest?.configuration.servers.filter(({ suffrage }) => suffrage === 'voter') ?? []
-  if (voters.length > 2 || !voters.some(({ id }) => id === decayed.id)) return false
-  return decayed.disk.owes({ index: newest!.lastIndex + 1, term: newest!.lastTerm })
+  if (voters.length > 2 || !voters.some(({ id }) => id === damagedServer.id)) return false
+  return damagedServer.disk.floorCovers({ index: newest!.lastIndex + 1, term: newest!.lastTerm })
 }

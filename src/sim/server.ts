@@ -6,13 +6,13 @@
 
 import { UNRESTRICTED } from '../agent/acl/rights.ts'
 import { type Dispatch, makeDispatch } from '../agent/dispatch/dispatch.ts'
-import type { Acts } from '../agent/dispatch/places.ts'
+import type { Handlers } from '../agent/dispatch/places.ts'
 import { userSnapshot } from '../agent/dispatch/snapshots.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
-import { READING, type Reading, unreadableAmong } from '../agent/raft/apply.ts'
+import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
 import { openState } from '../agent/raft/durable.ts'
 import { makeSink, makeSource } from '../agent/raft/install.ts'
-import { keepSnapshots } from '../agent/raft/keep-snapshots.ts'
+import { startSnapshotter } from '../agent/raft/keep-snapshots.ts'
 import { makeReplica, type Replica } from '../agent/raft/replica.ts'
 import { ConnectionLost, type Pool } from '../agent/rpc/pool.ts'
 import { silentLog } from '../base/log.ts'
@@ -22,7 +22,7 @@ import type { Index, Instant } from '../base/units.ts'
 import { makeLockDelays } from '../core/leader/lock-delay.ts'
 import { methods } from '../core/methods/index.ts'
 import type { ConfigurationCodec, RaftTiming, Server, SnapshotMeta } from '../core/raft/messages.ts'
-import type { makeRaft, Raft, Saved } from '../core/raft/raft.ts'
+import type { makeRaft, PersistedState, Raft } from '../core/raft/raft.ts'
 import { memoryRows } from '../core/store/engine/memory.ts'
 import type { ReadTxn } from '../core/store/engine/rows.ts'
 import { type Commit, makeStore, type Store } from '../core/store/store.ts'
@@ -31,9 +31,9 @@ import { AUTOPILOT_DEFAULTS } from '../model/autopilot.ts'
 import { encodeState, StateReader } from '../wire/archive/snapshot.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../wire/raft/log.ts'
 import { each, SimDisk } from './disk.ts'
-import { type Past, textOf } from './history.ts'
+import { type KvState, textOf } from './history.ts'
 import type { Network } from './network.ts'
-import { makeWire, type Wire } from './transport.ts'
+import { makeSimTransport, type SimTransport } from './transport.ts'
 import type { World } from './world.ts'
 
 const TIMING: RaftTiming = {
@@ -66,29 +66,29 @@ export interface Settings {
   snapshotIntervalMs: number
   appendEntriesMax: number
   /** Command decoders, by server ID, for servers that simulate an older version. */
-  readings?: Readonly<Record<string, Reading>>
+  decoders?: Readonly<Record<string, CommandDecoder>>
 }
 
 /** Observes everything that a server does (checkers.ts). */
-export interface Judges {
+export interface ServerObserver {
   /** Wraps a core to observe its inputs and effects. */
   watch(server: SimServer, raft: Raft): Raft
-  started(server: SimServer, saved: Saved): void
+  started(server: SimServer, saved: PersistedState): void
   stopped(server: SimServer): void
   applied(server: SimServer, commit: Commit): void
   /** Called after a leader's snapshot has replaced the state. */
   restored(server: SimServer, meta: SnapshotMeta): void
   /** Called when a leader starts storing a user-supplied snapshot at `meta`. */
-  restores(server: SimServer, meta: SnapshotMeta, past: Past): void
+  restores(server: SimServer, meta: SnapshotMeta, past: KvState): void
 }
 
-export interface ServerParts {
+export interface SimServerDeps {
   server: Server
   world: World
   network: Network
   /** This server's own generator. */
   random: Random
-  checkers: Judges
+  checkers: ServerObserver
   settings: Settings
   makeRaft: typeof makeRaft
   /** Finds another server by ID or address. */
@@ -99,7 +99,7 @@ export interface ServerParts {
 export interface Archive {
   index: Index
   state: Uint8Array[]
-  past: Past
+  past: KvState
 }
 
 /** The components of a running server. */
@@ -108,7 +108,7 @@ export interface Running {
   replica: Replica
   dispatch: Dispatch
   store: Store
-  wire: Wire
+  wire: SimTransport
   /** Callbacks that fail the RPCs in progress when the server crashes. */
   calls: Set<() => void>
   save(): Archive
@@ -121,18 +121,18 @@ export class SimServer {
   readonly disk: SimDisk
   running: Running | undefined
   /** Incremented on each start and crash. Events for an earlier incarnation are dropped. */
-  life = 0
+  incarnation = 0
   /** Counts how often a snapshot replaced the state, after which reads may go back in time. */
-  states = 0
+  stateReplacements = 0
   /** Speed of its clock relative to virtual time. */
   rate = 1
   private clock: { at: Instant; reads: Instant }
   private paused = false
   private backlog: (() => void)[] = []
-  private readonly parts: ServerParts
+  private readonly deps: SimServerDeps
 
-  constructor(deps: ServerParts) {
-    this.parts = deps
+  constructor(deps: SimServerDeps) {
+    this.deps = deps
     this.server = deps.server
     this.disk = new SimDisk(deps.world, deps.random)
     this.clock = { at: 0, reads: deps.random.float() * 1e6 }
@@ -142,17 +142,17 @@ export class SimServer {
     return this.server.id
   }
 
-  get knowsPreVote(): boolean {
-    const { preVote } = this.parts.settings
+  get supportsPreVote(): boolean {
+    const { preVote } = this.deps.settings
     return preVote === 'all' || (preVote === 'some' && Number(this.id.slice(1)) % 2 === 0)
   }
 
   now(): Instant {
-    return this.clock.reads + (this.parts.world.now - this.clock.at) * this.rate
+    return this.clock.reads + (this.deps.world.now - this.clock.at) * this.rate
   }
 
   setRate(rate: number): void {
-    this.clock = { at: this.parts.world.now, reads: this.now() }
+    this.clock = { at: this.deps.world.now, reads: this.now() }
     this.rate = rate
   }
 
@@ -165,24 +165,24 @@ export class SimServer {
     this.paused = false
     const waiting = this.backlog
     this.backlog = []
-    for (const run of waiting) this.parts.world.at(this.parts.world.now, run)
+    for (const run of waiting) this.deps.world.at(this.deps.world.now, run)
   }
 
   crash(): void {
-    this.life++
+    this.incarnation++
     this.paused = false
     this.backlog = []
     this.disk.crash()
     const { running } = this
     this.running = undefined
-    this.parts.checkers.stopped(this)
+    this.deps.checkers.stopped(this)
     for (const end of running?.calls ?? []) end()
   }
 
   /** Wraps `run` so that it runs only in the given incarnation, and waits while the server is paused. */
-  live(run: () => void, incarnation = this.life): () => void {
+  live(run: () => void, incarnation = this.incarnation): () => void {
     const attempt = () => {
-      if (incarnation !== this.life) return
+      if (incarnation !== this.incarnation) return
       if (this.paused) this.backlog.push(attempt)
       else run()
     }
@@ -191,23 +191,23 @@ export class SimServer {
 
   /** @param first the initial servers of a new cluster; ignored if the disk has any state */
   async start(first: Server[]): Promise<void> {
-    const { server, random, checkers, settings, world } = this.parts
-    this.life++
-    const { life: incarnation } = this
+    const { server, random, checkers, settings, world } = this.deps
+    this.incarnation++
+    const { incarnation } = this
     const host = this.host(incarnation)
-    const decoder = settings.readings?.[server.id] ?? READING
+    const decoder = settings.decoders?.[server.id] ?? DEFAULT_DECODER
     const self = { id: server.id, bootstraps: false }
     const opened = await openState(makeStore(memoryRows()), this.disk.mount(), silentLog, { self })
     const { store, saved, logDisk, snapshots, retained, chunks } = opened
-    if (incarnation !== this.life) return
+    if (incarnation !== this.incarnation) return
     const raft = checkers.watch(
       this,
-      this.parts.makeRaft({
+      this.deps.makeRaft({
         id: server.id,
         address: server.address,
         timing: TIMING,
         random,
-        preVote: this.knowsPreVote,
+        preVote: this.supportsPreVote,
         trailingLogs: settings.trailingLogs,
         appendEntriesMax: settings.appendEntriesMax,
         codec: CODEC,
@@ -216,15 +216,15 @@ export class SimServer {
       }),
     )
     const installs = { host, store, snapshots, retained, chunks, replica: () => replica }
-    const wire = makeWire({
+    const wire = makeSimTransport({
       name: server.id,
       world,
-      network: this.parts.network,
+      network: this.deps.network,
       live: (run) => this.live(run, incarnation),
       peer: (id) => {
-        const peer = this.parts.find(id)
+        const peer = this.deps.find(id)
         if (peer?.running === undefined) return undefined
-        return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.knowsPreVote }
+        return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.supportsPreVote }
       },
       source: makeSource(installs),
       sink: (restore, size, drained) => {
@@ -235,7 +235,7 @@ export class SimServer {
             const commit = await sink.finish()
             return () => {
               commit()
-              this.states++
+              this.stateReplacements++
               checkers.restored(this, restore.meta)
             }
           },
@@ -251,7 +251,7 @@ export class SimServer {
       chunks,
       transport: wire,
       restored: saved.snapshot,
-      unreadable: unreadableAmong(saved.entries, decoder),
+      unreadable: findUnreadableEntry(saved.entries, decoder),
       reading: decoder,
       log: silentLog,
     })
@@ -274,11 +274,11 @@ export class SimServer {
       host,
       config: DISPATCH,
       methods,
-      acts: {} as Acts,
+      handlers: {} as Handlers,
       router: { of: () => [], failed: () => {} },
       store,
       replica,
-      rights: () => UNRESTRICTED,
+      resolveToken: () => UNRESTRICTED,
       pool: pool as Pick<Pool, 'call'>,
       env,
       log: silentLog,
@@ -300,13 +300,13 @@ export class SimServer {
       const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: 0 })
       await replica.restore(index, {
         ...snapshot,
-        keep: (meta) => {
+        persist: (meta) => {
           checkers.restores(this, meta, past)
-          return snapshot.keep(meta)
+          return snapshot.persist(meta)
         },
         commit: (at) => {
           snapshot.commit(at)
-          this.states++
+          this.stateReplacements++
         },
       })
       await replica.barrier()
@@ -331,7 +331,7 @@ export class SimServer {
       nameOf: (id) => id,
       log: silentLog,
     })
-    keepSnapshots({
+    startSnapshotter({
       config: { raftSnapshotInterval: settings.snapshotIntervalMs, raftSnapshotThreshold: settings.snapshotThreshold },
       host,
       store,
@@ -344,7 +344,7 @@ export class SimServer {
     })
     const isNew = saved.snapshot === null && saved.entries.length === 0 && saved.hardState.term === 0
     const isFounder = first.some(({ id }) => id === server.id)
-    replica.begin(isNew && isFounder ? { servers: first } : null)
+    replica.start(isNew && isFounder ? { servers: first } : null)
   }
 
   /** The encoded state and its applied index. */
@@ -379,11 +379,11 @@ export class SimServer {
   }
 
   private callPeer(incarnation: number, address: string, method: never, args: never): Promise<never> {
-    const { network, find } = this.parts
+    const { network, find } = this.deps
     return new Promise((resolve, reject) => {
       const fail = (error: Error) => this.live(() => reject(error), incarnation)()
       const broken = () => fail(new ConnectionLost('EOF', true))
-      network.once(
+      network.sendOnce(
         this.id,
         find(address)?.id ?? address,
         () => {
@@ -393,7 +393,7 @@ export class SimServer {
             peer.serve(
               (dispatch) => dispatch.call(method, args),
               (error, value) =>
-                network.once(
+                network.sendOnce(
                   peer.id,
                   this.id,
                   this.live(() => (error === undefined ? resolve(value as never) : reject(error)), incarnation),
@@ -408,7 +408,7 @@ export class SimServer {
   }
 
   private host(incarnation: number): Host {
-    const { world, random } = this.parts
+    const { world, random } = this.deps
     const unsupported = () => {
       throw new Error('a simulated server has no sockets and starts no programs')
     }
@@ -439,7 +439,7 @@ export class SimServer {
   }
 }
 
-function pastOf(txn: ReadTxn): Past {
+function pastOf(txn: ReadTxn): KvState {
   const rows = [...txn.prefix('kvs', '')]
   return new Map(rows.map(({ Key, Value, Session }) => [Key, { value: textOf(Value), session: Session }]))
 }

@@ -3,7 +3,7 @@
  * harsher than TCP: each message can be dropped, duplicated or reordered. Snapshots use the real source and sink.
  */
 
-import type { RaftEnd } from '../agent/raft/answers.ts'
+import type { RaftHandle } from '../agent/raft/answers.ts'
 import type { Restore, SnapshotSink, SnapshotSource } from '../agent/raft/install.ts'
 import type { Transport } from '../agent/raft/transport.ts'
 import type { Millis } from '../base/units.ts'
@@ -17,20 +17,20 @@ const RESPONSE_TIMEOUT_MS: Millis = 1500
 const LATE_DUPLICATE_MS_MAX: Millis = 6000
 
 /** The transport of one server incarnation. */
-export interface Wire extends Transport {
+export interface SimTransport extends Transport {
   readonly name: string
   /** Delivers a request. `answer` sends the response. */
   receive(body: RaftRequest, chunks: Uint8Array[] | undefined, answer: (body: RaftReply) => void): void
 }
 
-export interface WireParts {
+export interface SimTransportDeps {
   name: string
   world: World
   network: Network
   /** Wraps `run` so that it runs only in this incarnation, and waits while the server is paused. */
   live(run: () => void): () => void
   /** Returns the peer, or undefined while it is down. `knows` is whether it supports pre-vote. */
-  peer(id: string): { receive: Wire['receive']; live(run: () => void): () => void; knows: boolean } | undefined
+  peer(id: string): { receive: SimTransport['receive']; live(run: () => void): () => void; knows: boolean } | undefined
   source: SnapshotSource
   sink(restore: Restore, size: number, drained: () => void): SnapshotSink
   /** Decides randomly whether a snapshot transfer is interrupted. */
@@ -42,14 +42,23 @@ interface InboundRequest {
   begin: ((restore: Restore) => void) | undefined
 }
 
-export function makeWire({ name, world, network, live, peer, source, sink, breaksOff }: WireParts): Wire {
-  let core: RaftEnd | undefined
+export function makeSimTransport({
+  name,
+  world,
+  network,
+  live,
+  peer,
+  source,
+  sink,
+  breaksOff,
+}: SimTransportDeps): SimTransport {
+  let core: RaftHandle | undefined
   const outbound = new Set<number>()
   const inbound = new Map<number, InboundRequest>()
   let requests = 0
 
   function lost(id: number): void {
-    if (outbound.delete(id)) core?.tell({ kind: 'lost', id })
+    if (outbound.delete(id)) core?.step({ kind: 'lost', id })
   }
 
   function sendRequest(id: number, to: string, body: RaftRequest, chunks?: Uint8Array[]): void {
@@ -58,11 +67,11 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
       if (remote === undefined) return
       if (body.type === 'pre-vote' && !remote.knows) {
         remote.live(() =>
-          network.carry(
+          network.send(
             to,
             name,
             live(() => {
-              if (outbound.delete(id)) core?.tell({ kind: 'lost', id, unknownType: true })
+              if (outbound.delete(id)) core?.step({ kind: 'lost', id, unknownType: true })
             }),
           ),
         )()
@@ -70,19 +79,19 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
       }
       remote.live(() =>
         remote.receive(body, chunks, (reply) =>
-          network.carry(
+          network.send(
             to,
             name,
             live(() => {
-              if (outbound.delete(id)) core?.tell({ kind: 'reply', id, body: reply })
+              if (outbound.delete(id)) core?.step({ kind: 'reply', id, body: reply })
             }),
           ),
         ),
       )()
     }
-    network.carry(name, to, arrive)
+    network.send(name, to, arrive)
     // Also deliver a late duplicate, which only its term distinguishes from a new request.
-    if (body.type === 'timeout-now') network.late(LATE_DUPLICATE_MS_MAX, arrive)
+    if (body.type === 'timeout-now') network.sendLate(LATE_DUPLICATE_MS_MAX, arrive)
     world.after(
       RESPONSE_TIMEOUT_MS,
       live(() => lost(id)),
@@ -116,7 +125,7 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
       else sendRequest(id, to, body)
     },
 
-    answer(id, body) {
+    respond(id, body) {
       const slot = inbound.get(id)
       inbound.delete(id)
       slot?.answer(body)
@@ -124,7 +133,7 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
 
     restore(restore) {
       const begin = inbound.get(restore.id)?.begin
-      if (begin === undefined) core?.tell({ kind: 'restored', id: restore.id, ok: false })
+      if (begin === undefined) core?.step({ kind: 'restored', id: restore.id, ok: false })
       else begin(restore)
     },
 
@@ -133,14 +142,14 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
       const slot: InboundRequest = { answer, begin: undefined }
       inbound.set(id, slot)
       if (body.type !== 'install') {
-        core?.tell({ kind: 'request', id, body })
+        core?.step({ kind: 'request', id, body })
         return
       }
       slot.begin = (restore) => {
         const target = sink(restore, body.size, () => {})
         const fail = (error: unknown) => {
           target.abort(error)
-          core?.tell({ kind: 'restored', id, ok: false })
+          core?.step({ kind: 'restored', id, ok: false })
         }
         const isComplete = !breaksOff()
         try {
@@ -158,7 +167,7 @@ export function makeWire({ name, world, network, live, peer, source, sink, break
         }
         target.finish().then((commit) => live(() => core?.installed(id, restore.meta, commit))(), fail)
       }
-      core?.tellNow({ kind: 'request', id, body })
+      core?.stepNow({ kind: 'request', id, body })
       slot.begin = undefined
     },
 

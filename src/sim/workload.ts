@@ -37,7 +37,7 @@ export class Client {
   private readonly history: History
   private readonly random: Random
   private servers: SimServer[]
-  private patienceMs: Millis
+  private timeoutMs: Millis
   private session = ''
   private values = 0
   /** The last read of each key, for compare-and-set. */
@@ -50,7 +50,7 @@ export class Client {
     this.history = cluster.history
     this.random = cluster.random()
     this.servers = cluster.servers
-    this.patienceMs = TIMEOUT_MS[0] + this.random.float() * TIMEOUT_MS[1]
+    this.timeoutMs = TIMEOUT_MS[0] + this.random.float() * TIMEOUT_MS[1]
   }
 
   async run(): Promise<void> {
@@ -63,7 +63,7 @@ export class Client {
 
   /** Reads continuously with a short timeout, to catch a server that briefly serves wrong data. */
   async watch(): Promise<void> {
-    this.patienceMs = WATCH_MS
+    this.timeoutMs = WATCH_MS
     while (!this.stopped) {
       await this.pause(this.random.float() * THINK_MS)
       await this.read(this.key(), {})
@@ -142,12 +142,12 @@ export class Client {
       const outcome = await this.call(this.anyServer(), 'KVS.Apply', { Op, DirEnt })
       // A plain set or delete returns false even on success.
       if (outcome.kind === 'answer') {
-        pending.answered(Op === 'set' || Op === 'delete' ? true : outcome.value, this.cluster.world.now)
+        pending.complete(Op === 'set' || Op === 'delete' ? true : outcome.value, this.cluster.world.now)
         return
       }
-      if (outcome.kind === 'refused') pending.refused()
+      if (outcome.kind === 'refused') pending.discard()
       if (outcome.kind === 'no-session') {
-        pending.refused()
+        pending.discard()
         this.session = ''
         return
       }
@@ -178,7 +178,7 @@ export class Client {
       if (outcome.kind !== 'answer') continue
       const read = readOf(outcome.value)
       this.seen.set(Key, read)
-      pending.answered({ value: read.value, session: read.session }, this.cluster.world.now)
+      pending.complete({ value: read.value, session: read.session }, this.cluster.world.now)
       return
     }
   }
@@ -189,7 +189,12 @@ export class Client {
     await this.call(server, 'KVS.Get', { Key, AllowStale: true }, (found) => {
       const { value } = readOf(found)
       const at = this.history.staleReads.length
-      this.history.staleReads.push({ server: `${server.id}/${server.life}.${server.states}`, key: Key, value, at })
+      this.history.staleReads.push({
+        server: `${server.id}/${server.incarnation}.${server.stateReplacements}`,
+        key: Key,
+        value,
+        at,
+      })
     })
   }
 
@@ -203,12 +208,12 @@ export class Client {
     const { world, network } = this.cluster
     return new Promise((resolve) => {
       const { name } = this
-      const cancel = world.after(this.patienceMs, () => resolve({ kind: 'unknown' }))
+      const cancel = world.after(this.timeoutMs, () => resolve({ kind: 'unknown' }))
       const settle = (outcome: Outcome<Reply<M>>) => {
         cancel()
         resolve(outcome)
       }
-      network.once(
+      network.sendOnce(
         name,
         server.id,
         () => {
@@ -222,7 +227,7 @@ export class Client {
                 return found
               },
               (error, value) =>
-                network.once(
+                network.sendOnce(
                   server.id,
                   name,
                   () => settle(error === undefined ? { kind: 'answer', value: value! } : outcomeOf(error)),

@@ -2,7 +2,7 @@
  * Virtual time: an event queue ordered by time, then by insertion. Pending promise callbacks are drained between
  * instants. Nothing in a simulation waits for real I/O, so their order also depends only on the seed.
  */
-import { Agenda } from '../base/agenda.ts'
+import { TimerQueue } from '../base/agenda.ts'
 import type { Instant, Millis } from '../base/units.ts'
 
 interface Event {
@@ -19,12 +19,12 @@ export class World {
   onError: (error: unknown) => void = (error) => {
     throw error
   }
-  private readonly agenda = new Agenda<Event>()
+  private readonly timers = new TimerQueue<Event>()
 
   /** @returns a function that cancels the event */
   at(at: Instant, run: () => void): () => void {
     const event: Event = { run }
-    this.agenda.add(Math.max(at, this.now), event)
+    this.timers.add(Math.max(at, this.now), event)
     return () => {
       event.run = undefined
     }
@@ -42,12 +42,12 @@ export class World {
     while (!this.halted) {
       await settled()
       if (done()) return true
-      const next = this.agenda.next()
+      const next = this.timers.next()
       if (next === undefined || next > until) break
       this.now = next
       // Run all events of this instant before any promise callbacks.
       while (!this.halted) {
-        const event = this.agenda.takeDue(next)
+        const event = this.timers.takeDue(next)
         if (event === undefined) break
         if (event.run === undefined) continue
         this.events++

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { answerHead, ChunkedReader, dateHeader, HeadFault, headEnd, parseHead, type RequestHead } from './http.ts'
+import { ChunkedReader, dateHeader, HeadError, headEnd, parseHead, type RequestHead, responseHead } from './http.ts'
 
 function parsed(text: string): RequestHead {
   const head = parseHead(text)
-  assert.ok(!(head instanceof HeadFault), `refused: ${(head as HeadFault).status}`)
+  assert.ok(!(head instanceof HeadError), `refused: ${(head as HeadError).status}`)
   return head
 }
 
@@ -113,7 +113,7 @@ suite('parseHead', () => {
   for (const [text, status] of refusals) {
     test(`${JSON.stringify(text.length > 80 ? `${text.slice(0, 80)}…` : text)} is refused: ${status}`, () => {
       const head = parseHead(text)
-      assert.ok(head instanceof HeadFault)
+      assert.ok(head instanceof HeadError)
       assert.equal(head.status, status)
     })
   }
@@ -144,7 +144,7 @@ suite('parseHead', () => {
         const end = headEnd(bytes, 0)
         assert.ok(end > 0)
         const head = parseHead(bytes.toString('latin1', 0, end))
-        if (head instanceof HeadFault) return
+        if (head instanceof HeadError) return
         assert.match(head.url, /^[\x21-\x7e]+$/)
         assert.ok(head.length >= -1 && Number.isSafeInteger(head.length))
         assert.equal(head.headers.length % 2, 0)
@@ -208,14 +208,14 @@ suite('ChunkedReader', () => {
 
 suite('responseHead', () => {
   test('writes the status line and the headers in order', () => {
-    assert.equal(answerHead(200, 1, ['A', '1', 'B', '2']), 'HTTP/1.1 200 OK\r\nA: 1\r\nB: 2\r\n')
-    assert.equal(answerHead(404, 0, []), 'HTTP/1.0 404 Not Found\r\n')
-    assert.equal(answerHead(299, 1, []), 'HTTP/1.1 299 status code 299\r\n')
+    assert.equal(responseHead(200, 1, ['A', '1', 'B', '2']), 'HTTP/1.1 200 OK\r\nA: 1\r\nB: 2\r\n')
+    assert.equal(responseHead(404, 0, []), 'HTTP/1.0 404 Not Found\r\n')
+    assert.equal(responseHead(299, 1, []), 'HTTP/1.1 299 status code 299\r\n')
   })
 
   test('prevents header injection and writes non-ASCII text as UTF-8', () => {
-    assert.equal(answerHead(200, 1, ['A', 'b\r\nC: d\x00']), 'HTTP/1.1 200 OK\r\nA: b  C: d \r\n')
-    assert.equal(answerHead(200, 1, ['A', 'é']), 'HTTP/1.1 200 OK\r\nA: \xc3\xa9\r\n')
+    assert.equal(responseHead(200, 1, ['A', 'b\r\nC: d\x00']), 'HTTP/1.1 200 OK\r\nA: b  C: d \r\n')
+    assert.equal(responseHead(200, 1, ['A', 'é']), 'HTTP/1.1 200 OK\r\nA: \xc3\xa9\r\n')
   })
 
   test('the Date header changes every second', () => {

@@ -31,7 +31,7 @@ export interface RequestHead extends RequestLine {
 }
 
 /** A rejected request head: the status code with its reason phrase, and the plain-text response body. */
-export class HeadFault {
+export class HeadError {
   readonly status: string
   readonly text: string
 
@@ -41,11 +41,11 @@ export class HeadFault {
   }
 }
 
-const MALFORMED = new HeadFault('400 Bad Request')
-const UNKNOWN_VERSION = new HeadFault('505 HTTP Version Not Supported: unsupported protocol version')
-export const TOO_LARGE = new HeadFault('431 Request Header Fields Too Large')
-export const TOO_LATE = new HeadFault('408 Request Timeout')
-const UNKNOWN_CODING = new HeadFault('501 Not Implemented', 'Unsupported transfer encoding')
+const MALFORMED = new HeadError('400 Bad Request')
+const UNKNOWN_VERSION = new HeadError('505 HTTP Version Not Supported: unsupported protocol version')
+export const TOO_LARGE = new HeadError('431 Request Header Fields Too Large')
+export const REQUEST_TIMEOUT = new HeadError('408 Request Timeout')
+const UNKNOWN_CODING = new HeadError('501 Not Implemented', 'Unsupported transfer encoding')
 
 /**
  * Returns the offset after the blank line that ends the head, or -1 if it has not arrived.
@@ -78,7 +78,7 @@ export interface RequestLine {
 }
 
 /** @param text Latin-1, at least the first line with its LF */
-export function parseRequestLine(text: string): RequestLine | HeadFault {
+export function parseRequestLine(text: string): RequestLine | HeadError {
   const lf = text.indexOf('\n')
   const line = text.slice(0, text.charCodeAt(lf - 1) === CR ? lf - 1 : lf)
   const methodEnd = line.indexOf(' ')
@@ -93,16 +93,16 @@ export function parseRequestLine(text: string): RequestLine | HeadFault {
 }
 
 /** @param text the head as Latin-1, including its blank line */
-export function parseHead(text: string): RequestHead | HeadFault {
+export function parseHead(text: string): RequestHead | HeadError {
   const line = parseRequestLine(text)
-  if (line instanceof HeadFault) return line
+  if (line instanceof HeadError) return line
   const { method, url, minor } = line
   const headers: string[] = []
   const head: RequestHead = { method, url, minor, headers, length: 0, persistent: minor === 1, expect: 'nothing' }
   return readHeaders(text, text.indexOf('\n') + 1, headers) ?? applyHeaders(head) ?? head
 }
 
-function minorOf(line: string, at: number): 0 | 1 | HeadFault {
+function minorOf(line: string, at: number): 0 | 1 | HeadError {
   if (line.length === at + 8 && line.startsWith('HTTP/1.1', at)) return 1
   const version = VERSION.exec(line.slice(at))
   if (version === null) return MALFORMED
@@ -110,8 +110,8 @@ function minorOf(line: string, at: number): 0 | 1 | HeadFault {
   return Number(version[2]) === 0 ? 0 : 1
 }
 
-function badRequest(reason: string): HeadFault {
-  return new HeadFault(`400 Bad Request: ${reason}`)
+function badRequest(reason: string): HeadError {
+  return new HeadError(`400 Bad Request: ${reason}`)
 }
 
 function percentEncoded(char: string): string {
@@ -119,7 +119,7 @@ function percentEncoded(char: string): string {
 }
 
 /** Appends names and values to `into`. A line that starts with whitespace continues the previous value. */
-function readHeaders(text: string, start: number, into: string[]): HeadFault | undefined {
+function readHeaders(text: string, start: number, into: string[]): HeadError | undefined {
   for (let at = start; ; ) {
     const lf = text.indexOf('\n', at)
     const end = text.charCodeAt(lf - 1) === CR && lf > at ? lf - 1 : lf
@@ -155,7 +155,7 @@ function isBlank(code: number): boolean {
  * Validates the headers and applies those that control framing and keep-alive. Switches on the name's length first, to
  * avoid most string comparisons.
  */
-function applyHeaders(head: RequestHead): HeadFault | undefined {
+function applyHeaders(head: RequestHead): HeadError | undefined {
   const { headers, minor } = head
   let hosts = 0
   let connection: string | undefined
@@ -322,7 +322,7 @@ const PLAIN = /^[\t\x20-\x7e]*$/
  * characters in values become spaces. Non-ASCII text is written as UTF-8.
  * @param headers alternating names and values
  */
-export function answerHead(status: number, minor: 0 | 1, headers: readonly string[]): string {
+export function responseHead(status: number, minor: 0 | 1, headers: readonly string[]): string {
   let head = statusLine(status, minor)
   for (let i = 0; i < headers.length; i += 2) {
     const value = headers[i + 1]!

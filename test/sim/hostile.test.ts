@@ -18,7 +18,7 @@ const TIMING = { heartbeatTimeoutMs: 1000, electionTimeoutMs: 1000, leaderLeaseT
 /** A single server whose effects complete immediately: writes are instant and snapshots always arrive intact. */
 class FuzzedServer {
   readonly committed: Entry[] = []
-  answers = 0
+  responses = 0
   commits = 0
   now = 0
   private base = 0
@@ -41,14 +41,14 @@ class FuzzedServer {
       saved: { hardState: { term: 0, votedTerm: 0, votedFor: '', floor: null }, snapshot: null, entries: [] },
       now: 0,
     })
-    this.tell({ kind: 'bootstrap', configuration: { servers: SERVERS } })
+    this.step({ kind: 'bootstrap', configuration: { servers: SERVERS } })
   }
 
-  hear(body: RaftRequest): void {
-    this.tell({ kind: 'request', id: ++this.requests, body })
+  receive(body: RaftRequest): void {
+    this.step({ kind: 'request', id: ++this.requests, body })
   }
 
-  tell(input: RaftInput | { kind: 'tick' }): void {
+  step(input: RaftInput | { kind: 'tick' }): void {
     this.raft.step(this.now, input)
     for (let effects = this.raft.take(); effects.length > 0; effects = this.raft.take()) {
       for (const effect of effects) this.perform(effect)
@@ -78,7 +78,7 @@ class FuzzedServer {
         this.raft.step(this.now, { kind: 'applied', index: effect.entries.at(-1)!.index })
         return
       case 'answer':
-        this.answers++
+        this.responses++
         encodeReply(effect.body)
         return
       default:
@@ -178,11 +178,11 @@ test('nonsensical requests do not crash the server or replace committed entries'
     for (let n = 0; n < 120; n++) {
       const before = server.committed.slice()
       server.now += random.int(300)
-      if (random.float() < 0.1) server.tell({ kind: 'tick' })
-      server.hear(someRequest(random, server))
+      if (random.float() < 0.1) server.step({ kind: 'tick' })
+      server.receive(someRequest(random, server))
       assertCommittedKept(server, before)
     }
-    responses += server.answers
+    responses += server.responses
     commits += server.commits
   }
   assert(responses > 10_000, `only ${responses} answers`)
@@ -204,7 +204,7 @@ test('a corrupted stream yields a decoding error or requests that the server sur
         for (const incoming of reader.push(bytes.subarray(at, at + size))) {
           if (incoming.kind !== 'request') continue
           read++
-          server.hear(incoming.body)
+          server.receive(incoming.body)
         }
         at += size
       }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { READING, type Reading } from '../../src/agent/raft/apply.ts'
+import { type CommandDecoder, DEFAULT_DECODER } from '../../src/agent/raft/apply.ts'
 import { makeRaft } from '../../src/core/raft/raft.ts'
 import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../src/model/command.ts'
 import type { DirEntry } from '../../src/model/kv.ts'
@@ -14,12 +14,12 @@ import type { Settings, SimServer } from '../../src/sim/server.ts'
 const LATER = COMMAND_NUMBERS.SystemMetadata
 
 /** The decoder of a version that predates the command. */
-const OLDER: Reading = {
-  knows: (type) => type !== LATER && READING.knows(type),
+const OLDER: CommandDecoder = {
+  knows: (type) => type !== LATER && DEFAULT_DECODER.knows(type),
   decode: (data) =>
     (data[0]! & ~IGNORABLE) === LATER
       ? { type: 'Opaque', number: LATER, ignorable: false, data: data.subarray(1) }
-      : READING.decode(data),
+      : DEFAULT_DECODER.decode(data),
 }
 
 const later: Command = {
@@ -35,7 +35,7 @@ function key(Key: string): Command {
 test('a server stalls on an unknown command, and the cluster keeps working', async () => {
   const settings: Settings = {
     ...{ preVote: 'all', trailingLogs: 1000, snapshotThreshold: 1000, snapshotIntervalMs: 60_000 },
-    ...{ appendEntriesMax: 64, readings: { s3: OLDER } },
+    ...{ appendEntriesMax: 64, decoders: { s3: OLDER } },
   }
   const cluster = new Cluster({ seed: 5, size: 3, spares: 0, settings, makeRaft })
   const { world } = cluster
@@ -87,7 +87,7 @@ test('a server stalls on an unknown command, and the cluster keeps working', asy
 
   // Upgrade it, keeping its disk.
   s3.crash()
-  settings.readings = {}
+  settings.decoders = {}
   cluster.start(s3)
   await world.run(world.now + 3000)
   assert.equal(s3.running!.replica.stalled(), undefined)

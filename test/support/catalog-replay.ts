@@ -99,12 +99,12 @@ export class Replay {
     switch (what) {
       case 'nodes': {
         const found = cluster.call('Catalog.ListNodes', { NodeMetaFilters })
-        return this.seen(found, (found.Nodes ?? []).map(nodeView))
+        return this.toView(found, (found.Nodes ?? []).map(nodeView))
       }
       case 'services': {
         const found = cluster.call('Catalog.ListServices', { NodeMetaFilters })
         const names = Object.keys(found.Services).sort()
-        return this.seen(found, Object.fromEntries(names.map((each) => [each, found.Services[each]!.toSorted()])))
+        return this.toView(found, Object.fromEntries(names.map((each) => [each, found.Services[each]!.toSorted()])))
       }
       case 'service': {
         const found = cluster.call('Catalog.ServiceNodes', { ServiceName: name, ...tags })
@@ -121,7 +121,7 @@ export class Replay {
           label(row.CreateIndex),
           label(row.ModifyIndex),
         ])
-        return this.seen(found, rows)
+        return this.toView(found, rows)
       }
       case 'health': {
         const found = cluster.call('Health.ServiceNodes', { ServiceName: name, ...tags })
@@ -131,46 +131,46 @@ export class Replay {
           serviceView(row.Service),
           row.Checks.map(checkView),
         ])
-        return this.seen(found, rows)
+        return this.toView(found, rows)
       }
       case 'node': {
         const found = cluster.call('Catalog.NodeServices', { Node: name })
-        if (found.NodeServices === null) return this.seen(found, null)
+        if (found.NodeServices === null) return this.toView(found, null)
         const { Node, Services } = found.NodeServices
-        return this.seen(found, [nodeView(Node), Object.values(Services).map(serviceView).sort()])
+        return this.toView(found, [nodeView(Node), Object.values(Services).map(serviceView).sort()])
       }
       case 'checks': {
         const found = cluster.call('Health.ServiceChecks', { ServiceName: name, NodeMetaFilters })
-        return this.seen(found, (found.HealthChecks ?? []).map(checkView))
+        return this.toView(found, (found.HealthChecks ?? []).map(checkView))
       }
       case 'node-checks': {
         const found = cluster.call('Health.NodeChecks', { Node: name })
-        return this.seen(found, (found.HealthChecks ?? []).map(checkView))
+        return this.toView(found, (found.HealthChecks ?? []).map(checkView))
       }
       case 'state': {
         const found = cluster.call('Health.ChecksInState', { State: name, NodeMetaFilters })
-        return this.seen(found, (found.HealthChecks ?? []).map(checkView))
+        return this.toView(found, (found.HealthChecks ?? []).map(checkView))
       }
       case 'sessions': {
         const found = cluster.call('Session.List', {})
-        return this.seen(found, this.sessionViews(found.Sessions))
+        return this.toView(found, this.sessionViews(found.Sessions))
       }
       case 'node-sessions': {
         const found = cluster.call('Session.NodeSessions', { Node: name })
-        return this.seen(found, this.sessionViews(found.Sessions))
+        return this.toView(found, this.sessionViews(found.Sessions))
       }
       case 'key': {
         const found = cluster.call('KVS.Get', { Key: name })
-        return this.seen(found, this.entryViews(found.Entries))
+        return this.toView(found, this.entryViews(found.Entries))
       }
       default: {
         const found = cluster.call('KVS.List', { Key: name })
-        return this.seen(found, this.entryViews(found.Entries))
+        return this.toView(found, this.entryViews(found.Entries))
       }
     }
   }
 
-  private seen(found: Pick<QueryMeta, 'Index'>, rows: unknown): View {
+  private toView(found: Pick<QueryMeta, 'Index'>, rows: unknown): View {
     return { index: label(found.Index), rows }
   }
 

@@ -23,7 +23,7 @@ export interface Pair {
   key: string
 }
 
-export interface Wish {
+export interface CertOptions {
   /** DNS and IP subject alternative names. */
   names?: string[]
   ips?: string[]
@@ -34,40 +34,33 @@ export interface Wish {
   uses?: ('server' | 'client')[]
   key?: keyof typeof ALGORITHMS
   /** Whether it is a CA certificate. */
-  authority?: boolean
+  isCa?: boolean
 }
 
-export interface Authority extends Pair {
-  issue(options?: Wish): Promise<Pair>
+export interface TestCa extends Pair {
+  issue(options?: CertOptions): Promise<Pair>
   /** Creates an intermediate CA. Its `cert` does not include the chain. */
-  intermediate(name: string): Promise<Authority>
+  intermediate(name: string): Promise<TestCa>
 }
 
-export async function makeAuthority(name = 'Test Authority', options: Wish = {}): Promise<Authority> {
-  return signed(`CN=${name}`, { untilDays: 3650, ...options, authority: true })
+export async function makeTestCa(name = 'Test Authority', options: CertOptions = {}): Promise<TestCa> {
+  return signed(`CN=${name}`, { untilDays: 3650, ...options, isCa: true })
 }
 
 /** A self-signed leaf certificate. */
-export async function selfSigned(options: Wish = {}): Promise<Pair> {
+export async function selfSigned(options: CertOptions = {}): Promise<Pair> {
   const { cert, key } = await signed('CN=alone', options)
   return { cert, key }
 }
 
 async function signed(
   subject: string,
-  options: Wish,
+  options: CertOptions,
   issuer?: { certificate: x509.X509Certificate; signingKey: webcrypto.CryptoKey; algorithm: object },
-): Promise<Authority> {
+): Promise<TestCa> {
   const algorithm = ALGORITHMS[options.key ?? 'ec']
   const keys = (await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify'])) as webcrypto.CryptoKeyPair
-  const {
-    names = [],
-    ips = [],
-    fromDays = -1,
-    untilDays = 365,
-    uses = ['server', 'client'],
-    authority = false,
-  } = options
+  const { names = [], ips = [], fromDays = -1, untilDays = 365, uses = ['server', 'client'], isCa = false } = options
   const alternatives = [
     ...names.map((value) => ({ type: 'dns', value }) as const),
     ...ips.map((value) => ({ type: 'ip', value }) as const),
@@ -85,14 +78,12 @@ async function signed(
     signingKey: issuer?.signingKey ?? keys.privateKey,
     signingAlgorithm: (issuer?.algorithm ?? algorithm) as webcrypto.EcdsaParams,
     extensions: [
-      new x509.BasicConstraintsExtension(authority, undefined, true),
+      new x509.BasicConstraintsExtension(isCa, undefined, true),
       new x509.KeyUsagesExtension(
-        authority ? flags.keyCertSign | flags.cRLSign | flags.digitalSignature : flags.digitalSignature,
+        isCa ? flags.keyCertSign | flags.cRLSign | flags.digitalSignature : flags.digitalSignature,
         true,
       ),
-      ...(authority
-        ? []
-        : [new x509.ExtendedKeyUsageExtension(uses.map((use) => (use === 'server' ? SERVER : CLIENT)))]),
+      ...(isCa ? [] : [new x509.ExtendedKeyUsageExtension(uses.map((use) => (use === 'server' ? SERVER : CLIENT)))]),
       ...(alternatives.length === 0 ? [] : [new x509.SubjectAlternativeNameExtension(alternatives)]),
       await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
     ],
@@ -107,12 +98,12 @@ async function signed(
     cert: new X509Certificate(Buffer.from(certificate.rawData)).toString(),
     key: `-----BEGIN PRIVATE KEY-----\n${lines}\n-----END PRIVATE KEY-----\n`,
     issue: (requested = {}) => signed(`CN=${requested.names?.[0] ?? 'somebody'}`, requested, own),
-    intermediate: (name) => signed(`CN=${name}`, { untilDays: 3650, authority: true }, own),
+    intermediate: (name) => signed(`CN=${name}`, { untilDays: 3650, isCa: true }, own),
   }
 }
 
 /** The names of a server certificate, as issued by `consul tls cert create -server`. */
-export function serverNames(datacenter = 'dc1'): Wish {
+export function serverNames(datacenter = 'dc1'): CertOptions {
   return { names: [`server.${datacenter}.consul`, 'localhost'], ips: ['127.0.0.1'] }
 }
 

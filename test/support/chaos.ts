@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { describe, History } from '../../src/sim/history.ts'
 import { checkLinearizable } from '../../src/sim/linearizable.ts'
-import { ANSWER_MS, HistoryClient, type Kind, type Quorum, type QuorumServer, SERVER_PORT } from './quorum.ts'
+import { HistoryClient, type Kind, type Quorum, type QuorumServer, RESPONSE_TIMEOUT_MS, SERVER_PORT } from './quorum.ts'
 
 export const pause = (ms: number) => new Promise<void>((done) => setTimeout(done, ms))
 
@@ -16,10 +16,10 @@ const ACKNOWLEDGED_MIN = 6
 
 export interface Load {
   /** Waits until the clients have made further progress. */
-  goesOn(): Promise<void>
+  waitForProgress(): Promise<void>
   stop(): Promise<void>
   /** Stops the clients, waits for a leader and verifies the history. @returns the operation counts */
-  judge(): Promise<{ operations: number; unknown: number; acknowledged: number }>
+  verify(): Promise<{ operations: number; unknown: number; acknowledged: number }>
 }
 
 /** @param clients number of clients, each with one request in flight */
@@ -40,15 +40,15 @@ export function startLoad(quorum: Quorum, clients: number, onlyConsistent = fals
     for (const client of all) client.stopped = true
     await Promise.all(running)
   }
-  const answered = () => history.operations.filter(({ answer }) => answer !== undefined).length
+  const answered = () => history.operations.filter(({ result }) => result !== undefined).length
   const acknowledged = () => all.reduce((sum, client) => sum + client.acknowledged.length, 0)
   return {
     stop,
-    async goesOn() {
+    async waitForProgress() {
       const [answeredMin, acknowledgedMin] = [answered() + RESPONSES_MIN, acknowledged() + ACKNOWLEDGED_MIN]
       await quorum.until('clients are answered', () => answered() >= answeredMin && acknowledged() >= acknowledgedMin)
     },
-    async judge() {
+    async verify() {
       await stop()
       const leader = await quorum.leader()
       const reader = new HistoryClient({ name: 'reader', history, keys, pick: () => leader })
@@ -69,7 +69,7 @@ export function startLoad(quorum: Quorum, clients: number, onlyConsistent = fals
           return acknowledged.every((key) => stored.has(key))
         })
       }
-      const unknown = history.operations.filter(({ answer }) => answer === undefined).length
+      const unknown = history.operations.filter(({ result }) => result === undefined).length
       return { operations: history.operations.length, unknown, acknowledged: acknowledged.length }
     },
   }
@@ -81,7 +81,7 @@ const LEADER_MS = 2_000
 /** Waits until a write succeeds on any running server. */
 export async function untilWritable(quorum: Quorum): Promise<void> {
   await quorum.until('writes succeed', () =>
-    anyTakes(
+    anyAcceptsWrite(
       quorum.servers.filter((server) => server.up),
       'well',
     ),
@@ -89,9 +89,9 @@ export async function untilWritable(quorum: Quorum): Promise<void> {
 }
 
 /** @returns true as soon as a write succeeds on any of the servers */
-export function anyTakes(servers: readonly QuorumServer[], key: string): Promise<boolean> {
+export function anyAcceptsWrite(servers: readonly QuorumServer[], key: string): Promise<boolean> {
   const write = async (server: QuorumServer) => {
-    const { body } = await server.ask('PUT', `/v1/kv/${key}`, 'x', ANSWER_MS)
+    const { body } = await server.ask('PUT', `/v1/kv/${key}`, 'x', RESPONSE_TIMEOUT_MS)
     if (body.trim() !== 'true') throw new Error(body)
     return true
   }
@@ -114,14 +114,14 @@ export async function anyLeader(quorum: Quorum): Promise<QuorumServer> {
 }
 
 /** Freezes leaders of the other implementation until one of this kind is elected. */
-export async function letLead(quorum: Quorum, kind: Kind): Promise<QuorumServer> {
+export async function electLeader(quorum: Quorum, kind: Kind): Promise<QuorumServer> {
   for (;;) {
     const leader = await quorum.leader()
     if (leader.kind === kind) return leader
     leader.signal('SIGSTOP')
     const others = quorum.servers.filter((server) => server !== leader)
     await quorum.until('another leads', async () => {
-      const { body } = await others[0]!.ask('GET', '/v1/status/leader', undefined, ANSWER_MS)
+      const { body } = await others[0]!.ask('GET', '/v1/status/leader', undefined, RESPONSE_TIMEOUT_MS)
       return others.some(({ host }) => JSON.parse(body) === `${host}:${SERVER_PORT}`)
     })
     leader.signal('SIGCONT')

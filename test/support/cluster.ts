@@ -6,9 +6,9 @@
 import { seededRandom } from '../../src/base/random.ts'
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
 import { methods } from '../../src/core/methods/index.ts'
-import type { Env, Once, Read, Surroundings, Write } from '../../src/core/methods/table.ts'
+import type { Env, Once, QueryContext, Read, Write } from '../../src/core/methods/table.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
-import { type Commit, type Footprint, makeStore, type Store } from '../../src/core/store/store.ts'
+import { type Commit, makeStore, type Store, type WatchSet } from '../../src/core/store/store.ts'
 import type { NodeService, RegisterRequest } from '../../src/model/catalog.ts'
 import { NO_SERVICE } from '../../src/model/catalog.ts'
 import type { Command } from '../../src/model/command.ts'
@@ -23,7 +23,7 @@ export interface TestCluster {
   store: Store
   env: Env
   /** Keys that are in their lock delay. */
-  resting: Set<string>
+  lockDelayed: Set<string>
   /** @throws ConsulError */
   call<M extends Method>(method: M, args: Args<M>, authorizer?: Authorizer): Reply<M>
   /** The command that the method would propose; undefined if it responds without one. */
@@ -33,7 +33,7 @@ export interface TestCluster {
   others: string[]
   remote(method: Method, args: unknown): unknown
   /** If set, called with the watch set of each read. */
-  traced: ((watchSet: Footprint) => void) | undefined
+  traced: ((watchSet: WatchSet) => void) | undefined
 }
 
 export function makeCluster(options: { applied?: number } = {}): TestCluster {
@@ -49,7 +49,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
     node: 'server',
   }
 
-  const context: Surroundings = {
+  const context: QueryContext = {
     ...env,
     random: seededRandom(1),
     datacenters: () => [env.datacenter, ...cluster.others],
@@ -66,7 +66,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
   const cluster: TestCluster = {
     store,
     env,
-    resting: lockDelayed,
+    lockDelayed,
     apply,
     others: [],
     remote: () => {
@@ -80,7 +80,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
     call<M extends Method>(method: M, args: Args<M>, authorizer: Authorizer = allowAll): Reply<M> {
       const definition = methods[method]
       if (definition.kind === 'read') {
-        const { value, footprint: watchSet } = store.trace((txn) => (definition as Read<M>).run(txn, args, authorizer))
+        const { value, watchSet } = store.trace((txn) => (definition as Read<M>).run(txn, args, authorizer))
         cluster.traced?.(watchSet)
         return value as Reply<M>
       }
@@ -97,7 +97,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       if ('response' in proposed) return proposed.response
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')
-        throw new ConsulError('refused', `${(definition as Write<M>).refusal ?? ''}${result.message}`)
+        throw new ConsulError('refused', `${(definition as Write<M>).errorPrefix ?? ''}${result.message}`)
       return proposed.done ?? (definition as Write<M>).reply(result, proposed.command, index, authorizer, store)
     },
   }

@@ -33,7 +33,7 @@ function normalize(text: string): string {
 }
 
 /** Whether the actual output matches the documented one. */
-export function isShown(shown: string, printed: string): boolean {
+export function matchesOutput(shown: string, printed: string): boolean {
   if (shown === '') return true
   const parts = normalize(shown)
     .split(/^\.\.\.\n/m)

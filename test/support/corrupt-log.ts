@@ -2,7 +2,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 /** Flips a bit in the first occurrence of a text in a Raft log. @returns the corrupted file */
-export function damageLog(folder: string, text: string): string {
+export function corruptLog(folder: string, text: string): string {
   for (const name of readdirSync(folder)) {
     const path = join(folder, name)
     const bytes = readFileSync(path)

@@ -1,14 +1,14 @@
 /** Sends raw DNS queries and returns the raw responses. */
 import { createSocket } from 'node:dgram'
 import { connect } from 'node:net'
-import { makeFrames } from '../../src/host/net/net.ts'
+import { makeFrameReader } from '../../src/host/net/net.ts'
 import type { TableQuestion } from '../../src/serve/dns-questions.testing.ts'
 
 /** Response timeout. */
 const WAIT_MS = 5000
 
 /** @param dns `address:port` */
-export function askOver(dns: string, question: TableQuestion): Promise<Uint8Array | undefined> {
+export function queryRaw(dns: string, question: TableQuestion): Promise<Uint8Array | undefined> {
   const [host, port] = [dns.slice(0, dns.lastIndexOf(':')), Number(dns.slice(dns.lastIndexOf(':') + 1))]
   return question.network === 'tcp' ? queryTcp(host, port, question.bytes) : queryUdp(host, port, question.bytes)
 }
@@ -38,7 +38,7 @@ function queryTcp(host: string, port: number, bytes: Uint8Array): Promise<Uint8A
       return false
     }
     socket.on('error', () => done(undefined))
-    socket.on('data', makeFrames(done))
+    socket.on('data', makeFrameReader(done))
     socket.write(Buffer.concat([Buffer.from([bytes.length >>> 8, bytes.length & 0xff]), bytes]))
   })
 }

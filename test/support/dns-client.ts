@@ -6,7 +6,12 @@ import dnsPacket, { type DecodedPacket, type RecordType } from 'dns-packet'
 const WAIT_MS = 30_000
 
 /** Queries like `dig`: one question over UDP, with recursion desired. */
-export function askDns(port: number, name: string, type: RecordType = 'A', host = '127.0.0.1'): Promise<DecodedPacket> {
+export function queryDns(
+  port: number,
+  name: string,
+  type: RecordType = 'A',
+  host = '127.0.0.1',
+): Promise<DecodedPacket> {
   const question = dnsPacket.encode({
     type: 'query',
     id: 1 + Math.floor(Math.random() * 0xfffe),

@@ -11,7 +11,7 @@ import { frame, GRPC_HEADERS, makeUnframe } from '../../src/wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../src/wire/grpc/subscribe.ts'
 import { decode, encode } from '../../src/wire/protobuf/protobuf.ts'
 
-export interface Following {
+export interface HealthSubscription {
   readonly events: SubscribeEvent[]
   /**
    * The first non-passing check status (or passing) by node and service ID; undefined until the first snapshot is
@@ -22,7 +22,7 @@ export interface Following {
   /** Resolves with the trailers of the stream. */
   readonly ended: Promise<Record<string, string> | undefined>
   /** Resolves once the condition is true. It is checked after each event. */
-  until(what: string, condition: (subscription: Following) => boolean): Promise<void>
+  until(what: string, condition: (subscription: HealthSubscription) => boolean): Promise<void>
   pause(): void
   resume(): void
   stop(): void
@@ -31,11 +31,11 @@ export interface Following {
 const WAIT_MS = 30_000
 const EVENT_BYTES_MAX = 16 << 20
 
-export async function followHealth(
+export async function subscribeHealth(
   to: { host: string; port: number },
   service: string,
   overrides: Partial<SubscribeRequest> = {},
-): Promise<Following> {
+): Promise<HealthSubscription> {
   const host = nodeHost(
     makeLog(
       'test',
@@ -96,7 +96,7 @@ export async function followHealth(
       },
     },
   )
-  const subscription: Following = {
+  const subscription: HealthSubscription = {
     events,
     ended,
     get view() {

@@ -9,7 +9,7 @@ import { allowAll } from '../../src/core/acl/authorizer.ts'
 import { type LocalInput, makeLocal } from '../../src/core/local/local.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../src/host/host.ts'
 import { ConsulError } from '../../src/model/errors.ts'
-import type { Args, Gone, Method, Reply } from '../../src/model/rpc.ts'
+import type { Args, CancelSignal, Method, Reply } from '../../src/model/rpc.ts'
 import type { Backend, Self } from '../../src/serve/backend.ts'
 import { type HttpOptions, makeHttpHandler } from '../../src/serve/http/index.ts'
 import { aCheck, aRegistration, aService, makeCluster } from './cluster.ts'
@@ -26,23 +26,23 @@ const SERVER_META = {
 export interface Call {
   method: Method
   args: Record<string, unknown>
-  signal?: Gone
+  signal?: CancelSignal
 }
 
-export interface TestDoor {
+export interface TestHttpApi {
   handle: HttpHandler
   readonly backend: Backend
   /** The RPCs made through the backend's `call`. */
   calls: Call[]
   /** Stubbed replies by method. */
-  answers: Map<Method, (args: Record<string, unknown>) => unknown>
+  stubs: Map<Method, (args: Record<string, unknown>) => unknown>
   /** Unexpected errors that the HTTP layer logged. */
-  mistakes: unknown[]
+  unexpectedErrors: unknown[]
   /** When false, `peek` declines, as on an agent that must forward its requests. */
   local: boolean
   log: Log
-  measured: Registry
-  ask(method: string, url: string, options?: AskOptions): Promise<HttpResponse & { text: string }>
+  metrics: Registry
+  request(method: string, url: string, options?: RequestOptions): Promise<HttpResponse & { text: string }>
   /** Simulates agent shutdown. */
   stop(): void
   /**
@@ -52,36 +52,36 @@ export interface TestDoor {
   stream(method: string, url: string, onGone: (run: () => void) => void): Promise<HttpResponse>
 }
 
-export interface AskOptions {
+export interface RequestOptions {
   body?: string | Uint8Array
   headers?: Record<string, string>
   tooLarge?: boolean
   onGone?: (run: () => void) => void
 }
 
-export interface DoorOptions extends HttpOptions {
+export interface TestHttpApiOptions extends HttpOptions {
   dev?: boolean
   authorize?: Backend['authorize']
   profiler?: Backend['profiler']
 }
 
-export function makeDoor(overrides: DoorOptions = {}): TestDoor {
+export function makeTestHttpApi(overrides: TestHttpApiOptions = {}): TestHttpApi {
   const { dev = true, authorize = () => allowAll, profiler, ...options } = overrides
   const cluster = makeCluster({ applied: 9 })
   const calls: Call[] = []
-  const answers: TestDoor['answers'] = new Map()
-  const mistakes: unknown[] = []
+  const stubs: TestHttpApi['stubs'] = new Map()
+  const unexpectedErrors: unknown[] = []
   const stopping = new AbortController()
   const log = makeLog(
     '',
     ({ message, fields }) => {
-      if (message === 'Unexpected failure') mistakes.push(fields.error)
+      if (message === 'Unexpected failure') unexpectedErrors.push(fields.error)
     },
     () => 'error',
   )
 
   function callMethod<M extends Method>(method: M, args: Args<M>): Reply<M> {
-    const replaced = answers.get(method)
+    const replaced = stubs.get(method)
     if (replaced !== undefined) return replaced(args as Record<string, unknown>) as Reply<M>
     const { Datacenter } = args as { Datacenter?: string }
     if (Datacenter !== undefined && Datacenter !== '' && Datacenter !== 'dc1') {
@@ -109,20 +109,20 @@ export function makeDoor(overrides: DoorOptions = {}): TestDoor {
     }
   }
 
-  const naming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
-  const measured = new Registry(naming, 0)
-  const api: TestDoor = {
+  const naming = { prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }
+  const registry = new Registry(naming, 0)
+  const api: TestHttpApi = {
     handle: () => ({ status: 500, headers: [] }),
     get backend() {
       return backend
     },
     calls,
-    answers,
-    mistakes,
+    stubs,
+    unexpectedErrors,
     local: true,
     log,
-    measured,
-    ask,
+    metrics: registry,
+    request,
     stop: () => stopping.abort(),
     stream: async (method, url, onGone) => api.handle(aRequest(method, url, { onGone })),
   }
@@ -143,7 +143,7 @@ export function makeDoor(overrides: DoorOptions = {}): TestDoor {
     random: seededRandom(1),
     log,
     cached: async (method, args) => ({ reply: callMethod(method, args), hit: true, ageMs: 2500 }),
-    measured,
+    registry,
     authorize,
     ...(profiler === undefined ? {} : { profiler }),
     async call(method, args, context) {
@@ -167,26 +167,26 @@ export function makeDoor(overrides: DoorOptions = {}): TestDoor {
   })
   return api
 
-  async function ask(
+  async function request(
     method: string,
     url: string,
-    overrides: AskOptions = {},
+    overrides: RequestOptions = {},
   ): Promise<HttpResponse & { text: string }> {
     const response = await api.handle(aRequest(method, url, overrides))
-    const body = await wholeBody(response)
+    const body = await readBody(response)
     return { ...response, ...(response.body === undefined ? {} : { body }), text: Buffer.from(body).toString() }
   }
 }
 
 /** Collects a response's body, whether or not it is streamed. */
-export async function wholeBody({ body = '' }: HttpResponse): Promise<string | Uint8Array> {
+export async function readBody({ body = '' }: HttpResponse): Promise<string | Uint8Array> {
   if (typeof body === 'string' || body instanceof Uint8Array) return body
   const chunks: Buffer[] = []
   for await (const chunk of body) chunks.push(Buffer.from(chunk))
   return Buffer.concat(chunks)
 }
 
-export function aRequest(method: string, url: string, overrides: AskOptions = {}): HttpRequest {
+export function aRequest(method: string, url: string, overrides: RequestOptions = {}): HttpRequest {
   const bytes = typeof overrides.body === 'string' ? Buffer.from(overrides.body) : (overrides.body ?? new Uint8Array(0))
   const headers = new Map(Object.entries(overrides.headers ?? {}).map(([name, value]) => [name.toLowerCase(), value]))
   return {
@@ -196,7 +196,7 @@ export function aRequest(method: string, url: string, overrides: AskOptions = {}
     body: bytes,
     tooLarge: overrides.tooLarge ?? false,
     remote: { host: '127.0.0.1', port: 40000 },
-    onGone: overrides.onGone ?? (() => {}),
+    onAbort: overrides.onGone ?? (() => {}),
   }
 }
 

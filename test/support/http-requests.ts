@@ -2,7 +2,7 @@
  * A sequence of several hundred requests, each of which may depend on earlier ones. They are sent to Consul to record
  * the golden responses (test/interop/http/compare.ts), and to the HTTP API over a store to compare with them.
  */
-export interface HttpQuestion {
+export interface GoldenRequest {
   method: string
   /** `{name}` is replaced by an ID saved from an earlier response. */
   url: string
@@ -12,9 +12,9 @@ export interface HttpQuestion {
   save?: string
 }
 
-const requests: HttpQuestion[] = []
+const requests: GoldenRequest[] = []
 
-function add(method: string, urls: string[], extra: Partial<HttpQuestion> = {}): void {
+function add(method: string, urls: string[], extra: Partial<GoldenRequest> = {}): void {
   for (const url of urls) requests.push({ method, url, ...extra })
 }
 
@@ -26,7 +26,7 @@ function get(prefix: string, rests: string[], headers?: Record<string, string>):
   )
 }
 
-function put(url: string, bodies: unknown[], extra: Partial<HttpQuestion> = {}): void {
+function put(url: string, bodies: unknown[], extra: Partial<GoldenRequest> = {}): void {
   for (const body of bodies) {
     requests.push({ method: 'PUT', url, body: typeof body === 'string' ? body : JSON.stringify(body), ...extra })
   }
@@ -377,9 +377,9 @@ get('/v1/agent/', ['services', 'checks'])
 for (const Node of ['n0', 'n1', 'n2', 'n3', 'n5', 'a', 'n']) put('/v1/catalog/deregister', [{ Node }])
 get('/v1/catalog/', ['services', 'nodes'])
 
-export const HTTP_QUESTIONS: readonly HttpQuestion[] = requests
+export const GOLDEN_REQUESTS: readonly GoldenRequest[] = requests
 
-export interface HttpAnswer {
+export interface GoldenResponse {
   status: number
   /** Sorted `Name: value` lines, without connection-level headers. */
   headers: string[]
@@ -387,7 +387,7 @@ export interface HttpAnswer {
 }
 
 /** Masks the values that differ between servers: IDs, indexes, ports and hashes. */
-export function comparable({ status, headers, body }: HttpAnswer): HttpAnswer {
+export function comparable({ status, headers, body }: GoldenResponse): GoldenResponse {
   return {
     status,
     headers: headers
@@ -406,6 +406,6 @@ export function comparable({ status, headers, body }: HttpAnswer): HttpAnswer {
 }
 
 /** Substitutes the saved IDs into a template. */
-export function filledIn(template: string | undefined, ids: Record<string, string>): string | undefined {
+export function withSavedIds(template: string | undefined, ids: Record<string, string>): string | undefined {
   return template?.replace(/\{(s\d)\}/g, (_, name: string) => ids[name] ?? '')
 }

@@ -27,10 +27,10 @@ export function newKey(id = 'one', algorithm: 'ES256' | 'RS256' = 'ES256'): Sign
   return { id, secret: privateKey, algorithm, pem: publicKey.export({ type: 'spki', format: 'pem' }).toString() }
 }
 
-export type Said = Record<string, unknown>
+export type JsonObject = Record<string, unknown>
 
 /** Signs a JWT that expires in five minutes unless the claims override that. */
-export function sign(key: SigningKey, overrides: Said): Promise<string> {
+export function sign(key: SigningKey, overrides: JsonObject): Promise<string> {
   const now = Math.floor(Date.now() / 1000)
   const claims = { iat: now, exp: now + 300, ...overrides }
   return new SignJWT(claims).setProtectedHeader({ alg: key.algorithm, kid: key.id }).sign(key.secret)
@@ -64,13 +64,13 @@ export interface Provider {
   /** The published keys, of which the first signs. Tests may replace them. */
   keys: SigningKey[]
   /** Claims that are added to the ID token's defaults. */
-  claims: Said
+  claims: JsonObject
   /** Additional claims of the userinfo endpoint. */
-  info: Said
+  info: JsonObject
   /** Whether it denies every login. */
-  refuses: boolean
+  deniesLogin: boolean
   /** The paths requested, in order. */
-  asked: string[]
+  requests: string[]
   close(): Promise<void>
 }
 
@@ -88,14 +88,14 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
     keys: [newKey('one', 'RS256')],
     claims: {},
     info: {},
-    refuses: false,
-    asked: [],
+    deniesLogin: false,
+    requests: [],
     close: () => closed(server),
   }
 
   async function handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     const { pathname, searchParams } = new URL(request.url ?? '', url)
-    provider.asked.push(pathname)
+    provider.requests.push(pathname)
     switch (pathname) {
       case '/.well-known/openid-configuration':
         return json(response, {
@@ -118,7 +118,7 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
         )
         const callback = new URL(redirect!)
         codes.set(code, { nonce: nonce!, redirect: redirect!, challenge: challenge! })
-        const result = provider.refuses ? 'error=access_denied&error_description=not+today' : `code=${code}`
+        const result = provider.deniesLogin ? 'error=access_denied&error_description=not+today' : `code=${code}`
         callback.search = `${result}&state=${searchParams.get('state')}`
         response.writeHead(302, { Location: callback.href }).end()
         return
@@ -157,9 +157,9 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
 export interface KubernetesApi {
   host: string
   /** The PEM of its CA certificate. */
-  authority: string
+  caCert: string
   /** The bearer token that the API requires. */
-  ownToken: string
+  reviewerToken: string
   /** Service accounts by their tokens. */
   accounts: Map<string, { namespace: string; name: string; uid: string; annotations?: Record<string, string> }>
   close(): Promise<void>
@@ -172,7 +172,7 @@ export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi
     ...{ use: 'authority', purposes: ['server'] },
     ...{ notBefore: Date.now() - 60_000, notAfter: Date.now() + 3_600_000, names: [{ type: 'ip', value: host }] },
   })
-  const ownToken = await sign(newKey(), { sub: 'system:serviceaccount:consul:auth-method' })
+  const reviewerToken = await sign(newKey(), { sub: 'system:serviceaccount:consul:auth-method' })
   const accounts: KubernetesApi['accounts'] = new Map()
   const server = createSecureServer({ key: pemOfKey(key), cert: caCert }, (request, response) => {
     handle(request, response).catch((error: unknown) => json(response, { message: String(error) }, 500))
@@ -182,7 +182,7 @@ export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi
     const body = await text(request)
     const failed = (code: number, message: string) =>
       json(response, { kind: 'Status', apiVersion: 'v1', status: 'Failure', message, code }, code)
-    if (request.headers.authorization !== `Bearer ${ownToken}`) return failed(401, 'Unauthorized')
+    if (request.headers.authorization !== `Bearer ${reviewerToken}`) return failed(401, 'Unauthorized')
     if (request.method === 'POST' && request.url === '/apis/authentication.k8s.io/v1/tokenreviews') {
       const review = JSON.parse(body) as { spec: { token: string } }
       const account = accounts.get(review.spec.token)
@@ -201,5 +201,5 @@ export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi
   }
 
   const port = await listening(server, host)
-  return { host: `https://${host}:${port}`, authority: caCert, ownToken, accounts, close: () => closed(server) }
+  return { host: `https://${host}:${port}`, caCert, reviewerToken, accounts, close: () => closed(server) }
 }

@@ -17,10 +17,10 @@ const PAUSE_MS = 50
 
 export interface MeshLoad {
   /** Resolves once every kind of operation has made progress. Rejects as soon as a request is denied. */
-  goesOn(): Promise<void>
+  waitForProgress(): Promise<void>
   stop(): Promise<void>
   /** Verifies that every server has all acknowledged writes. */
-  judge(servers: readonly SecuredAgent[]): Promise<void>
+  verify(servers: readonly SecuredAgent[]): Promise<void>
   /** The longest gaps between two successes, and the longest delay from a change to its watchers. */
   longest: { write: number; intention: number; certificate: number; news: number }
   counts(): Record<string, number>
@@ -40,7 +40,7 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
 
   const request = async (at: SecuredAgent, method: string, path: string, body?: unknown) => {
     const response = await at
-      .ask(method, path, body, secret)
+      .request(method, path, body, secret)
       .catch((error: Error) => ({ status: 0, body: error.message }))
     // A 500, such as for no leader, may be retried. Any other error means that permissions were lost.
     if (response.status !== 200 && response.status !== 500)
@@ -91,7 +91,7 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
     let index = '1'
     while (running) {
       const path = `/v1/health/service/${WATCHED}?wait=5s&index=${index}`
-      const response = await clients[watcher]!.ask('GET', path, undefined, secret).catch(() => undefined)
+      const response = await clients[watcher]!.request('GET', path, undefined, secret).catch(() => undefined)
       if (response?.status !== 200) {
         await pause()
         continue
@@ -121,7 +121,7 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
       ...Object.fromEntries(Object.entries(done).map(([kind, names]) => [kind, names.length])),
       changes: acknowledgedAt.length,
     }),
-    async goesOn() {
+    async waitForProgress() {
       const goal = { write: done.write.length + EACH, seen: acknowledgedAt.length + EACH / 6 }
       const certified = done.certificate.length + EACH / 6
       const intended = done.intention.length + EACH / 6
@@ -140,7 +140,7 @@ export function startMeshLoad(clients: readonly SecuredAgent[], secret: string):
       running = false
       await all
     },
-    async judge(servers) {
+    async verify(servers) {
       await this.stop()
       assert.deepEqual(denied, [])
       for (const server of servers) {

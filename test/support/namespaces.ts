@@ -14,8 +14,8 @@ export interface Namespaces {
   unplug(host: string): void
   plug(host: string): void
   /** Drops all packets from `from` to `to`. */
-  deafen(from: string, to: string): void
-  hear(from: string, to: string): void
+  block(from: string, to: string): void
+  unblock(from: string, to: string): void
   remove(): void
 }
 
@@ -26,7 +26,7 @@ function ip(...args: string[]): void {
 }
 
 /** @returns why namespaces are unavailable, or undefined */
-export function whyNoNamespaces(): string | undefined {
+export function namespacesUnavailable(): string | undefined {
   if (process.getuid?.() !== 0) return NO_NAMESPACES
   const name = `pcprobe${randomInt(1e6)}`
   try {
@@ -85,8 +85,8 @@ export function makeNamespaces(count: number): Namespaces {
     within: (host, command, args) => ({ command: 'ip', args: ['netns', 'exec', namespaceOf(host), command, ...args] }),
     unplug: (host) => ip('link', 'set', vethOf(host), 'down'),
     plug: (host) => ip('link', 'set', vethOf(host), 'up'),
-    deafen: (from, to) => inside(from, 'route', 'replace', 'blackhole', `${to}/32`),
-    hear: (from, to) => inside(from, 'route', 'del', 'blackhole', `${to}/32`),
+    block: (from, to) => inside(from, 'route', 'replace', 'blackhole', `${to}/32`),
+    unblock: (from, to) => inside(from, 'route', 'del', 'blackhole', `${to}/32`),
     remove,
   }
 }

@@ -1,7 +1,7 @@
 /** A notification socket like systemd's for `Type=notify` units, on which services report readiness. */
 import assert from 'node:assert/strict'
 import { chmodSync } from 'node:fs'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../src/host/net/unix-datagram.ts'
+import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../src/host/net/unix-datagram.ts'
 
 const MSG_DONTWAIT = 0x40
 const POLL_MS = 10
@@ -13,7 +13,7 @@ export interface Notices {
 }
 
 export function listenForNotices(path: string): Notices {
-  const { socket, bind, recv, close } = systemLibrary()!
+  const { socket, bind, recv, close } = loadLibc()!
   const fd = socket(AF_UNIX, SOCK_DGRAM, 0)
   const address = unixAddress(path)
   assert.equal(bind(fd, address, address.length), 0)

@@ -22,7 +22,7 @@ interface Document {
   components: { schemas: Record<string, Schema>; headers: Record<string, { required: boolean; schema: Schema }> }
 }
 
-export interface Answered {
+export interface ObservedResponse {
   method: string
   url: string
   status: number
@@ -30,17 +30,17 @@ export interface Answered {
   body: Uint8Array | string
 }
 
-export interface Described {
+export interface OpenApiValidator {
   /** Lists all operations, named as by `operationOf`. */
   operations(): string[]
   /** Returns a name like `GET /v1/kv/{key}`, or undefined for an undocumented route. */
   operationOf(method: string, url: string): string | undefined
   /** Whether the operation documents this status explicitly. */
-  tells(operation: string, status: number): boolean
+  documentsStatus(operation: string, status: number): boolean
   /** Returns how a response deviates from the document, if it does. */
-  answerFault(answered: Answered): string | undefined
+  responseError(answered: ObservedResponse): string | undefined
   /** Returns the undocumented fields of a JSON body. Like Go's decoder, it matches names case-insensitively. */
-  unknownIn(method: string, url: string, body: string): string[]
+  unknownFields(method: string, url: string, body: string): string[]
   /** Returns request bodies with every documented field set, one per variant. */
   fullBodies(operation: string): Json[]
 }
@@ -49,7 +49,7 @@ export interface Described {
 const STANDARD_HEADERS =
   /^(content-(type|length|encoding|security-policy|disposition)|date|vary|connection|transfer-encoding|allow|x-content-type-options|cache-control|location|warning)$/i
 
-export function describedBy(given: unknown): Described {
+export function makeOpenApiValidator(given: unknown): OpenApiValidator {
   const document = given as Document
   const routes = Object.entries(document.paths)
     .map(([path, methods]) => ({ path, methods, pattern: patternOf(path) }))
@@ -64,7 +64,7 @@ export function describedBy(given: unknown): Described {
     return operation && { name: `${verb.toUpperCase()} ${route!.path}`, operation }
   }
 
-  function answerFault({ method, url, status, headers, body }: Answered): string | undefined {
+  function responseError({ method, url, status, headers, body }: ObservedResponse): string | undefined {
     const found = find(method, url)
     // Redirects and unimplemented endpoints are not validated.
     if (found === undefined || status === 0 || status === 501 || (status >= 300 && status < 400)) return undefined
@@ -91,7 +91,12 @@ export function describedBy(given: unknown): Described {
     return contentError(response, status, headers.find(([name]) => same(name, 'content-type'))?.[1], body)
   }
 
-  function contentError({ content }: Response, status: number, type: string | undefined, body: Answered['body']) {
+  function contentError(
+    { content }: Response,
+    status: number,
+    type: string | undefined,
+    body: ObservedResponse['body'],
+  ) {
     if (body.length === 0) return content !== undefined && status === 200 ? emptyBodyError(content, type) : undefined
     if (content === undefined) return `status ${status} has a body`
     const [media] = (type ?? '').split(';')
@@ -116,7 +121,7 @@ export function describedBy(given: unknown): Described {
     return resolved(document.components.schemas[schema.$ref.split('/').at(-1)!]!)
   }
 
-  function unknownIn(method: string, url: string, body: string): string[] {
+  function unknownFields(method: string, url: string, body: string): string[] {
     const found = find(method, url)
     const schema = found && bodySchema(found.operation)
     return schema === undefined ? [] : unknown(schema, JSON.parse(body) as Json)
@@ -232,17 +237,17 @@ export function describedBy(given: unknown): Described {
       Object.keys(methods).map((method) => `${method.toUpperCase()} ${path}`),
     )
 
-  function tells(operation: string, status: number): boolean {
+  function documentsStatus(operation: string, status: number): boolean {
     const [method, path] = operation.split(' ')
     return String(status) in document.paths[path!]![method!.toLowerCase()]!.responses
   }
 
   return {
     operations,
-    tells,
+    documentsStatus,
     operationOf: (method, url) => find(method, url)?.name,
-    answerFault,
-    unknownIn,
+    responseError,
+    unknownFields,
     fullBodies,
   }
 }

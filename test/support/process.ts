@@ -31,7 +31,7 @@ export interface Ports {
   serfWan: number
 }
 
-export interface Answer {
+export interface HttpResult {
   status: number
   headers: Record<string, string | string[] | undefined>
   body: string
@@ -44,7 +44,7 @@ export interface AgentProcess {
   output(): string
   /** Resolves with its exit code or the signal that killed it. */
   exited: Promise<number | NodeJS.Signals>
-  http(method: string, path: string, body?: string | Uint8Array, headers?: Record<string, string>): Promise<Answer>
+  http(method: string, path: string, body?: string | Uint8Array, headers?: Record<string, string>): Promise<HttpResult>
   /**
    * Resolves when its output matches. Output travels separately from HTTP responses and may arrive after them. Rejects
    * if the process exits or a minute passes first.
@@ -283,7 +283,7 @@ export function httpRequest(
   path: string,
   body?: string | Uint8Array,
   headers: Record<string, string> = {},
-): Promise<Answer> {
+): Promise<HttpResult> {
   return new Promise((done, fail) => {
     const call = request({ host: '127.0.0.1', port, method, path, headers, agent: false }, (response) => {
       const chunks: Buffer[] = []

@@ -10,7 +10,7 @@ import { Agent, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import type { Action, Answer, History, Value } from '../../src/sim/history.ts'
+import type { Action, History, OperationResult, Value } from '../../src/sim/history.ts'
 import { type SpawnOptions, spawnAgent } from './checked-process.ts'
 import type { LeakOptions } from './leaks.ts'
 import { CONSUL, realConsul } from './process.ts'
@@ -77,7 +77,7 @@ export const LAN_PORT = PORTS.lan
 const WAIT_MS = 120_000
 const POLL_MS = 20
 /** Request timeout, far above any normal response time. Requests that time out are retried. */
-export const ANSWER_MS = 5_000
+export const RESPONSE_TIMEOUT_MS = 5_000
 const EXPECTED = 3
 
 /** @param kinds the kinds of the three initial servers */
@@ -143,7 +143,7 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
       await until('all name one leader', async () => {
         const up = servers.filter((server) => server.up)
         const named = await Promise.all(
-          up.map((server) => server.ask('GET', '/v1/status/leader', undefined, ANSWER_MS)),
+          up.map((server) => server.ask('GET', '/v1/status/leader', undefined, RESPONSE_TIMEOUT_MS)),
         )
         const [first] = named
         found = servers.find(({ host }) => JSON.parse(first!.body) === `${host}:${PORTS.server}`)
@@ -160,7 +160,9 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
   for (const [n, kind] of kinds.entries()) add(kind, `${kind}-${n + 1}`).start()
   try {
     await until('the cluster takes writes at each server', async () => {
-      const puts = servers.map((server) => server.ask('PUT', `/v1/kv/started/${server.name}`, 'yes', ANSWER_MS))
+      const puts = servers.map((server) =>
+        server.ask('PUT', `/v1/kv/started/${server.name}`, 'yes', RESPONSE_TIMEOUT_MS),
+      )
       return (await Promise.all(puts)).every(({ body }) => body.trim() === 'true')
     })
     return quorum
@@ -356,13 +358,13 @@ export class HistoryClient {
     const { history, name } = this.options
     const pending = history.begin(name, key, action, performance.now())
     const reply = await this.ask(method, `/v1/kv/${key}${query}`, body)
-    if (reply === 'refused') pending.refused()
+    if (reply === 'refused') pending.discard()
     if (reply === 'refused' || reply === 'unknown') return false
-    pending.answered(method === 'GET' ? this.seenAt(key, reply) : resultOf(reply), performance.now())
+    pending.complete(method === 'GET' ? this.seenAt(key, reply) : resultOf(reply), performance.now())
     return true
   }
 
-  private seenAt(key: string, { status, body }: Reply): Answer {
+  private seenAt(key: string, { status, body }: Reply): OperationResult {
     let read: Read = { value: null, session: '', index: 0 }
     if (status === 200) {
       const [row] = JSON.parse(body) as [{ Value: string | null; Session?: string; ModifyIndex: number }]
@@ -393,6 +395,6 @@ export class HistoryClient {
   }
 }
 
-function resultOf({ body }: Reply): Answer {
+function resultOf({ body }: Reply): OperationResult {
   return body.trim() === 'true'
 }

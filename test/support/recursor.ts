@@ -11,22 +11,22 @@ import { decodeMessage, encodeMessage } from '../../src/wire/dns/dns.ts'
 export interface FakeRecursor {
   port: number
   /** `network name type` of each question, in order. */
-  asked: string[]
+  questions: string[]
   close(): Promise<void>
 }
 
 export async function fakeRecursor(): Promise<FakeRecursor> {
-  const asked: string[] = []
+  const questions: string[] = []
   const answer = (network: string, bytes: Uint8Array): Uint8Array | undefined => {
     const question = decodeMessage(bytes)
     const [{ name, type } = { name: '', type: 0 }] = question.questions
-    asked.push(`${network} ${name} ${type}`)
+    questions.push(`${network} ${name} ${type}`)
     return answerTo(question, network === 'udp')
   }
   const { udp, tcp } = await openBoth(answer)
   return {
     port: udp.address.port,
-    asked,
+    questions,
     async close() {
       await udp.close()
       await tcp.close()

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { LeakOptions } from './leaks.ts'
-import { type AgentProcess, type Answer, freePorts, type Ports, realConsul, startAgentProcess } from './process.ts'
+import { type AgentProcess, freePorts, type HttpResult, type Ports, realConsul, startAgentProcess } from './process.ts'
 import { missingConsul } from './real-consul.ts'
 
 export type Kind = 'ours' | '1.8.7' | '1.16.4'
@@ -37,7 +37,7 @@ const SETTINGS = {
   gossip_wan: { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 6 },
 }
 
-export interface Wish extends LeakOptions {
+export interface SecuredAgentOptions extends LeakOptions {
   kind: Kind
   name: string
   server?: boolean
@@ -62,7 +62,7 @@ export interface SecuredAgent {
   readonly ports: Ports
   readonly agent: AgentProcess
   /** @param token defaults to the management token; "" for none */
-  ask(method: string, path: string, body?: unknown, token?: string): Promise<Answer>
+  request(method: string, path: string, body?: unknown, token?: string): Promise<HttpResult>
   /**
    * Like `request`, but rejects unless the status is 200.
    * @returns the decoded body
@@ -71,7 +71,7 @@ export interface SecuredAgent {
 }
 
 export interface Secured {
-  start(options: Wish): Promise<SecuredAgent>
+  start(options: SecuredAgentOptions): Promise<SecuredAgent>
   /** Polls until the condition is true. An error counts as false. */
   until(what: string, condition: () => Promise<boolean>): Promise<void>
   readonly folder: string
@@ -140,12 +140,12 @@ export function secured(): Secured {
       )
       const handle: SecuredAgent = {
         ...{ name, kind, ports, agent },
-        ask: (method, path, body, token = MANAGEMENT) => {
+        request: (method, path, body, token = MANAGEMENT) => {
           const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body)
           return agent.http(method, path, text as string | undefined, token === '' ? {} : { 'X-Consul-Token': token })
         },
         async must(method, path, body, token) {
-          const response = await handle.ask(method, path, body, token)
+          const response = await handle.request(method, path, body, token)
           if (response.status !== 200)
             throw new Error(`${name}: ${method} ${path}: ${response.status} ${response.body}`)
           return JSON.parse(response.body || 'null')

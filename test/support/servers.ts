@@ -12,7 +12,7 @@ import { makeReloads } from '../../src/agent/config/reload.ts'
 import type { RunningNode } from '../../src/agent/node.ts'
 import { startServer } from '../../src/agent/server.ts'
 import { openTls } from '../../src/agent/tls/tls.ts'
-import { close, Ends } from '../../src/base/ends.ts'
+import { close, Disposables } from '../../src/base/ends.ts'
 import { type LogRecord, makeLog } from '../../src/base/log.ts'
 import { type MetricsNaming, Registry } from '../../src/base/metrics.ts'
 import type { Server } from '../../src/core/raft/messages.ts'
@@ -23,7 +23,7 @@ import type { LeakOptions } from './leaks.ts'
 import { freePorts, type Ports } from './process.ts'
 import { certifierHere } from './signer.ts'
 
-const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], otherwise: true }
+const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }
 
 export interface Member {
   readonly name: string
@@ -152,23 +152,23 @@ function makeMember(
     },
     call: (method, args) => member.caller().call(method, args),
     async start() {
-      const disposables = new Ends()
-      const measured = new Registry(NAMING, 0)
-      const checks = checkHost(name, { ...baseHost, metrics: measured }, { provokes })
+      const disposables = new Disposables()
+      const registry = new Registry(NAMING, 0)
+      const checks = checkHost(name, { ...baseHost, metrics: registry }, { provokes })
       const { host } = checks
-      checks.measuring(() => measured.latest())
+      checks.measuring(() => registry.latest())
       let running: RunningNode | undefined
       stop = () =>
         checks.stop(() => {
-          running?.turnAway()
+          running?.rejectRequests()
           return disposables.disposeAsync()
         })
       const held = disposables.adopt(await host.disk(disk ? dataDir : ''), close)
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
       running = await startServer({
-        ...{ config, nodeId: id, host, disk: held, tokens, tls, certifier: certifierHere, cluster, ends: disposables },
-        ...{ reloads: makeReloads(host.log, undefined), measured, stopAgent: () => {} },
+        ...{ config, nodeId: id, host, disk: held, tokens, tls, signer: certifierHere, cluster, disposables },
+        ...{ reloads: makeReloads(host.log, undefined), registry, stopAgent: () => {} },
       })
       running.opened()
       member.running = running

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { makeAuthority, serverNames, writeAll } from './certificates.ts'
+import { makeTestCa, serverNames, writeAll } from './certificates.ts'
 import { CONSUL } from './process.ts'
 import { type Kind, type QuorumServer, startQuorum } from './quorum.ts'
 
@@ -17,7 +17,7 @@ const TIMEOUT_MS = 30_000
 /** @param real path of the Consul binary, for the Consul servers among them */
 export async function switchOver(kinds: Kind[], network: string, real?: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-switch-'))
-  const testCa = await makeAuthority()
+  const testCa = await makeTestCa()
   const server = await testCa.issue(serverNames())
   const { ca, cert, key } = writeAll(folder, { ca: testCa.cert, cert: server.cert, key: server.key })
   const certificatesOnly = { ca_file: ca, cert_file: cert, key_file: key }

@@ -1,14 +1,14 @@
 /** Runs a leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
 
 import { X509Certificate } from 'node:crypto'
-import { type Authority, makeAuthority } from '../../src/agent/authority/authority.ts'
+import { type CaManager, makeCaManager } from '../../src/agent/authority/authority.ts'
 import { makeLog } from '../../src/base/log.ts'
 import { NO_METRICS } from '../../src/base/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
 import { rootsAndConfig } from '../../src/core/store/mesh/connect-ca.ts'
-import type { Errand } from '../../src/host/host.ts'
-import { runErrand } from '../../src/host/http-client/errand.ts'
+import type { OutboundRequest } from '../../src/host/host.ts'
+import { sendRequest } from '../../src/host/http-client/errand.ts'
 import type { Caller } from '../../src/model/rpc.ts'
 import { makeCluster } from './cluster.ts'
 import { certifierHere } from './signer.ts'
@@ -27,17 +27,17 @@ export const until = makeUntil(60_000)
 
 export async function csrFor(uri: string, authority = false): Promise<string> {
   const names = [{ type: 'url', value: uri } as const]
-  return (await certifierHere.make('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
+  return (await certifierHere.run('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
 }
 
 export function makeCaServer() {
   const cluster = makeCluster()
   const logged: string[] = []
-  const requests: Errand[] = []
+  const requests: OutboundRequest[] = []
   const timers = new Set<{ at: number; run(): void }>()
   const network = { down: false }
   let now = 0
-  let authority: Authority | undefined
+  let authority: CaManager | undefined
   const host = {
     metrics: NO_METRICS,
     ...{ now: () => now, date: Date.now, random: seededRandom(1) },
@@ -46,9 +46,9 @@ export function makeCaServer() {
       timers.add(timer)
       return () => void timers.delete(timer)
     },
-    ask(request: Errand) {
+    fetch(request: OutboundRequest) {
       requests.push(request)
-      return network.down ? Promise.reject(new Error('network is unreachable')) : runErrand(request)
+      return network.down ? Promise.reject(new Error('network is unreachable')) : sendRequest(request)
     },
   }
   const state = () => cluster.store.read(rootsAndConfig)
@@ -74,8 +74,8 @@ export function makeCaServer() {
       authority?.stop()
       const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? {} }
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
-      authority = makeAuthority({
-        ...{ host, env, store: cluster.store, certifier: certifierHere, tokens: { get: () => '' } },
+      authority = makeCaManager({
+        ...{ host, env, store: cluster.store, signer: certifierHere, tokens: { get: () => '' } },
         config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect },
         caller: {} as Caller,
         propose: async (command) => cluster.apply(command),
@@ -100,7 +100,7 @@ export function makeCaServer() {
         .CertPEM
     },
 
-    signIntermediate: async () => authority!.signAuthority(await csrFor(`spiffe://${trustDomain()}`, true)),
+    signIntermediate: async () => authority!.signIntermediate(await csrFor(`spiffe://${trustDomain()}`, true)),
 
     /** Advances to the earliest timer, and waits until its task has scheduled the next run. @returns the time advanced */
     async tick(): Promise<number> {

@@ -2,7 +2,7 @@
  * Metrics providers for proxies. Like Consul's UI, this supports operator scripts that call
  * `window.consul.registerMetricsProvider(name, provider)`. Providers are loaded on first use.
  */
-import { kept } from '../session.ts'
+import { getPreference } from '../session.ts'
 import { API_ROOT, settings, UI_ROOT } from '../settings.ts'
 
 export interface Stat {
@@ -92,6 +92,7 @@ function loadScript(src: string): Promise<void> {
 
 function proxyFetch(path: string, init: RequestInit = {}): Promise<Response> {
   const headers = new Headers(init.headers)
-  if (kept('token') !== '' && !headers.has('X-Consul-Token')) headers.set('X-Consul-Token', kept('token'))
+  if (getPreference('token') !== '' && !headers.has('X-Consul-Token'))
+    headers.set('X-Consul-Token', getPreference('token'))
   return fetch(`${API_ROOT}/v1/internal/ui/metrics-proxy${path}`, { ...init, headers })
 }

@@ -1,10 +1,10 @@
 /** Polls the metrics of a service and of its upstreams and downstreams while the page is visible. */
 import { useEffect, useState } from 'preact/hooks'
 import { reasonOf } from '../agent.ts'
-import { useKept } from '../session.ts'
+import { usePreference } from '../session.ts'
 import { hasMetrics, metricsProvider, type Series, type Stat, type StatsByName } from './provider.ts'
 
-export interface Figures {
+export interface ServiceMetrics {
   series: Series
   stats: Stat[]
   upstreams: StatsByName
@@ -16,13 +16,13 @@ const POLL_MS = 10_000
 const NAMESPACE = 'default'
 
 /** @param protocol undefined until it is known */
-export function useFigures(
+export function useServiceMetrics(
   service: string,
   datacenter: string,
   protocol: string | undefined,
-): { metrics?: Figures; failure?: string } {
-  const [found, setFound] = useState<{ metrics?: Figures; failure?: string }>({})
-  const token = useKept('token')
+): { metrics?: ServiceMetrics; failure?: string } {
+  const [found, setFound] = useState<{ metrics?: ServiceMetrics; failure?: string }>({})
+  const token = usePreference('token')
   useEffect(() => {
     setFound({})
     if (!hasMetrics || protocol === undefined) return
@@ -48,7 +48,7 @@ export function useFigures(
   return found
 }
 
-async function fetchMetrics(service: string, datacenter: string, protocol: string): Promise<Figures> {
+async function fetchMetrics(service: string, datacenter: string, protocol: string): Promise<ServiceMetrics> {
   const provider = await metricsProvider()
   const [series, { stats }, upstreams, downstreams] = await Promise.all([
     provider.serviceRecentSummarySeries(service, datacenter, NAMESPACE, protocol, {}),

@@ -3,12 +3,12 @@ import type { ComponentChildren } from 'preact'
 import type { AclPolicy, AclRole, AclToken } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
+import { usePermission } from '../may.ts'
 import { Document } from '../parts/document.tsx'
 import { PolicyForm } from '../parts/policy-form.tsx'
 import { Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { go, linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, navigate, type Route } from '../router.ts'
 import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
 
@@ -72,12 +72,12 @@ const KINDS: Readonly<Record<Tab, Kind>> = {
 }
 
 /** `acls/tokens`, `acls/tokens/ID` and `acls/tokens/new`, as in Consul's UI. */
-export default function Acl({ route }: { route: Place }) {
+export default function Acl({ route }: { route: Route }) {
   const texts = useTexts()
   const [, given, id] = route.path
   const sort = TABS.find((each) => each === given) ?? 'tokens'
-  const mayRead = useMay(route.datacenter, 'acl', 'read')
-  const mayWrite = useMay(route.datacenter, 'acl', 'write')
+  const mayRead = usePermission(route.datacenter, 'acl', 'read')
+  const mayWrite = usePermission(route.datacenter, 'acl', 'write')
   if (!settings.acl) return <Frame route={route}>{<p class="quiet">{texts.acl.off}</p>}</Frame>
   if (!mayRead) return <Frame route={route}>{<p class="notice warning">{texts.acl.denied}</p>}</Frame>
   return (
@@ -91,7 +91,7 @@ export default function Acl({ route }: { route: Place }) {
   )
 }
 
-function Frame({ route, sort, children }: { route: Place; sort?: Tab; children: ComponentChildren }) {
+function Frame({ route, sort, children }: { route: Route; sort?: Tab; children: ComponentChildren }) {
   const texts = useTexts()
   return (
     <>
@@ -114,7 +114,7 @@ function Frame({ route, sort, children }: { route: Place; sort?: Tab; children: 
   )
 }
 
-function List({ route, sort, mayWrite }: { route: Place; sort: Tab; mayWrite: boolean }) {
+function List({ route, sort, mayWrite }: { route: Route; sort: Tab; mayWrite: boolean }) {
   const texts = useTexts()
   const { list, listed } = KINDS[sort]
   const live = useLive<never[]>(`${list}?dc=${encodeURIComponent(route.datacenter)}`)
@@ -129,7 +129,7 @@ function List({ route, sort, mayWrite }: { route: Place; sort: Tab; mayWrite: bo
           </a>
         ) : null}
       </div>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(rows) => {
           const found = rows
             .map(listed)
@@ -146,12 +146,12 @@ function List({ route, sort, mayWrite }: { route: Place; sort: Tab; mayWrite: bo
             </ul>
           )
         }}
-      </Shown>
+      </LiveValue>
     </>
   )
 }
 
-function One({ route, sort, id, mayWrite }: { route: Place; sort: Tab; id: string; mayWrite: boolean }) {
+function One({ route, sort, id, mayWrite }: { route: Route; sort: Tab; id: string; mayWrite: boolean }) {
   const { one, template } = KINDS[sort]
   const isNew = id === 'new'
   const live = useLive<object>(
@@ -165,11 +165,11 @@ function One({ route, sort, id, mayWrite }: { route: Place; sort: Tab; id: strin
       return
     }
     const created = KINDS[sort].listed((await api.create(next as never)) as never)
-    go(linkTo(route.datacenter, ['acls', sort, created.id]), { saved: true })
+    navigate(linkTo(route.datacenter, ['acls', sort, created.id]), { saved: true })
   }
   const remove = async () => {
     await api.delete(id)
-    go(list, { saved: true })
+    navigate(list, { saved: true })
   }
   const form = (value: object) =>
     sort === 'policies' ? (
@@ -177,7 +177,7 @@ function One({ route, sort, id, mayWrite }: { route: Place; sort: Tab; id: strin
     ) : (
       <Document label={sort} value={value} mayWrite={mayWrite} save={save} remove={isNew ? undefined : remove} />
     )
-  return isNew ? form(template) : <Shown live={live}>{form}</Shown>
+  return isNew ? form(template) : <LiveValue live={live}>{form}</LiveValue>
 }
 
 function apiFor(datacenter: string, sort: Tab) {

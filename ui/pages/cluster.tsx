@@ -3,25 +3,25 @@ import type { AgentMember, RaftServer } from '../../src/api/index.ts'
 import type { AutopilotState } from '../../src/api/operator.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Act } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionButton } from '../parts/act.tsx'
 import { Charts } from '../parts/charts.tsx'
 import { HealthMark } from '../parts/health.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 /** Serf member statuses. */
 const ALIVE = 1
 const LEFT = 3
 
-export default function Cluster({ route }: { route: Place }) {
+export default function Cluster({ route }: { route: Route }) {
   const texts = useTexts()
   const dc = encodeURIComponent(route.datacenter)
   const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
   const { value: autopilot } = useLive<AutopilotState>(`/v1/operator/autopilot/state?dc=${dc}`)
   const members = useLive<AgentMember[]>('/v1/agent/members')
-  const mayWrite = useMay(route.datacenter, 'operator', 'write')
+  const mayWrite = usePermission(route.datacenter, 'operator', 'write')
   return (
     <>
       <h1>{texts.nav.cluster}</h1>
@@ -31,7 +31,7 @@ export default function Cluster({ route }: { route: Place }) {
         </p>
       )}
       <h2>{texts.cluster.servers}</h2>
-      <Shown live={raft}>
+      <LiveValue live={raft}>
         {({ Servers }) => (
           <div class="scrolls">
             <table>
@@ -71,12 +71,12 @@ export default function Cluster({ route }: { route: Place }) {
                       <td>{known?.Version}</td>
                       <td>
                         {mayWrite && server.Voter && !server.Leader ? (
-                          <Act
+                          <ActionButton
                             question={texts.cluster.leadQuestion(server.Node)}
                             perform={() => agentOf(route.datacenter).operator.transferLeader({ id: server.ID })}
                           >
                             {texts.cluster.lead}
-                          </Act>
+                          </ActionButton>
                         ) : null}
                       </td>
                     </tr>
@@ -86,9 +86,9 @@ export default function Cluster({ route }: { route: Place }) {
             </table>
           </div>
         )}
-      </Shown>
+      </LiveValue>
       <h2>{texts.cluster.members}</h2>
-      <Shown live={members}>
+      <LiveValue live={members}>
         {(all) => (
           <ul class="plain">
             {all.map(({ Name, Addr, Status, Tags }) => (
@@ -99,7 +99,7 @@ export default function Cluster({ route }: { route: Place }) {
             ))}
           </ul>
         )}
-      </Shown>
+      </LiveValue>
       <Charts />
     </>
   )

@@ -3,21 +3,21 @@ import type { ConfigEntry } from '../../src/api/index.ts'
 import { CONFIG_KINDS } from '../../src/model/config-entries/config-entry.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
+import { usePermission } from '../may.ts'
 import { Document } from '../parts/document.tsx'
 import { Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { go, linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, navigate, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 /** `config`, `config/new` and `config/KIND/NAME`. */
-export default function Config({ route }: { route: Place }) {
+export default function Config({ route }: { route: Route }) {
   const [, kind, ...name] = route.path
   if (kind === 'new') return <NewEntry route={route} />
   return kind ? <Entry route={route} kind={kind} name={name.join('/')} /> : <Entries route={route} />
 }
 
-function Entries({ route }: { route: Place }) {
+function Entries({ route }: { route: Route }) {
   const texts = useTexts()
   const filter = (route.query.get('filter') ?? '').toLowerCase()
   return (
@@ -37,7 +37,7 @@ function Entries({ route }: { route: Place }) {
 }
 
 /** Renders nothing for a kind without entries. */
-function Kind({ route, kind, wanted: filter }: { route: Place; kind: string; wanted: string }) {
+function Kind({ route, kind, wanted: filter }: { route: Route; kind: string; wanted: string }) {
   const { value = [], failure } = useLive<ConfigEntry[]>(
     `/v1/config/${kind}?dc=${encodeURIComponent(route.datacenter)}`,
   )
@@ -58,18 +58,18 @@ function Kind({ route, kind, wanted: filter }: { route: Place; kind: string; wan
   )
 }
 
-function Entry({ route, kind, name }: { route: Place; kind: string; name: string }) {
+function Entry({ route, kind, name }: { route: Route; kind: string; name: string }) {
   const texts = useTexts()
   const path = `/v1/config/${encodeURIComponent(kind)}/${encodeURIComponent(name)}`
   const live = useLive<ConfigEntry>(`${path}?dc=${encodeURIComponent(route.datacenter)}`)
-  const mayWrite = useMay(route.datacenter, 'operator', 'write')
+  const mayWrite = usePermission(route.datacenter, 'operator', 'write')
   return (
     <>
       <p>
         <a href={linkTo(route.datacenter, ['config'])}>← {texts.nav.config}</a>
       </p>
       <h1>{`${kind} / ${name}`}</h1>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(entry) => (
           <Document
             label={texts.nav.config}
@@ -81,16 +81,16 @@ function Entry({ route, kind, name }: { route: Place; kind: string; name: string
             }}
             remove={async () => {
               await agentOf(route.datacenter).config.delete(kind, name)
-              go(linkTo(route.datacenter, ['config']), { saved: true })
+              navigate(linkTo(route.datacenter, ['config']), { saved: true })
             }}
           />
         )}
-      </Shown>
+      </LiveValue>
     </>
   )
 }
 
-function NewEntry({ route }: { route: Place }) {
+function NewEntry({ route }: { route: Route }) {
   const texts = useTexts()
   return (
     <>
@@ -102,7 +102,7 @@ function NewEntry({ route }: { route: Place }) {
         mayWrite
         save={async (entry: ConfigEntry) => {
           if (!(await agentOf(route.datacenter).config.set(entry, { cas: 0 }))) throw new Error(texts.common.exists)
-          go(linkTo(route.datacenter, ['config', entry.Kind, entry.Name]), { saved: true })
+          navigate(linkTo(route.datacenter, ['config', entry.Kind, entry.Name]), { saved: true })
         }}
       />
     </>

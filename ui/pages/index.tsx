@@ -1,10 +1,10 @@
 /** Maps URLs to pages. All but the landing page are loaded on demand. */
 import type { ComponentType } from 'preact'
-import type { Place } from '../router.ts'
+import type { Route } from '../router.ts'
 import type { Texts } from '../texts/en.ts'
 import { Services } from './services.tsx'
 
-export type Page = ComponentType<{ route: Place }>
+export type Page = ComponentType<{ route: Route }>
 
 interface Section {
   /** First path segment after the datacenter. */

@@ -3,19 +3,19 @@ import { useState } from 'preact/hooks'
 import type { Intention } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Act, Failure, useActing } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionButton, ActionError, useAction } from '../parts/act.tsx'
 import { Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 type Action = 'allow' | 'deny'
 
-export default function Intentions({ route }: { route: Place }) {
+export default function Intentions({ route }: { route: Route }) {
   const texts = useTexts()
   const live = useLive<Intention[]>(`/v1/connect/intentions?dc=${encodeURIComponent(route.datacenter)}`)
-  const mayWrite = useMay(route.datacenter, 'intention', 'write', '*')
+  const mayWrite = usePermission(route.datacenter, 'intention', 'write', '*')
   const filter = (route.query.get('filter') ?? '').toLowerCase()
   return (
     <>
@@ -24,7 +24,7 @@ export default function Intentions({ route }: { route: Place }) {
         <Search value={route.query.get('filter') ?? ''} help={texts.intentions.searchHelp} />
       </div>
       {mayWrite ? <NewIntention route={route} /> : null}
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(intentions) => {
           const found = intentions.filter(({ SourceName, DestinationName }) =>
             `${SourceName} ${DestinationName}`.toLowerCase().includes(filter),
@@ -60,12 +60,12 @@ export default function Intentions({ route }: { route: Place }) {
             </div>
           )
         }}
-      </Shown>
+      </LiveValue>
     </>
   )
 }
 
-function IntentionRow({ route, intention, mayWrite }: { route: Place; intention: Intention; mayWrite: boolean }) {
+function IntentionRow({ route, intention, mayWrite }: { route: Route; intention: Intention; mayWrite: boolean }) {
   const texts = useTexts()
   const { SourceName, DestinationName, Action, Permissions, Precedence, Description } = intention
   const entry = linkTo(route.datacenter, ['config', 'service-intentions', DestinationName])
@@ -84,17 +84,19 @@ function IntentionRow({ route, intention, mayWrite }: { route: Place; intention:
         {mayWrite ? (
           <>
             {Permissions?.length ? null : (
-              <Act perform={() => intentions().upsert(SourceName, DestinationName, { Action: other, Description })}>
+              <ActionButton
+                perform={() => intentions().upsert(SourceName, DestinationName, { Action: other, Description })}
+              >
                 {texts.intentions[other]}
-              </Act>
+              </ActionButton>
             )}
-            <Act
+            <ActionButton
               kind="danger"
               question={texts.common.deleteQuestion}
               perform={() => intentions().deleteExact(SourceName, DestinationName)}
             >
               {texts.common.delete}
-            </Act>
+            </ActionButton>
           </>
         ) : null}
       </td>
@@ -102,12 +104,12 @@ function IntentionRow({ route, intention, mayWrite }: { route: Place; intention:
   )
 }
 
-function NewIntention({ route }: { route: Place }) {
+function NewIntention({ route }: { route: Route }) {
   const texts = useTexts()
   const [source, setSource] = useState('')
   const [destination, setDestination] = useState('')
   const [action, setAction] = useState<Action>('allow')
-  const submit = useActing()
+  const submit = useAction()
   const services = useLive<Record<string, string[]>>(`/v1/catalog/services?dc=${encodeURIComponent(route.datacenter)}`)
   return (
     <form
@@ -153,7 +155,7 @@ function NewIntention({ route }: { route: Place }) {
       <button type="submit" class="primary" disabled={source === '' || destination === '' || submit.busy}>
         {texts.common.create}
       </button>
-      <Failure action={submit} />
+      <ActionError action={submit} />
     </form>
   )
 }

@@ -3,26 +3,26 @@ import { useRef } from 'preact/hooks'
 import type { Session } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Act } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionButton } from '../parts/act.tsx'
 import { Crumbs } from '../parts/crumbs.tsx'
 import { download } from '../parts/download.ts'
 import { type Entry, KvEdit } from '../parts/kv-edit.tsx'
 import { Pairs } from '../parts/pairs.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { Undo, type Undoing, useUndo } from '../parts/undo.tsx'
-import { hasUnsaved, linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { Undo, type UndoState, useUndo } from '../parts/undo.tsx'
+import { hasUnsaved, linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 import { treeOf } from '../trees.ts'
-import { bytesOf, shownOf } from '../values.ts'
+import { bytesOf, toDisplayValue } from '../values.ts'
 import { linkToKey } from './kv-links.ts'
 
 const NEW: Entry = { Value: null, ModifyIndex: 0, LockIndex: 0, Flags: 0 }
 
-export default function KvKey({ route, name }: { route: Place; name: string }) {
+export default function KvKey({ route, name }: { route: Route; name: string }) {
   const path = name.split('/').map(encodeURIComponent).join('/')
   const live = useLive<Entry[]>(`/v1/kv/${path}?dc=${encodeURIComponent(route.datacenter)}`)
-  const mayWrite = useMay(route.datacenter, 'key', 'write', name)
+  const mayWrite = usePermission(route.datacenter, 'key', 'write', name)
   const undo = useUndo()
   const read = live.missing ? NEW : live.value?.[0]
   const edited = useRef<Entry | undefined>(undefined)
@@ -36,26 +36,26 @@ export default function KvKey({ route, name }: { route: Place; name: string }) {
       {edited.current !== undefined ? (
         <KvEdit route={route} name={name} entry={edited.current} />
       ) : (
-        <Shown live={live}>
+        <LiveValue live={live}>
           {([shown = NEW]) => <View route={route} name={name} entry={shown} mayWrite={mayWrite} undo={undo} />}
-        </Shown>
+        </LiveValue>
       )}
     </>
   )
 }
 
 interface ViewProps {
-  route: Place
+  route: Route
   name: string
   entry: Entry
   mayWrite: boolean
-  undo: Undoing
+  undo: UndoState
 }
 
 function View({ route, name, entry, mayWrite, undo }: ViewProps) {
   const texts = useTexts()
   const bytes = bytesOf({ text: entry.Value ?? '', binary: true })
-  const { text, binary } = shownOf(bytes)
+  const { text, binary } = toDisplayValue(bytes)
   const holder = useLive<Session[]>(
     entry.Session ? `/v1/session/info/${entry.Session}?dc=${encodeURIComponent(route.datacenter)}` : undefined,
   ).value?.[0]
@@ -82,9 +82,9 @@ function View({ route, name, entry, mayWrite, undo }: ViewProps) {
           {texts.kv.download}
         </button>
         {mayWrite ? (
-          <Act kind="danger" perform={remove}>
+          <ActionButton kind="danger" perform={remove}>
             {texts.common.delete}
-          </Act>
+          </ActionButton>
         ) : null}
       </div>
       <Pairs

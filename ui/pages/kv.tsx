@@ -2,16 +2,16 @@
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Failure, useActing } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionError, useAction } from '../parts/act.tsx'
 import { Crumbs } from '../parts/crumbs.tsx'
 import { FolderTools } from '../parts/folder-tools.tsx'
-import { Found } from '../parts/kv-search.tsx'
+import { SearchResults } from '../parts/kv-search.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
+import { LiveValue } from '../parts/shown.tsx'
 import { Undo, useUndo } from '../parts/undo.tsx'
-import { go, type Place } from '../router.ts'
+import { navigate, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 import KvKey from './kv-key.tsx'
 import { linkToKey } from './kv-links.ts'
@@ -19,7 +19,7 @@ import { linkToKey } from './kv-links.ts'
 const ROW_PX = 44
 
 /** `kv/a/b/` is a folder, `kv/a/b` a key. */
-export default function Kv({ route }: { route: Place }) {
+export default function Kv({ route }: { route: Route }) {
   const key = route.path.slice(1).join('/')
   return key === '' || key.endsWith('/') ? (
     <Folder route={route} prefix={key} />
@@ -28,10 +28,10 @@ export default function Kv({ route }: { route: Place }) {
   )
 }
 
-function Folder({ route, prefix }: { route: Place; prefix: string }) {
+function Folder({ route, prefix }: { route: Route; prefix: string }) {
   const texts = useTexts()
   const filter = route.query.get('filter') ?? ''
-  const mayWrite = useMay(route.datacenter, 'key', 'write', prefix)
+  const mayWrite = usePermission(route.datacenter, 'key', 'write', prefix)
   const undo = useUndo()
   const path = prefix.split('/').map(encodeURIComponent).join('/')
   const live = useLive<string[]>(
@@ -47,9 +47,9 @@ function Folder({ route, prefix }: { route: Place; prefix: string }) {
       </div>
       <Undo undo={undo} />
       {filter !== '' ? (
-        <Found route={route} prefix={prefix} wanted={filter} />
+        <SearchResults route={route} prefix={prefix} wanted={filter} />
       ) : (
-        <Shown live={keys}>
+        <LiveValue live={keys}>
           {(all) =>
             all.length === 0 ? (
               <p class="quiet">{texts.common.nothing}</p>
@@ -64,17 +64,17 @@ function Folder({ route, prefix }: { route: Place; prefix: string }) {
               </Rows>
             )
           }
-        </Shown>
+        </LiveValue>
       )}
       <FolderTools route={route} prefix={prefix} mayWrite={mayWrite} undo={undo} />
     </>
   )
 }
 
-function NewKey({ route, prefix }: { route: Place; prefix: string }) {
+function NewKey({ route, prefix }: { route: Route; prefix: string }) {
   const texts = useTexts()
   const [name, setName] = useState('')
-  const action = useActing()
+  const action = useAction()
   return (
     <form
       class="tools"
@@ -85,7 +85,7 @@ function NewKey({ route, prefix }: { route: Place; prefix: string }) {
           // A trailing slash creates a folder, without overwriting an existing one.
           if (key.endsWith('/')) await agentOf(route.datacenter).kv.put(key, '', { cas: 0 })
           setName('')
-          go(linkToKey(route.datacenter, key, { edit: key.endsWith('/') ? undefined : '1' }))
+          navigate(linkToKey(route.datacenter, key, { edit: key.endsWith('/') ? undefined : '1' }))
         })
       }}
     >
@@ -98,7 +98,7 @@ function NewKey({ route, prefix }: { route: Place; prefix: string }) {
       <button type="submit" class="primary" disabled={name === '' || action.busy}>
         {texts.common.create}
       </button>
-      <Failure action={action} />
+      <ActionError action={action} />
     </form>
   )
 }

@@ -3,17 +3,17 @@ import type { CoordinateEntry, Session, UiNode } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { neighboursOf } from '../distances.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Act } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionButton } from '../parts/act.tsx'
 import { Checks, countsOf } from '../parts/checks.tsx'
 import { DistanceLine } from '../parts/distance-line.tsx'
 import { HealthOf } from '../parts/health.tsx'
 import { Pairs, Tags } from '../parts/pairs.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-export default function Node({ route }: { route: Place }) {
+export default function Node({ route }: { route: Route }) {
   const texts = useTexts()
   const [, name = ''] = route.path
   const dc = encodeURIComponent(route.datacenter)
@@ -25,7 +25,7 @@ export default function Node({ route }: { route: Place }) {
       <p>
         <a href={linkTo(route.datacenter, ['nodes'])}>← {texts.nodes.title}</a>
       </p>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(node) => (
           <>
             <h1>
@@ -61,21 +61,21 @@ export default function Node({ route }: { route: Place }) {
             <Sessions route={route} node={name} />
           </>
         )}
-      </Shown>
+      </LiveValue>
     </>
   )
 }
 
-function Sessions({ route, node }: { route: Place; node: string }) {
+function Sessions({ route, node }: { route: Route; node: string }) {
   const texts = useTexts()
-  const mayEnd = useMay(route.datacenter, 'session', 'write', node)
+  const mayEnd = usePermission(route.datacenter, 'session', 'write', node)
   const live = useLive<Session[]>(
     `/v1/session/node/${encodeURIComponent(node)}?dc=${encodeURIComponent(route.datacenter)}`,
   )
   return (
     <>
       <h2>{texts.nodes.sessions}</h2>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(sessions) =>
           sessions.length === 0 ? (
             <p class="quiet">{texts.common.none}</p>
@@ -86,20 +86,20 @@ function Sessions({ route, node }: { route: Place; node: string }) {
                   <strong>{Name || ID}</strong>{' '}
                   <span class="quiet">{[TTL, Behavior].filter((text) => text).join(', ')}</span>{' '}
                   {mayEnd ? (
-                    <Act
+                    <ActionButton
                       question={texts.nodes.endSession}
                       perform={() => agentOf(route.datacenter).session.destroy(ID)}
                       kind="danger"
                     >
                       {texts.nodes.end}
-                    </Act>
+                    </ActionButton>
                   ) : null}
                 </li>
               ))}
             </ul>
           )
         }
-      </Shown>
+      </LiveValue>
     </>
   )
 }

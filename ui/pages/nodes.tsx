@@ -5,13 +5,13 @@ import { countsOf } from '../parts/checks.tsx'
 import { HEALTHS, HealthOf, worst } from '../parts/health.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Choice, Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 const ROW_PX = 56
 
-export default function Nodes({ route }: { route: Place }) {
+export default function Nodes({ route }: { route: Route }) {
   const texts = useTexts()
   const dc = encodeURIComponent(route.datacenter)
   const live = useLive<UiNode[]>(`/v1/internal/ui/nodes?dc=${dc}`)
@@ -31,7 +31,7 @@ export default function Nodes({ route }: { route: Place }) {
           options={[['', texts.common.all], ...HEALTHS.map((health) => [health, texts.health[health]] as const)]}
         />
       </div>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(nodes) => {
           const found = nodes
             .filter(({ Node, Address }) => Node.toLowerCase().includes(filter) || Address.includes(filter))
@@ -60,7 +60,7 @@ export default function Nodes({ route }: { route: Place }) {
             </>
           )
         }}
-      </Shown>
+      </LiveValue>
     </>
   )
 }

@@ -3,11 +3,11 @@ import { useState } from 'preact/hooks'
 import type { PreparedQuery, QueryResult } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
-import { Act } from '../parts/act.tsx'
+import { usePermission } from '../may.ts'
+import { ActionButton } from '../parts/act.tsx'
 import { Document } from '../parts/document.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { go, linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, navigate, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 const TEMPLATE: PreparedQuery = {
@@ -17,11 +17,11 @@ const TEMPLATE: PreparedQuery = {
 }
 
 /** `queries`, `queries/new` and `queries/ID`. */
-export default function Queries({ route }: { route: Place }) {
+export default function Queries({ route }: { route: Route }) {
   const texts = useTexts()
   const [, id] = route.path
   const live = useLive<PreparedQuery[]>(`/v1/query?dc=${encodeURIComponent(route.datacenter)}`)
-  const mayWrite = useMay(route.datacenter, 'query', 'write')
+  const mayWrite = usePermission(route.datacenter, 'query', 'write')
   const queries = () => agentOf(route.datacenter).query
   const list = linkTo(route.datacenter, ['queries'])
   if (id === 'new') {
@@ -33,7 +33,7 @@ export default function Queries({ route }: { route: Place }) {
           value={TEMPLATE}
           mayWrite
           save={async (query: PreparedQuery) =>
-            go(linkTo(route.datacenter, ['queries', await queries().create(query)]), { saved: true })
+            navigate(linkTo(route.datacenter, ['queries', await queries().create(query)]), { saved: true })
           }
         />
       </>
@@ -49,7 +49,7 @@ export default function Queries({ route }: { route: Place }) {
           </a>
         </div>
       ) : null}
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(all) => {
           const query = all.find(({ ID }) => ID === id)
           if (id && query === undefined) return <p class="quiet">{texts.common.missing}</p>
@@ -69,7 +69,7 @@ export default function Queries({ route }: { route: Place }) {
                   save={(next: PreparedQuery) => queries().update({ ...next, ID: query.ID! })}
                   remove={async () => {
                     await queries().delete(query.ID!)
-                    go(list, { saved: true })
+                    navigate(list, { saved: true })
                   }}
                 />
               </>
@@ -87,21 +87,21 @@ export default function Queries({ route }: { route: Place }) {
             </ul>
           )
         }}
-      </Shown>
+      </LiveValue>
     </>
   )
 }
 
 /** Executes the query and shows the result. */
-function ExecuteQuery({ route, id }: { route: Place; id: string }) {
+function ExecuteQuery({ route, id }: { route: Route; id: string }) {
   const texts = useTexts()
   const [result, setResult] = useState<QueryResult | null>()
   return (
     <>
       <div class="tools">
-        <Act perform={async () => setResult(await agentOf(route.datacenter).query.execute(id))}>
+        <ActionButton perform={async () => setResult(await agentOf(route.datacenter).query.execute(id))}>
           {texts.queries.run}
-        </Act>
+        </ActionButton>
       </div>
       {result ? (
         <p role="status">

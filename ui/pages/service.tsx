@@ -7,9 +7,9 @@ import { addressOf, checksWithProxy, Instance, instanceLink } from '../parts/ins
 import { Tags } from '../parts/pairs.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
+import { LiveValue } from '../parts/shown.tsx'
 import { Topology } from '../parts/topology.tsx'
-import type { Place } from '../router.ts'
+import type { Route } from '../router.ts'
 import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
 
@@ -18,25 +18,25 @@ const ROW_PX = 56
 const CONSUL = 'consul'
 
 /** `services/NAME`, `services/NAME/instances`, and `services/NAME/instances/NODE/ID` as in Consul's UI. */
-export default function Service({ route }: { route: Place }) {
+export default function Service({ route }: { route: Route }) {
   const [, name = '', , node, id] = route.path
   const pathSuffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(route.datacenter)}`
   const live = useLive<CheckServiceNode[]>(`/v1/health/service/${pathSuffix}`)
   /** The service's mesh endpoints. */
   const { value: proxies } = useLive<CheckServiceNode[]>(`/v1/health/connect/${pathSuffix}`)
   return (
-    <Shown live={live}>
+    <LiveValue live={live}>
       {(instances) => {
         const one = instances.find((each) => each.Node.Node === node && each.Service.ID === id)
         if (one !== undefined) return <Instance route={route} instance={one} proxies={proxies ?? []} />
         return <Instances route={route} name={name} instances={instances} proxies={proxies} />
       }}
-    </Shown>
+    </LiveValue>
   )
 }
 
 interface InstancesProps {
-  route: Place
+  route: Route
   name: string
   instances: readonly CheckServiceNode[]
   proxies: readonly CheckServiceNode[] | undefined
@@ -81,7 +81,7 @@ function Instances({ route, name, instances, proxies }: InstancesProps) {
 }
 
 /** Links to external dashboards for this service (`ui_config.dashboard_url_templates`). */
-function Dashboards({ route, name }: { route: Place; name: string }) {
+function Dashboards({ route, name }: { route: Route; name: string }) {
   const texts = useTexts()
   const links = Object.entries(settings.dashboards)
   if (links.length === 0) return null

@@ -4,13 +4,13 @@ import { useLive } from '../live.ts'
 import { HEALTHS, type HealthCounts, HealthOf, worst } from '../parts/health.tsx'
 import { Rows } from '../parts/rows.tsx'
 import { Choice, Search } from '../parts/search.tsx'
-import { Shown } from '../parts/shown.tsx'
-import { linkTo, type Place } from '../router.ts'
+import { LiveValue } from '../parts/shown.tsx'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 const ROW_PX = 56
 
-export function Services({ route }: { route: Place }) {
+export function Services({ route }: { route: Route }) {
   const texts = useTexts()
   const live = useLive<UiService[]>(`/v1/internal/ui/services?dc=${encodeURIComponent(route.datacenter)}`)
   const filter = route.query.get('filter') ?? ''
@@ -27,7 +27,7 @@ export function Services({ route }: { route: Place }) {
           options={[['', texts.common.all], ...HEALTHS.map((health) => [health, texts.health[health]] as const)]}
         />
       </div>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {(all) => {
           // Hide proxies unless searching, since their health is included in that of their services.
           const services = filter === '' ? all.filter(({ Kind }) => Kind !== 'connect-proxy') : all
@@ -46,7 +46,7 @@ export function Services({ route }: { route: Place }) {
             </>
           )
         }}
-      </Shown>
+      </LiveValue>
     </>
   )
 }

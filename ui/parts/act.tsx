@@ -3,14 +3,14 @@ import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
 import { reasonOf } from '../agent.ts'
 
-export interface Acting {
+export interface ActionState {
   busy: boolean
   failure: string | undefined
   /** @returns whether the action succeeded */
   run(perform: () => Promise<unknown>): Promise<boolean>
 }
 
-export function useActing(): Acting {
+export function useAction(): ActionState {
   const [busy, setBusy] = useState(false)
   const [failure, setFailure] = useState<string>()
   return {
@@ -32,7 +32,7 @@ export function useActing(): Acting {
   }
 }
 
-export function Failure({ action }: { action: Acting }) {
+export function ActionError({ action }: { action: ActionState }) {
   return action.failure === undefined ? null : (
     <p class="notice critical" role="alert">
       {action.failure}
@@ -49,8 +49,8 @@ interface ActionButtonProps {
   children: ComponentChildren
 }
 
-export function Act({ question, perform, kind, disabled, children }: ActionButtonProps) {
-  const action = useActing()
+export function ActionButton({ question, perform, kind, disabled, children }: ActionButtonProps) {
+  const action = useAction()
   return (
     <>
       <button
@@ -63,7 +63,7 @@ export function Act({ question, perform, kind, disabled, children }: ActionButto
       >
         {children}
       </button>
-      <Failure action={action} />
+      <ActionError action={action} />
     </>
   )
 }

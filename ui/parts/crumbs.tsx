@@ -1,9 +1,9 @@
 /** Breadcrumbs of a key, with a link for each folder. */
 import { linkToKey } from '../pages/kv-links.ts'
-import { linkTo, type Place } from '../router.ts'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
-export function Crumbs({ route, of }: { route: Place; of: string }) {
+export function Crumbs({ route, of }: { route: Route; of: string }) {
   const texts = useTexts()
   const parts = of.split('/')
   const last = parts.pop()

@@ -2,8 +2,8 @@
 import { useState } from 'preact/hooks'
 import { useUnsaved } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
-import { faultOf } from '../values.ts'
-import { Act, Failure, useActing } from './act.tsx'
+import { syntaxError } from '../values.ts'
+import { ActionButton, ActionError, useAction } from './act.tsx'
 import { Editor } from './editor.tsx'
 
 interface DocumentProps {
@@ -30,7 +30,7 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
   /** Undefined until the user types, so that the editor follows changes of the stored value. */
   const [typed, setTyped] = useState<string>()
   const [saved, setSaved] = useState(false)
-  const action = useActing()
+  const action = useAction()
   const text = typed ?? stored
   useUnsaved(typed !== undefined && typed !== stored ? texts.common.unsaved : undefined)
   return (
@@ -58,20 +58,20 @@ export function Document({ label, value, mayWrite, save, remove, hide = [] }: Do
       />
       {mayWrite ? (
         <div class="tools">
-          <button type="submit" class="primary" disabled={action.busy || faultOf('json', text) !== undefined}>
+          <button type="submit" class="primary" disabled={action.busy || syntaxError('json', text) !== undefined}>
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
-            <Act kind="danger" question={texts.common.deleteQuestion} perform={remove}>
+            <ActionButton kind="danger" question={texts.common.deleteQuestion} perform={remove}>
               {texts.common.delete}
-            </Act>
+            </ActionButton>
           )}
           <span class="quiet" role="status">
             {saved ? texts.kv.saved : ''}
           </span>
         </div>
       ) : null}
-      <Failure action={action} />
+      <ActionError action={action} />
     </form>
   )
 }

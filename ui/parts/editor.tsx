@@ -1,7 +1,7 @@
 /** A text editor with syntax highlighting, which shows syntax errors below it. */
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { useTexts } from '../texts/index.ts'
-import { faultOf, type Language } from '../values.ts'
+import { type Language, syntaxError } from '../values.ts'
 import type { Code } from './code.ts'
 
 interface EditorProps {
@@ -93,12 +93,12 @@ function useSyntaxError(language: Language, text: string): string | undefined {
     let unmounted = false
     const timer = setTimeout(async () => {
       const parsers = await import('../faults.ts').catch(() => undefined)
-      if (!unmounted) setFound(language === 'yaml' ? parsers?.yamlFault(text) : parsers?.hclFault(text))
+      if (!unmounted) setFound(language === 'yaml' ? parsers?.yamlError(text) : parsers?.hclError(text))
     }, CHECK_AFTER_MS)
     return () => {
       unmounted = true
       clearTimeout(timer)
     }
   }, [language, text])
-  return isOther ? found : faultOf(language, text)
+  return isOther ? found : syntaxError(language, text)
 }

@@ -2,18 +2,18 @@
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { linkToKey } from '../pages/kv-links.ts'
-import { go, type Place } from '../router.ts'
+import { navigate, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 import { exported, moveTree, readExported, treeOf, writeKeys } from '../trees.ts'
-import { Act, Failure, useActing } from './act.tsx'
+import { ActionButton, ActionError, useAction } from './act.tsx'
 import { download } from './download.ts'
-import type { Undoing } from './undo.tsx'
+import type { UndoState } from './undo.tsx'
 
 interface FolderToolsProps {
-  route: Place
+  route: Route
   prefix: string
   mayWrite: boolean
-  undo: Undoing
+  undo: UndoState
 }
 
 export function FolderTools({ route, prefix, mayWrite, undo }: FolderToolsProps) {
@@ -23,18 +23,18 @@ export function FolderTools({ route, prefix, mayWrite, undo }: FolderToolsProps)
     <details class="folder-tools">
       <summary>{texts.kv.folder}</summary>
       <div class="tools">
-        <Act
+        <ActionButton
           perform={async () =>
             download(`${prefix.replaceAll('/', '-') || 'kv-'}export.json`, exported(await treeOf(consul(), prefix)))
           }
         >
           {texts.kv.export}
-        </Act>
+        </ActionButton>
         {mayWrite ? <Import route={route} /> : null}
         {mayWrite && prefix !== '' ? (
           <>
             <Move route={route} prefix={prefix} />
-            <Act
+            <ActionButton
               kind="danger"
               question={texts.kv.deleteFolder(prefix)}
               perform={async () => {
@@ -44,7 +44,7 @@ export function FolderTools({ route, prefix, mayWrite, undo }: FolderToolsProps)
               }}
             >
               {texts.common.delete}
-            </Act>
+            </ActionButton>
           </>
         ) : null}
       </div>
@@ -52,9 +52,9 @@ export function FolderTools({ route, prefix, mayWrite, undo }: FolderToolsProps)
   )
 }
 
-function Import({ route }: { route: Place }) {
+function Import({ route }: { route: Route }) {
   const texts = useTexts()
-  const action = useActing()
+  const action = useAction()
   return (
     <label class="button">
       {texts.kv.import}
@@ -72,31 +72,31 @@ function Import({ route }: { route: Place }) {
           })
         }}
       />
-      <Failure action={action} />
+      <ActionError action={action} />
     </label>
   )
 }
 
-function Move({ route, prefix }: { route: Place; prefix: string }) {
+function Move({ route, prefix }: { route: Route; prefix: string }) {
   const texts = useTexts()
   const [to, setTo] = useState(prefix)
   const target = to.endsWith('/') ? to : `${to}/`
   const move = (keep: boolean) => async () => {
     const present = await moveTree(agentOf(route.datacenter), prefix, target, keep)
     if (present.length > 0) throw new Error(texts.kv.present(present.slice(0, 5).join(', ')))
-    go(linkToKey(route.datacenter, target))
+    navigate(linkToKey(route.datacenter, target))
   }
   // A folder cannot be moved or copied into itself.
   const disabled = to === '' || target.startsWith(prefix)
   return (
     <>
       <input aria-label={texts.kv.newPlace} value={to} onInput={(event) => setTo(event.currentTarget.value)} />
-      <Act perform={move(false)} disabled={disabled}>
+      <ActionButton perform={move(false)} disabled={disabled}>
         {texts.kv.rename}
-      </Act>
-      <Act perform={move(true)} disabled={disabled}>
+      </ActionButton>
+      <ActionButton perform={move(true)} disabled={disabled}>
         {texts.common.copy}
-      </Act>
+      </ActionButton>
     </>
   )
 }

@@ -1,14 +1,14 @@
 /** A service instance: its address, health and sidecar proxy. */
 import type { CheckServiceNode } from '../../src/api/index.ts'
 import type { HealthCheck } from '../../src/model/health.ts'
-import { linkTo, type Place } from '../router.ts'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 import { Checks, countsOf } from './checks.tsx'
 import { HealthOf } from './health.tsx'
 import { Pairs, Tags } from './pairs.tsx'
 
 interface Props {
-  route: Place
+  route: Route
   instance: CheckServiceNode
   proxies: readonly CheckServiceNode[]
 }
@@ -87,7 +87,7 @@ export function checksWithProxy(instance: CheckServiceNode, proxies: readonly Ch
   return [...instance.Checks, ...more]
 }
 
-export function instanceLink({ datacenter }: Place, { Node, Service }: CheckServiceNode): string {
+export function instanceLink({ datacenter }: Route, { Node, Service }: CheckServiceNode): string {
   return linkTo(datacenter, ['services', Service.Service, 'instances', Node.Node, Service.ID])
 }
 

@@ -5,10 +5,10 @@
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { linkToKey } from '../pages/kv-links.ts'
-import { go, type Place, useUnsaved } from '../router.ts'
+import { navigate, type Route, useUnsaved } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
-import { bytesOf, languageOf, shownOf, toBase64 } from '../values.ts'
-import { Failure, useActing } from './act.tsx'
+import { bytesOf, languageOf, toBase64, toDisplayValue } from '../values.ts'
+import { ActionError, useAction } from './act.tsx'
 import { Editor } from './editor.tsx'
 
 /** A KV entry as the API returns it. */
@@ -21,17 +21,17 @@ export interface Entry {
   Flags: number
 }
 
-export function KvEdit({ route, name, entry: streamed }: { route: Place; name: string; entry: Entry }) {
+export function KvEdit({ route, name, entry: streamed }: { route: Route; name: string; entry: Entry }) {
   const texts = useTexts()
   /** The version that the user's edits are based on. */
   const [base, setBase] = useState(streamed)
   /** The streamed entry predates the last save while it has this index. */
   const [outdated, setOutdated] = useState(-1)
   const entry = streamed.ModifyIndex === outdated ? base : streamed
-  const shown = shownOf(bytesOf({ text: base.Value ?? '', binary: true }))
+  const shown = toDisplayValue(bytesOf({ text: base.Value ?? '', binary: true }))
   const [text, setText] = useState(shown.text)
   const [saved, setSaved] = useState(false)
-  const action = useActing()
+  const action = useAction()
   const isChanged = text !== shown.text
   const hasConflict = entry.ModifyIndex !== base.ModifyIndex && entry.Value !== base.Value
   useUnsaved(isChanged ? texts.common.unsaved : undefined)
@@ -40,7 +40,7 @@ export function KvEdit({ route, name, entry: streamed }: { route: Place; name: s
   if (entry.ModifyIndex !== base.ModifyIndex && !hasConflict) setBase(entry)
   else if (hasConflict && !isChanged) {
     setBase(entry)
-    setText(shownOf(bytesOf({ text: entry.Value ?? '', binary: true })).text)
+    setText(toDisplayValue(bytesOf({ text: entry.Value ?? '', binary: true })).text)
   }
 
   const save = () =>
@@ -76,7 +76,7 @@ export function KvEdit({ route, name, entry: streamed }: { route: Place; name: s
       {hasConflict && isChanged ? (
         <section class="notice warning">
           <p role="alert">{texts.kv.overtaken}</p>
-          <pre>{shownOf(bytesOf({ text: entry.Value ?? '', binary: true })).text}</pre>
+          <pre>{toDisplayValue(bytesOf({ text: entry.Value ?? '', binary: true })).text}</pre>
           <button type="button" onClick={() => setBase(entry)}>
             {texts.kv.keepMine}
           </button>{' '}
@@ -84,7 +84,7 @@ export function KvEdit({ route, name, entry: streamed }: { route: Place; name: s
             type="button"
             onClick={() => {
               setBase(entry)
-              setText(shownOf(bytesOf({ text: entry.Value ?? '', binary: true })).text)
+              setText(toDisplayValue(bytesOf({ text: entry.Value ?? '', binary: true })).text)
             }}
           >
             {texts.kv.takeTheirs}
@@ -105,14 +105,14 @@ export function KvEdit({ route, name, entry: streamed }: { route: Place; name: s
         <button type="submit" class="primary" disabled={action.busy || !(isChanged || base.ModifyIndex === 0)}>
           {texts.common.save}
         </button>
-        <button type="button" onClick={() => go(linkToKey(route.datacenter, name))}>
+        <button type="button" onClick={() => navigate(linkToKey(route.datacenter, name))}>
           {texts.common.close}
         </button>
         <span class="quiet" role="status">
           {saved && !isChanged ? texts.kv.saved : ''}
         </span>
       </div>
-      <Failure action={action} />
+      <ActionError action={action} />
     </form>
   )
 }

@@ -3,16 +3,16 @@ import { useEffect, useState } from 'preact/hooks'
 import type { KVPair } from '../../src/api/index.ts'
 import { agentOf, reasonOf } from '../agent.ts'
 import { linkToKey } from '../pages/kv-links.ts'
-import type { Place } from '../router.ts'
+import type { Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 import { treeOf } from '../trees.ts'
-import { shownOf } from '../values.ts'
+import { toDisplayValue } from '../values.ts'
 import { Rows } from './rows.tsx'
 
 const ROW_PX = 44
 const EXCERPT_CHARS = 60
 
-export function Found({ route, prefix, wanted: filter }: { route: Place; prefix: string; wanted: string }) {
+export function SearchResults({ route, prefix, wanted: filter }: { route: Route; prefix: string; wanted: string }) {
   const texts = useTexts()
   const [pairs, setPairs] = useState<KVPair[]>()
   const [failure, setFailure] = useState<string>()
@@ -54,7 +54,7 @@ export function Found({ route, prefix, wanted: filter }: { route: Place; prefix:
 
 /** The part of the value around the match. */
 function excerptOf({ Value }: KVPair, text: string): string | undefined {
-  const { text: value, binary } = shownOf(Value)
+  const { text: value, binary } = toDisplayValue(Value)
   const at = binary ? -1 : value.toLowerCase().indexOf(text)
   return at < 0 ? undefined : value.slice(Math.max(0, at - EXCERPT_CHARS / 3), at + EXCERPT_CHARS).replace(/\s+/g, ' ')
 }

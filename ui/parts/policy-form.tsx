@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks'
 import type { AclPolicy } from '../../src/api/index.ts'
 import { useUnsaved } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
-import { Act, Failure, useActing } from './act.tsx'
+import { ActionButton, ActionError, useAction } from './act.tsx'
 import { Editor } from './editor.tsx'
 
 interface PolicyFormProps {
@@ -16,7 +16,7 @@ interface PolicyFormProps {
 export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
   const texts = useTexts()
   const [draft, setDraft] = useState<Partial<AclPolicy>>({})
-  const action = useActing()
+  const action = useAction()
   const { Name, Description, Rules } = { ...value, ...draft }
   const isChanged = Name !== value.Name || Description !== value.Description || Rules !== value.Rules
   useUnsaved(isChanged ? texts.common.unsaved : undefined)
@@ -57,13 +57,13 @@ export function PolicyForm({ value, mayWrite, save, remove }: PolicyFormProps) {
             {texts.common.save}
           </button>
           {remove === undefined ? null : (
-            <Act kind="danger" question={texts.common.deleteQuestion} perform={remove}>
+            <ActionButton kind="danger" question={texts.common.deleteQuestion} perform={remove}>
               {texts.common.delete}
-            </Act>
+            </ActionButton>
           )}
         </div>
       ) : null}
-      <Failure action={action} />
+      <ActionError action={action} />
     </form>
   )
 }

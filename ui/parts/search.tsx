@@ -1,5 +1,5 @@
 /** Search and filter controls whose values are stored in the URL, so that views can be shared. */
-import { go } from '../router.ts'
+import { navigate } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 
 export function Search({ value, help, name = 'filter' }: { value: string; help: string; name?: string }) {
@@ -21,7 +21,7 @@ export function setQuery(name: string, value: string): void {
   const url = new URL(location.href)
   if (value === '') url.searchParams.delete(name)
   else url.searchParams.set(name, value)
-  go(url.href, { replace: true })
+  navigate(url.href, { replace: true })
 }
 
 export function Choice<T extends string>({

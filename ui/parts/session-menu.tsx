@@ -1,23 +1,23 @@
 /** Menu for login, language and theme. */
 import { useState } from 'preact/hooks'
-import { keep, type Theme, useKept } from '../session.ts'
+import { setPreference, type Theme, usePreference } from '../session.ts'
 import { settings } from '../settings.ts'
-import { LANGUAGES, languageNow, useTexts } from '../texts/index.ts'
+import { currentLanguage, LANGUAGES, useTexts } from '../texts/index.ts'
 
 const THEMES: readonly Theme[] = ['auto', 'light', 'dark']
 
 export function SessionMenu() {
   const texts = useTexts()
-  const token = useKept('token')
-  const theme = useKept('theme')
-  const language = languageNow(useKept('language'))
+  const token = usePreference('token')
+  const theme = usePreference('theme')
+  const language = currentLanguage(usePreference('language'))
   return (
     <div class="session">
       {settings.acl ? token === '' ? <Login /> : <LogOut /> : null}
       <select
         aria-label={texts.session.language}
         value={language}
-        onChange={(event) => keep('language', event.currentTarget.value)}
+        onChange={(event) => setPreference('language', event.currentTarget.value)}
       >
         {Object.entries(LANGUAGES).map(([code, { name }]) => (
           <option key={code} value={code} lang={code}>
@@ -28,7 +28,7 @@ export function SessionMenu() {
       <select
         aria-label={texts.session.theme}
         value={theme}
-        onChange={(event) => keep('theme', event.currentTarget.value as Theme)}
+        onChange={(event) => setPreference('theme', event.currentTarget.value as Theme)}
       >
         {THEMES.map((each) => (
           <option key={each} value={each}>
@@ -43,7 +43,7 @@ export function SessionMenu() {
 function LogOut() {
   const texts = useTexts()
   return (
-    <button type="button" onClick={() => keep('token', '')}>
+    <button type="button" onClick={() => setPreference('token', '')}>
       {texts.session.logout}
     </button>
   )
@@ -57,7 +57,7 @@ function Login() {
       class="login"
       onSubmit={(event) => {
         event.preventDefault()
-        keep('token', secret.trim())
+        setPreference('token', secret.trim())
       }}
     >
       <input

@@ -10,7 +10,7 @@ interface LiveValueProps<T> {
   children(value: T): ComponentChildren
 }
 
-export function Shown<T>({ live, children }: LiveValueProps<T>) {
+export function LiveValue<T>({ live, children }: LiveValueProps<T>) {
   const texts = useTexts()
   const failure = live.failure !== undefined && (
     <p class="notice critical" role="alert">
@@ -24,10 +24,10 @@ export function Shown<T>({ live, children }: LiveValueProps<T>) {
       <>
         {failure}
         {live.missing ? <p class="notice warning">{texts.common.missing}</p> : null}
-        {live.again === undefined ? null : (
+        {live.refresh === undefined ? null : (
           <p class="notice">
             {texts.common.tooLarge}{' '}
-            <button type="button" onClick={live.again}>
+            <button type="button" onClick={live.refresh}>
               {texts.common.again}
             </button>
           </p>

@@ -3,21 +3,21 @@ import { useState } from 'preact/hooks'
 import type { ServiceTopology, TopologyEnd, TopologyKind } from '../../src/api/index.ts'
 import { agentOf } from '../agent.ts'
 import { useLive } from '../live.ts'
-import { useMay } from '../may.ts'
+import { usePermission } from '../may.ts'
 import { hasMetrics, type Stat, type StatsByName } from '../metrics/provider.ts'
-import { type Figures, useFigures } from '../metrics/use-figures.ts'
-import { linkTo, type Place } from '../router.ts'
+import { type ServiceMetrics, useServiceMetrics } from '../metrics/use-figures.ts'
+import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
-import { Act } from './act.tsx'
+import { ActionButton } from './act.tsx'
 import { SeriesChart, Stats } from './figures.tsx'
 import { HealthOf } from './health.tsx'
-import { Shown } from './shown.tsx'
+import { LiveValue } from './shown.tsx'
 
 /** Number of services shown initially. With a default allow policy there can be thousands. */
 const NEIGHBOURS_SHOWN = 12
 
 interface Props {
-  route: Place
+  route: Route
   name: string
   kind: TopologyKind
 }
@@ -28,11 +28,11 @@ export function Topology({ route, name, kind }: Props) {
   const live = useLive<ServiceTopology>(
     `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&dc=${dc}`,
   )
-  const { metrics, failure } = useFigures(name, route.datacenter, live.value?.Protocol)
+  const { metrics, failure } = useServiceMetrics(name, route.datacenter, live.value?.Protocol)
   return (
     <section aria-labelledby="mesh">
       <h2 id="mesh">{texts.topology.title}</h2>
-      <Shown live={live}>
+      <LiveValue live={live}>
         {({ Protocol, TransparentProxy, Upstreams, Downstreams, FilteredByACLs }) => (
           <>
             <div class="mesh">
@@ -49,12 +49,12 @@ export function Topology({ route, name, kind }: Props) {
             {FilteredByACLs ? <p class="quiet">{texts.topology.filtered}</p> : null}
           </>
         )}
-      </Shown>
+      </LiveValue>
     </section>
   )
 }
 
-function OwnMetrics({ metrics, failure }: { metrics: Figures | undefined; failure: string | undefined }) {
+function OwnMetrics({ metrics, failure }: { metrics: ServiceMetrics | undefined; failure: string | undefined }) {
   const texts = useTexts()
   return (
     <>
@@ -76,7 +76,7 @@ function OwnMetrics({ metrics, failure }: { metrics: Figures | undefined; failur
 }
 
 interface NeighboursProps {
-  route: Place
+  route: Route
   name: string
   ends: readonly TopologyEnd[]
   isCaller?: boolean
@@ -107,12 +107,12 @@ function Neighbours({ route, name, ends, isCaller = false, stats }: NeighboursPr
   )
 }
 
-function statsFor({ Name, Datacenter }: TopologyEnd, route: Place, stats: StatsByName | undefined): readonly Stat[] {
+function statsFor({ Name, Datacenter }: TopologyEnd, route: Route, stats: StatsByName | undefined): readonly Stat[] {
   return stats?.[`${Name}.default.${Datacenter || route.datacenter}`] ?? stats?.[Name] ?? []
 }
 
 interface NeighbourProps {
-  route: Place
+  route: Route
   name: string
   end: TopologyEnd
   isCaller: boolean
@@ -141,7 +141,7 @@ function Neighbour({ route, name, end, isCaller, stats }: NeighbourProps) {
 }
 
 interface DecisionProps {
-  route: Place
+  route: Route
   source: string
   destination: string
   intention: TopologyEnd['Intention']
@@ -167,7 +167,7 @@ function Decision({ route, source, destination, intention }: DecisionProps) {
 
 function AllowButton({ route, source, destination }: Omit<DecisionProps, 'intention'>) {
   const texts = useTexts()
-  if (!useMay(route.datacenter, 'intention', 'write', destination)) return null
+  if (!usePermission(route.datacenter, 'intention', 'write', destination)) return null
   const allow = () => agentOf(route.datacenter).intention.upsert(source, destination, { Action: 'allow' })
-  return <Act perform={allow}>{texts.topology.allow(source, destination)}</Act>
+  return <ActionButton perform={allow}>{texts.topology.allow(source, destination)}</ActionButton>
 }

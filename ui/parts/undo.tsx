@@ -3,26 +3,26 @@ import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { useTexts } from '../texts/index.ts'
 import { type Key, writeKeys } from '../trees.ts'
-import { Act } from './act.tsx'
+import { ActionButton } from './act.tsx'
 
-export interface Undoing {
+export interface UndoState {
   deleted: { datacenter: string; keys: readonly Key[] } | undefined
-  set(deleted: Undoing['deleted']): void
+  set(deleted: UndoState['deleted']): void
 }
 
-export function useUndo(): Undoing {
-  const [deleted, set] = useState<Undoing['deleted']>()
+export function useUndo(): UndoState {
+  const [deleted, set] = useState<UndoState['deleted']>()
   return { deleted, set }
 }
 
-export function Undo({ undo: { deleted, set } }: { undo: Undoing }) {
+export function Undo({ undo: { deleted, set } }: { undo: UndoState }) {
   const texts = useTexts()
   if (deleted === undefined) return null
   const { datacenter, keys } = deleted
   return (
     <p class="notice" role="status">
       {texts.kv.deleted(keys.length)}{' '}
-      <Act
+      <ActionButton
         perform={async () => {
           const present = await writeKeys(agentOf(datacenter), keys, false)
           set(undefined)
@@ -30,7 +30,7 @@ export function Undo({ undo: { deleted, set } }: { undo: Undoing }) {
         }}
       >
         {texts.kv.undo}
-      </Act>
+      </ActionButton>
     </p>
   )
 }

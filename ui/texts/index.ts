@@ -1,11 +1,11 @@
 /** Selects the UI strings: the chosen language, or else the browser's first supported one. */
-import { kept, useKept } from '../session.ts'
+import { getPreference, usePreference } from '../session.ts'
 import { en, type Texts } from './en.ts'
 import { zhCN } from './zh-CN.ts'
 
 export const LANGUAGES: Readonly<Record<string, Texts>> = { en, 'zh-CN': zhCN }
 
-export function languageNow(chosen = kept('language')): string {
+export function currentLanguage(chosen = getPreference('language')): string {
   if (chosen in LANGUAGES) return chosen
   for (const preferred of navigator.languages) {
     const found = Object.keys(LANGUAGES).find((name) => name.split('-')[0] === preferred.split('-')[0])
@@ -15,5 +15,5 @@ export function languageNow(chosen = kept('language')): string {
 }
 
 export function useTexts(): Texts {
-  return LANGUAGES[languageNow(useKept('language'))]!
+  return LANGUAGES[currentLanguage(usePreference('language'))]!
 }

@@ -4,11 +4,11 @@
  */
 import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
-import { uuidFault } from '../../base/uuid.ts'
-import { accessNamed } from '../../core/acl/authorizer.ts'
-import { BOOTSTRAP_COUNTER, tokenByAccessor } from '../../core/store/acl/acl.ts'
+import { uuidError } from '../../base/uuid.ts'
+import { parseAccess } from '../../core/acl/authorizer.ts'
+import { BOOTSTRAP_INDEX_KEY, tokenByAccessor } from '../../core/store/acl/acl.ts'
 import { tokenHash } from '../../core/store/acl/acl-hash.ts'
-import { shownToken, tokenBySecret } from '../../core/store/acl/acl-reads.ts'
+import { tokenBySecret, tokenWithCurrentLinks } from '../../core/store/acl/acl-reads.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -20,7 +20,7 @@ import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { ChangeFeed } from './change-feed.ts'
-import type { FindRights } from './rights.ts'
+import type { ResolveToken } from './rights.ts'
 
 /** File in the data directory with the reset index that allows another ACL bootstrap. */
 const RESET_FILE = 'acl-bootstrap-reset'
@@ -33,17 +33,17 @@ type HandlerMethod =
   | 'ACL.ReplicationStatus'
   | 'ACL.WatchChanges'
 
-export type AclActs = {
+export type AclHandlers = {
   [M in HandlerMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
 }
 
-export interface AclActsParts {
+export interface AclHandlersDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter'>
   host: Pick<Host, 'date' | 'random'>
   disk: Pick<Disk, 'readFile' | 'removeFile'>
   store: Store
   replica: Pick<Replica, 'propose'>
-  find: FindRights
+  resolveToken: ResolveToken
   feed: Pick<ChangeFeed, 'watch'>
   /** Status of ACL replication from the primary datacenter. Only called on the leader. */
   replication(): AclReplicationStatus
@@ -53,7 +53,17 @@ export interface AclActsParts {
 const refused = (message: string) => new ConsulError('refused', message)
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: true }
 
-export function aclActs({ config, host, disk, store, replica, find, feed, replication, log }: AclActsParts): AclActs {
+export function aclHandlers({
+  config,
+  host,
+  disk,
+  store,
+  replica,
+  resolveToken,
+  feed,
+  replication,
+  log,
+}: AclHandlersDeps): AclHandlers {
   /** @returns the index that an operator wrote to the reset file, or 0 if there is none */
   async function resetIndex(): Promise<number> {
     const bytes = await disk.readFile(RESET_FILE)
@@ -86,8 +96,8 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
   return {
     async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }) {
       if (config.datacenter !== config.primaryDatacenter) throw new ConsulError('acl-disabled')
-      const ResetIndex = await checkBootstrapAllowed(store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)))
-      const problem = secret === '' ? undefined : uuidFault(secret)
+      const ResetIndex = await checkBootstrapAllowed(store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)))
+      const problem = secret === '' ? undefined : uuidError(secret)
       if (problem !== undefined) throw refused(problem)
       if (store.read((txn) => tokenBySecret(txn, secret) ?? tokenByAccessor(txn, secret)) !== undefined) {
         throw refused('Provided token cannot be used because a token with that secret already exists.')
@@ -104,19 +114,19 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
       const { result } = await replica.propose({ type: 'ACLBootstrap', body: { Token, ResetIndex } })
       if (result.kind === 'failed') throw errorFromText(result.message)
       log.info('ACL bootstrap completed')
-      return store.read((txn) => shownToken(txn, tokenBySecret(txn, Token.SecretID) ?? Token))
+      return store.read((txn) => tokenWithCurrentLinks(txn, tokenBySecret(txn, Token.SecretID) ?? Token))
     },
 
     /** A client agent may request policies that are no longer linked to the token. */
     async 'ACL.PolicyResolve'({ Token = '', PolicyIDs }) {
-      const { token } = await find(Token)
+      const { token } = await resolveToken(Token)
       const roles = (token?.Roles ?? []).flatMap(({ ID }) => store.read((txn) => txn.get('acl-roles', fold(ID))) ?? [])
       const linked = [token, ...roles].flatMap((each) => each?.Policies ?? [])
       return { ...NO_META, Policies: linkedRows('acl-policies', linked, PolicyIDs) }
     },
 
     async 'ACL.RoleResolve'({ Token = '', RoleIDs }) {
-      const { token } = await find(Token)
+      const { token } = await resolveToken(Token)
       return { ...NO_META, Roles: linkedRows('acl-roles', token?.Roles ?? [], RoleIDs) }
     },
 
@@ -125,10 +135,10 @@ export function aclActs({ config, host, disk, store, replica, find, feed, replic
     'ACL.WatchChanges': ({ After }, context) => feed.watch(After, context?.signal),
 
     async 'ACL.Authorize'({ Token = '', Requests }) {
-      const { can: authorizer } = await find(Token)
+      const { authorizer } = await resolveToken(Token)
       return (Requests ?? []).map((request) => {
         const { Resource, Access, Segment } = request
-        const named = accessNamed(Resource, Access)
+        const named = parseAccess(Resource, Access)
         if (typeof named === 'string') throw refused(named)
         return { ...request, Allow: authorizer.allowed(named.resource, named.access, Segment) }
       })

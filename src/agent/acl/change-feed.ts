@@ -13,7 +13,7 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
 import type { AclChanges } from '../../model/acl-methods.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { Gone } from '../../model/rpc.ts'
+import type { CancelSignal } from '../../model/rpc.ts'
 
 /** How long a call blocks without a change. */
 export const WATCH_WAIT_MS: Millis = 60_000
@@ -32,7 +32,7 @@ export function changeDigest(id: string): string {
 
 export interface ChangeFeed {
   /** Resolves with the changes after that index, or with none after `WATCH_WAIT_MS`. Index 0 resolves at once. */
-  watch(after: number, signal?: Gone): Promise<AclChanges>
+  watch(after: number, signal?: CancelSignal): Promise<AclChanges>
   /** Adds changes that are not in this server's state: those of the primary datacenter. */
   relay(changes: AclChanges): void
   stop(): void

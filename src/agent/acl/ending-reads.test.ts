@@ -3,12 +3,12 @@ import { suite, test } from 'node:test'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { endingReads } from './ending-reads.ts'
-import { PassingRights } from './rights.ts'
+import { revocableReads } from './ending-reads.ts'
+import { RevocableToken } from './rights.ts'
 
 /** Fakes a server that blocks every blocking query until it is aborted. */
 function setup(needed = true) {
-  const resolved = new PassingRights(allowAll, undefined)
+  const resolved = new RevocableToken(allowAll, undefined)
   const requests: { index: number; signal: AbortSignal | undefined }[] = []
   const call = (_: string, args: { MinQueryIndex?: number }, context: { signal?: AbortSignal } = {}) => {
     const { MinQueryIndex: index = 0 } = args
@@ -21,7 +21,7 @@ function setup(needed = true) {
   return {
     rights: resolved,
     asked: requests,
-    reads: endingReads({ caller, rights: () => resolved, needed: () => needed }),
+    reads: revocableReads({ caller, resolveToken: () => resolved, needed: () => needed }),
   }
 }
 
@@ -34,7 +34,7 @@ suite('blocking queries against servers that ignore token changes', () => {
     const response = reads.call('KVS.Get', BLOCKING)
     await settle()
     assert.equal(resolved.watched, true)
-    resolved.end()
+    resolved.revoke()
     assert.equal((await response).Index, 7)
     assert.deepEqual(
       requests.map(({ index }) => index),

@@ -4,20 +4,20 @@
  */
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
-import type { FindRights, Rights } from './rights.ts'
+import type { ResolvedToken, ResolveToken } from './rights.ts'
 
-export interface EndingReadsParts {
+export interface RevocableReadsDeps {
   caller: Caller
-  rights: FindRights
+  resolveToken: ResolveToken
   /** Whether any server may be a Consul server, which does not interrupt such queries. */
   needed(): boolean
 }
 
-export function endingReads({ caller, rights, needed }: EndingReadsParts): Caller {
+export function revocableReads({ caller, resolveToken, needed }: RevocableReadsDeps): Caller {
   async function read<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
-    let resolved: Rights
+    let resolved: ResolvedToken
     try {
-      resolved = await rights((args as QueryOptions).Token ?? '')
+      resolved = await resolveToken((args as QueryOptions).Token ?? '')
     } catch {
       // Let the server report the token error.
       return caller.call(method, args, context)
@@ -28,7 +28,7 @@ export function endingReads({ caller, rights, needed }: EndingReadsParts): Calle
     signal?.addEventListener('abort', abort)
     if (signal?.aborted) abort()
     let revoked = false
-    const unsubscribe = resolved.onEnd(() => {
+    const unsubscribe = resolved.onRevoke(() => {
       revoked = true
       abort()
     })

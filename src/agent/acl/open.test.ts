@@ -12,7 +12,7 @@ import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { SERVER_TOKEN } from '../../model/system-metadata.ts'
 import { timeOf } from '../../model/time.ts'
-import { type RightsParts, serverRights } from './open.ts'
+import { type ResolverDeps, serverResolver } from './open.ts'
 
 const SERVER_SECRET = '00000000-1111-1111-1111-111111111111'
 const token = (SecretID: string): AclToken => ({
@@ -32,7 +32,7 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
     },
     host: {
       ...{ now: () => 1, date: () => 1, wake: () => () => {} },
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },
     caller: {
@@ -43,8 +43,8 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
       },
     },
     log: silentLog,
-  } as unknown as RightsParts
-  const resolveToken = serverRights({ ...deps, store, own: SERVER_SECRET })
+  } as unknown as ResolverDeps
+  const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
     asked: requests,
@@ -52,40 +52,40 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
     rights: resolveToken,
     write: (secret: string) =>
       store.apply(++index, { type: 'ACLTokenSet', body: { ...options, Tokens: [token(secret)] } }),
-    lead(Value: string) {
+    setManagementToken(Value: string) {
       const Entry = { Key: SERVER_TOKEN, Value, CreateIndex: 0, ModifyIndex: 0 }
       store.apply(++index, { type: 'SystemMetadata', body: { Datacenter: 'first', Op: 'upsert', Entry } })
     },
-    who: async (secret: string) => (await resolveToken(secret)).can.accessor,
-    all: async (secret: string) => (await resolveToken(secret)).can.all,
+    accessorOf: async (secret: string) => (await resolveToken(secret)).authorizer.accessor,
+    all: async (secret: string) => (await resolveToken(secret)).authorizer.all,
   }
 }
 
 suite('server token resolver', () => {
   test('resolves stored tokens, the agent recovery token and the anonymous token', async () => {
-    const { write, who } = setup()
+    const { write, accessorOf } = setup()
     write('a')
-    assert.equal(await who('a'), 'of-a')
-    assert.equal(await who('recovery'), 'agent-recovery:n')
-    assert.equal(await who(''), '00000000-0000-0000-0000-000000000002')
-    await assert.rejects(who('b'), { code: 'acl-not-found', message: /must be bootstrapped/ })
-    await assert.rejects(who('manage'), { message: 'Cannot resolve root ACL' })
+    assert.equal(await accessorOf('a'), 'of-a')
+    assert.equal(await accessorOf('recovery'), 'agent-recovery:n')
+    assert.equal(await accessorOf(''), '00000000-0000-0000-0000-000000000002')
+    await assert.rejects(accessorOf('b'), { code: 'acl-not-found', message: /must be bootstrapped/ })
+    await assert.rejects(accessorOf('manage'), { message: 'Cannot resolve root ACL' })
   })
 
   test('grants full access to its own secret and to the latest server management token', async () => {
-    const { lead, all } = setup()
+    const { setManagementToken, all } = setup()
     assert.equal(await all(SERVER_SECRET), true)
-    lead('made-first')
+    setManagementToken('made-first')
     assert.equal(await all('made-first'), true)
-    lead('made-later')
+    setManagementToken('made-later')
     assert.equal(await all('made-later'), true)
     await assert.rejects(all('made-first'), { code: 'acl-not-found' })
   })
 
   test('without token replication, resolves through the primary and ignores leftover local tokens', async () => {
-    const { asked: requests, write, who } = setup({ datacenter: 'second' })
+    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second' })
     write('a')
-    await assert.rejects(who('a'), { code: 'acl-not-found' })
+    await assert.rejects(accessorOf('a'), { code: 'acl-not-found' })
     assert.deepEqual(requests, ['a'])
   })
 
@@ -98,7 +98,7 @@ suite('server token resolver', () => {
       const policy = { ID: 'p', Name: 'p', Rules: `operator = "${level}"`, Datacenters: null } as AclPolicy
       store.restore(index, (txn) => txn.put('acl-policies', policy))
     }
-    const mayWrite = async () => (await resolveToken('a')).can.allowed('operator', 'write', '')
+    const mayWrite = async () => (await resolveToken('a')).authorizer.allowed('operator', 'write', '')
     restore(1, 'write')
     assert.equal(await mayWrite(), true)
     restore(2, 'read')
@@ -106,12 +106,12 @@ suite('server token resolver', () => {
   })
 
   test('with token replication, resolves through the primary until the first token is replicated', async () => {
-    const { asked: requests, write, who } = setup({ datacenter: 'second', tokenReplication: true })
-    await assert.rejects(who('a'))
+    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second', tokenReplication: true })
+    await assert.rejects(accessorOf('a'))
     assert.deepEqual(requests, ['a'])
     write('a')
-    assert.equal(await who('a'), 'of-a')
-    await assert.rejects(who('b'))
+    assert.equal(await accessorOf('a'), 'of-a')
+    await assert.rejects(accessorOf('b'))
     assert.deepEqual(requests, ['a'])
   })
 })

@@ -6,7 +6,7 @@ import type { Log } from '../../base/log.ts'
 import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
 import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
 import { ROOT_SECRETS } from '../../core/methods/acl-token.ts'
-import { BOOTSTRAP_COUNTER } from '../../core/store/acl/acl.ts'
+import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
@@ -15,12 +15,12 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { SERVER_TOKEN } from '../../model/system-metadata.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { type KnownHere, remoteRights, type WatchChanges } from './remote-rights.ts'
-import { type FindRights, lasting, UNRESTRICTED } from './rights.ts'
-import { stateRights } from './state-rights.ts'
+import { type LocalAcls, remoteResolver, type WatchChanges } from './remote-rights.ts'
+import { type ResolveToken, staticToken, UNRESTRICTED } from './rights.ts'
+import { stateResolver } from './state-rights.ts'
 import type { AgentTokens } from './tokens.ts'
 
-export interface RightsParts {
+export interface ResolverDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'nodeName'>
   host: Host
   tokens: AgentTokens
@@ -38,44 +38,48 @@ function redactor({ secrets }: Log): (secret: string) => void {
 }
 
 /** Token resolver of a client agent. */
-export function clientRights(deps: RightsParts): FindRights {
+export function clientResolver(deps: ResolverDeps): ResolveToken {
   const { acl, datacenter } = deps.config
   if (!acl.enabled) return () => UNRESTRICTED
   const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
   const hide = redactor(deps.log)
-  return withAgentTokens(deps, remoteRights({ ...deps, acl, datacenter, askedDatacenter: datacenter, compile, hide }))
+  return withAgentTokens(
+    deps,
+    remoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide }),
+  )
 }
 
 /**
  * Token resolver of a server.
  * @param serverSecret the secret that this server uses for its internal requests; it never leaves the process
  */
-export function serverRights(deps: RightsParts & { store: Store; own: string }): FindRights {
+export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret: string }): ResolveToken {
   const { config, host, store } = deps
   const { acl, datacenter, primaryDatacenter } = config
   if (!acl.enabled) return () => UNRESTRICTED
   const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
   const hide = redactor(deps.log)
-  const resolveLocal = stateRights({ store, datacenter, compile, host, hide })
+  const resolveLocal = stateResolver({ store, datacenter, compile, host, hide })
   const isPrimary = datacenter === primaryDatacenter
   /** Without token replication, local copies of tokens are not deleted when the primary deletes them. */
   const storesTokens = isPrimary || acl.tokenReplication
-  const remoteDeps = { ...deps, acl, datacenter, askedDatacenter: primaryDatacenter, compile, hide }
+  const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
-  const resolveRemote = isPrimary ? undefined : remoteRights({ ...remoteDeps, watchChanges, known: localAcls(store) })
+  const resolveRemote = isPrimary ? undefined : remoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
   /** Once a datacenter that stores the primary's tokens has any, its state is authoritative. */
-  const isAuthoritative = () => storesTokens && store.read((txn) => txn.counter('acl-tokens')) > 0
+  const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
   return withAgentTokens(deps, (secret) => {
     const resolved = storesTokens ? resolveLocal(secret) : undefined
     if (resolved !== undefined) return resolved
-    if (secretsEqual(deps.own, secret) || secretsEqual(serverManagementToken(store), secret)) return SERVER_ACCESS
+    if (secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret))
+      return SERVER_ACCESS
     if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
-    if (secret === ANONYMOUS_SECRET) return lasting(compile([], ANONYMOUS_TOKEN_ID))
+    if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
     throw unknownToken(store)
   })
 }
 
-function localAcls(store: Store): KnownHere {
+function localAcls(store: Store): LocalAcls {
   return {
     policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
     role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
@@ -88,7 +92,7 @@ function localAcls(store: Store): KnownHere {
   }
 }
 
-const SERVER_ACCESS = lasting({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
+const SERVER_ACCESS = staticToken({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
 
 /**
  * The server management token that the leader created, which Consul servers use for internal requests; "" if there is
@@ -99,7 +103,7 @@ function serverManagementToken(store: Store): string {
 }
 
 function unknownToken(store: Store): ConsulError {
-  const notBootstrapped = store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)) === 0
+  const notBootstrapped = store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
   if (!notBootstrapped) return new ConsulError('acl-not-found')
   const hint = 'ACL system must be bootstrapped before making any requests that require authorization'
   return new ConsulError('acl-not-found', `${hint}: ACL not found`)
@@ -109,8 +113,8 @@ function unknownToken(store: Store): ConsulError {
  * Resolves the tokens that need no server first, so that a partitioned agent can still be managed with its recovery
  * token.
  */
-function withAgentTokens({ config, tokens }: RightsParts, resolveToken: FindRights): FindRights {
-  const recovery = lasting(recoveryAuthorizer(config.nodeName))
+function withAgentTokens({ config, tokens }: ResolverDeps, resolveToken: ResolveToken): ResolveToken {
+  const recovery = staticToken(recoveryAuthorizer(config.nodeName))
   return (secret) => {
     if (ROOT_SECRETS.has(secret)) throw new ConsulError('refused', 'Cannot resolve root ACL')
     if (secret === '') return resolveToken(ANONYMOUS_SECRET)

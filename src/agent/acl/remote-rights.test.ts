@@ -11,8 +11,8 @@ import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { AclConfig } from '../config/acl.ts'
 import { changeDigest } from './change-feed.ts'
-import { type KnownHere, remoteRights } from './remote-rights.ts'
-import type { Rights } from './rights.ts'
+import { type LocalAcls, remoteResolver } from './remote-rights.ts'
+import type { ResolvedToken } from './rights.ts'
 
 const SECRET = 'a-secret'
 const TTL = 10_000
@@ -28,7 +28,7 @@ const token = (policies: string[]): AclToken => ({
 })
 
 /** Sets up a resolver with fake servers and a manual clock. */
-function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
+function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
   const servers = {
     token: token(['reader']) as AclToken | undefined,
     policies: [policy('reader', 'key_prefix "" { policy = "read" }'), policy('writer', 'key "k" { policy = "write" }')],
@@ -61,16 +61,16 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
   }
   const defaults = { downPolicy: 'extend-cache', defaultPolicy: 'deny' } as const
   const settings = { ...defaults, tokenTtl: TTL, policyTtl: TTL, roleTtl: TTL, ...acl }
-  const find = remoteRights({
+  const find = remoteResolver({
     acl: settings,
-    ...{ datacenter: 'dc1', askedDatacenter: 'dc1', log: silentLog, hide: (secret: string) => hidden.push(secret) },
+    ...{ datacenter: 'dc1', sourceDatacenter: 'dc1', log: silentLog, hide: (secret: string) => hidden.push(secret) },
     compile: makeCompiler(settings.defaultPolicy),
     watchChanges(onChanges) {
       report = onChanges
     },
     caller: { call } as unknown as Caller,
     host: {
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
       now: () => now,
       date: () => now,
       wake(at, run) {
@@ -79,7 +79,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
         return () => timers.delete(timer)
       },
     },
-    ...(known && { known: { policy: () => undefined, role: () => undefined, onChange: () => {}, ...known } }),
+    ...(known && { local: { policy: () => undefined, role: () => undefined, onChange: () => {}, ...known } }),
   })
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
@@ -89,9 +89,9 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
     hidden,
     asked: () => requests.splice(0),
     alarms: timers,
-    find: async (secret = SECRET): Promise<Rights> => find(secret),
+    find: async (secret = SECRET): Promise<ResolvedToken> => find(secret),
     settle,
-    async turn(ms: number) {
+    async advance(ms: number) {
       now += ms
       for (const timer of timers) {
         if (timer.at > now) continue
@@ -103,7 +103,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<KnownHere>) {
   }
 }
 
-const keyAccess = ({ can: authorizer }: Rights) => [
+const keyAccess = ({ authorizer }: ResolvedToken) => [
   authorizer.allowed('key', 'read', 'k'),
   authorizer.allowed('key', 'write', 'k'),
 ]
@@ -111,23 +111,23 @@ const DOWN = new ConsulError('no-servers')
 
 suite('remote token resolver', () => {
   test('caches a token for its TTL and then resolves it again', async () => {
-    const { servers, asked: requests, hidden, find, turn } = setup()
+    const { servers, asked: requests, hidden, find, advance } = setup()
     assert.deepEqual(keyAccess(await find()), [true, false])
     assert.deepEqual(hidden, [SECRET])
     assert.deepEqual(requests(), ['ACL.TokenRead', 'ACL.PolicyResolve'])
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
-    await turn(TTL - 1)
+    await advance(TTL - 1)
     assert.deepEqual(keyAccess(await find()), [true, false])
     assert.deepEqual(requests(), [])
-    await turn(1)
+    await advance(1)
     assert.deepEqual(keyAccess(await find()), [true, true])
   })
 
   test('uses the shortest TTL of the token and its policies', async () => {
-    const { servers, find, turn } = setup({ policyTtl: 1_000 })
+    const { servers, find, advance } = setup({ policyTtl: 1_000 })
     await find()
     servers.policies[0] = policy('reader', 'key "k" { policy = "deny" }')
-    await turn(1_000)
+    await advance(1_000)
     assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
@@ -138,21 +138,21 @@ suite('remote token resolver', () => {
   })
 
   test('evicts a deleted token, so that extend-cache cannot serve it', async () => {
-    const { servers, find, turn } = setup()
+    const { servers, find, advance } = setup()
     await find()
     servers.token = undefined
-    await turn(TTL)
+    await advance(TTL)
     await assert.rejects(find(), { code: 'acl-not-found' })
     servers.failure = DOWN
     assert.deepEqual(keyAccess(await find()), [false, false])
   })
 
   test('rejects an expired token within its TTL, even with the servers down', async () => {
-    const { servers, find, turn } = setup({ downPolicy: 'async-cache' })
+    const { servers, find, advance } = setup({ downPolicy: 'async-cache' })
     servers.token = { ...token(['reader']), ExpirationTime: timeOf(1_000) }
     await find()
     servers.failure = DOWN
-    await turn(1_000)
+    await advance(1_000)
     await assert.rejects(find(), { code: 'acl-not-found' })
   })
 
@@ -164,27 +164,27 @@ suite('remote token resolver', () => {
     { downPolicy: 'async-cache', defaultPolicy: 'deny', known: [true, false], unknown: [false, false] },
   ] as const) {
     test(`without servers: down policy ${downPolicy}, default ${defaultPolicy}`, async () => {
-      const { servers, find, turn } = setup({ downPolicy, defaultPolicy })
+      const { servers, find, advance } = setup({ downPolicy, defaultPolicy })
       await find()
       servers.failure = DOWN
       assert.deepEqual(keyAccess(await find('another')), unknown)
-      await turn(TTL)
+      await advance(TTL)
       assert.deepEqual(keyAccess(await find()), known)
-      await turn(TTL)
+      await advance(TTL)
       assert.deepEqual(keyAccess(await find()), known)
       servers.failure = undefined
-      await turn(TTL)
+      await advance(TTL)
       await find()
-      await turn(0)
+      await advance(0)
       assert.deepEqual(keyAccess(await find()), [true, false])
     })
   }
 
   test('with async-cache, serves the cached token and refreshes it in the background', async () => {
-    const { servers, find, turn, settle } = setup({ downPolicy: 'async-cache' })
+    const { servers, find, advance, settle } = setup({ downPolicy: 'async-cache' })
     await find()
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
-    await turn(TTL)
+    await advance(TTL)
     assert.deepEqual(keyAccess(await find()), [true, false])
     await settle()
     assert.deepEqual(keyAccess(await find()), [true, true])
@@ -198,33 +198,33 @@ suite('remote token resolver', () => {
   })
 
   test('allows everything for a while when the servers have ACLs disabled', async () => {
-    const { servers, asked: requests, find, turn } = setup()
+    const { servers, asked: requests, find, advance } = setup()
     servers.failure = new ConsulError('acl-disabled')
     assert.deepEqual(keyAccess(await find()), [true, true])
     requests()
     assert.deepEqual(keyAccess(await find()), [true, true])
     assert.deepEqual(requests(), [])
     servers.failure = undefined
-    await turn(30_000)
+    await advance(30_000)
     assert.deepEqual(keyAccess(await find()), [true, false])
   })
 
   test('refreshes a token in the background only while it has subscribers', async () => {
-    const { servers, alarms: timers, find, turn } = setup()
+    const { servers, alarms: timers, find, advance } = setup()
     const resolved = await find()
     assert.equal(timers.size, 0)
     let ended = 0
-    const unsubscribe = resolved.onEnd(() => ended++)
-    await turn(TTL)
+    const unsubscribe = resolved.onRevoke(() => ended++)
+    await advance(TTL)
     assert.equal(await find(), resolved)
     servers.token = { ...token(['writer']), ModifyIndex: 2 }
-    await turn(TTL)
+    await advance(TTL)
     assert.equal(ended, 1)
     unsubscribe()
     const next = await find()
-    next.onEnd(() => ended++)
+    next.onRevoke(() => ended++)
     servers.token = undefined
-    await turn(TTL)
+    await advance(TTL)
     assert.equal(ended, 2)
     assert.equal(timers.size, 0)
   })
@@ -302,11 +302,11 @@ suite('ACL change reports', () => {
   })
 
   test('a waiting response is notified at the expiration time, before the TTL is over', async () => {
-    const { servers, find, turn } = setup()
+    const { servers, find, advance } = setup()
     servers.token = { ...token(['reader']), ExpirationTime: timeOf(500) }
     let ended = 0
-    ;(await find()).onEnd(() => ended++)
-    await turn(499)
+    ;(await find()).onRevoke(() => ended++)
+    await advance(499)
     assert.equal(ended, 1)
   })
 })

@@ -16,7 +16,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/acl.ts'
 import { changeDigest } from './change-feed.ts'
-import { expiryOf, type FindRights, onExpiry, PassingRights, type Rights, UNRESTRICTED } from './rights.ts'
+import { expiryOf, onExpiry, type ResolvedToken, type ResolveToken, RevocableToken, UNRESTRICTED } from './rights.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
@@ -33,11 +33,11 @@ const FOLLOWER_LAG_MS: Millis = 10_000
 /** Subscribes to the ACL changes that servers report. */
 export type WatchChanges = (onChanges: (changes: AclChanges) => void) => void
 
-export interface RemoteRightsParts {
+export interface RemoteResolverDeps {
   acl: Pick<AclConfig, 'downPolicy' | 'defaultPolicy' | 'tokenTtl' | 'policyTtl' | 'roleTtl'>
   datacenter: string
   /** The datacenter whose servers resolve the tokens. */
-  askedDatacenter: string
+  sourceDatacenter: string
   compile: Compile
   caller: Pick<Caller, 'call'>
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
@@ -45,11 +45,11 @@ export interface RemoteRightsParts {
   /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
   /** Policies and roles in a server's own state. Absent on client agents. */
-  known?: KnownHere
+  local?: LocalAcls
   watchChanges?: WatchChanges | undefined
 }
 
-export interface KnownHere {
+export interface LocalAcls {
   policy(id: string): AclPolicy | undefined
   role(id: string): AclRole | undefined
   /** Subscribes to changes of policies and roles. */
@@ -57,7 +57,7 @@ export interface KnownHere {
 }
 
 interface CachedToken {
-  rights: PassingRights
+  resolved: RevocableToken
   /** The entry is served without an RPC until this time. */
   until: Instant
   expires: WallMs
@@ -70,7 +70,7 @@ interface CachedToken {
 /** A token as resolved by the servers, with the time until which it may be cached. */
 interface Resolution {
   token: AclToken
-  can: Authorizer
+  authorizer: Authorizer
   until: Instant
   sources: string[]
 }
@@ -82,8 +82,8 @@ interface Attempt {
   generation: number
 }
 
-export function remoteRights(deps: RemoteRightsParts): FindRights {
-  const { acl, datacenter, askedDatacenter: Datacenter, compile, caller, host, log, hide, known } = deps
+export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
+  const { acl, datacenter, sourceDatacenter: Datacenter, compile, caller, host, log, hide, local } = deps
   const resolvedTokens = new Map<string, CachedToken>()
   const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, CACHE_SIZE_MAX)
   /** By digest, like `roles`. */
@@ -94,7 +94,7 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
   let resetGeneration = 0
   /** The generation in which each recently changed row was reported, by digest. */
   const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX)
-  const inFlight = new Map<string, Promise<Rights>>()
+  const inFlight = new Map<string, Promise<ResolvedToken>>()
   const hits = host.metrics.counter('acl.token.cache_hit')
   const misses = host.metrics.counter('acl.token.cache_miss')
   const resolveTime = host.metrics.sample('acl.ResolveToken')
@@ -155,7 +155,7 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
   }
 
   /** Tries any server first, and the leader only if that response may predate a reported change. */
-  async function resolve(secret: string): Promise<Rights> {
+  async function resolve(secret: string): Promise<ResolvedToken> {
     for (let tries = 1, fromLeader = false; ; tries++) {
       const attempt: Attempt = { fromLeader, generation }
       const resolution = await fetchResolution(secret, attempt)
@@ -173,18 +173,18 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
       if (host.date() >= expiryOf(token)) throw new ConsulError('acl-not-found')
       try {
         const roleIds = (token.Roles ?? []).map(({ ID }) => ID)
-        const role = await rows(roleIds, attempt, roles, acl.roleTtl, known?.role, async (RoleIDs) => {
+        const role = await rows(roleIds, attempt, roles, acl.roleTtl, local?.role, async (RoleIDs) => {
           return (await caller.call('ACL.RoleResolve', { ...from, RoleIDs })).Roles
         })
         const links = [token, ...role.all.values()].flatMap(({ Policies }) => Policies ?? [])
         const policyIds = links.map(({ ID }) => ID)
-        const policy = await rows(policyIds, attempt, policies, acl.policyTtl, known?.policy, async (PolicyIDs) => {
+        const policy = await rows(policyIds, attempt, policies, acl.policyTtl, local?.policy, async (PolicyIDs) => {
           return (await caller.call('ACL.PolicyResolve', { ...from, PolicyIDs })).Policies
         })
         const directory = { policy: (id: string) => policy.all.get(id), role: (id: string) => role.all.get(id) }
         const authorizer = compile(policiesOf(token, directory, datacenter), token.AccessorID)
         const sources = [digest, ...[...roleIds, ...policyIds].map(changeDigest)]
-        return { token, can: authorizer, until: Math.min(until, role.until, policy.until), sources }
+        return { token, authorizer, until: Math.min(until, role.until, policy.until), sources }
       } catch (error) {
         if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) tokens.delete(secret)
         if (!isCode(error, 'permission-denied') || tries === TRIES_MAX) throw error
@@ -193,25 +193,25 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
   }
 
   /** Caches a resolution. An unchanged token keeps its object, so that its subscribers are not woken. */
-  function cacheResolution(secret: string, { token, can: authorizer, until, sources }: Resolution): Rights {
+  function cacheResolution(secret: string, { token, authorizer, until, sources }: Resolution): ResolvedToken {
     const before = resolvedTokens.get(secret)
-    if (before !== undefined && isUnchanged(before.rights, token, authorizer)) {
+    if (before !== undefined && isUnchanged(before.resolved, token, authorizer)) {
       Object.assign(before, { until, sources, outdated: false })
-      return before.rights
+      return before.resolved
     }
     const expires = expiryOf(token)
-    const resolved = new PassingRights(authorizer, token, whileWatched(secret, expires))
+    const resolved = new RevocableToken(authorizer, token, whileWatched(secret, expires))
     resolvedTokens.delete(secret)
-    resolvedTokens.set(secret, { rights: resolved, until, expires, sources, outdated: false })
+    resolvedTokens.set(secret, { resolved, until, expires, sources, outdated: false })
     if (resolvedTokens.size > CACHE_SIZE_MAX) evict(resolvedTokens.keys().next().value!)
-    before?.rights.end()
+    before?.resolved.revoke()
     return resolved
   }
 
   function evict(secret: string): void {
     const before = resolvedTokens.get(secret)
     resolvedTokens.delete(secret)
-    before?.rights.end()
+    before?.resolved.revoke()
   }
 
   /** Refreshes the token periodically while it has subscribers. */
@@ -234,7 +234,7 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
     }
   }
 
-  async function refresh(secret: string): Promise<Rights> {
+  async function refresh(secret: string): Promise<ResolvedToken> {
     const start = host.now()
     try {
       const resolved = await resolve(secret)
@@ -242,7 +242,7 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
       hide(secret)
       return resolved
     } catch (error) {
-      if (isCode(error, 'acl-disabled') && known === undefined) {
+      if (isCode(error, 'acl-disabled') && local === undefined) {
         log.debug('ACLs disabled on servers, will retry', { retry_interval: `${DISABLED_MS / 1000}s` })
         disabledUntil = host.now() + DISABLED_MS
         return UNRESTRICTED
@@ -261,7 +261,7 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
         }
         before.until = host.now() + acl.tokenTtl
         before.outdated = false
-        return before.rights
+        return before.resolved
       }
       evict(secret)
       return unresolved(error instanceof ForeignTokenError)
@@ -273,22 +273,22 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
    * blocking queries retry.
    * @param foreign the token is known to be local to another datacenter
    */
-  function unresolved(foreign: boolean): Rights {
+  function unresolved(foreign: boolean): ResolvedToken {
     let authorizer = compile([], DOWN_ACCESSOR)
     if (acl.downPolicy === 'deny') authorizer = DENY_ALL
     else if (acl.downPolicy === 'allow' && !foreign) authorizer = allowAll
     let cancel: Cancel | undefined
-    const resolved: PassingRights = new PassingRights(authorizer, undefined, (watched) => {
+    const resolved: RevocableToken = new RevocableToken(authorizer, undefined, (watched) => {
       cancel?.()
       cancel = watched
-        ? host.wake(host.now() + Math.max(acl.tokenTtl, REFRESH_MS_MIN), () => resolved.end())
+        ? host.wake(host.now() + Math.max(acl.tokenTtl, REFRESH_MS_MIN), () => resolved.revoke())
         : undefined
     })
     return resolved
   }
 
   /** Concurrent refreshes of one token share a single resolution. */
-  function refreshShared(secret: string): Promise<Rights> {
+  function refreshShared(secret: string): Promise<ResolvedToken> {
     let pending = inFlight.get(secret)
     if (pending === undefined) {
       pending = refresh(secret).finally(() => inFlight.delete(secret))
@@ -299,10 +299,10 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
 
   function expire(secret: string, entry: CachedToken): void {
     entry.until = 0
-    if (entry.rights.watched) refreshShared(secret).catch(() => {})
+    if (entry.resolved.watched) refreshShared(secret).catch(() => {})
   }
 
-  known?.onChange(() => {
+  local?.onChange(() => {
     for (const [secret, entry] of resolvedTokens) expire(secret, entry)
   })
 
@@ -336,13 +336,13 @@ export function remoteRights(deps: RemoteRightsParts): FindRights {
     const unexpired = before !== undefined && host.date() < before.expires
     if (unexpired && host.now() < before.until) {
       hits.add(1)
-      return before.rights
+      return before.resolved
     }
     misses.add(1)
     const pending = refreshShared(secret)
     if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
     pending.catch(() => {})
-    return before.rights
+    return before.resolved
   }
 }
 
@@ -361,7 +361,7 @@ function isCode(error: unknown, code: ConsulError['code']): boolean {
   return error instanceof ConsulError && error.code === code
 }
 
-function isUnchanged({ can: authorizer, token: before }: Rights, token: AclToken, now: Authorizer): boolean {
+function isUnchanged({ authorizer, token: before }: ResolvedToken, token: AclToken, now: Authorizer): boolean {
   return (
     authorizer.rules === now.rules &&
     before?.AccessorID === token.AccessorID &&

@@ -5,19 +5,19 @@ import type { Cancel, Host } from '../../host/host.ts'
 import type { AclToken } from '../../model/acl.ts'
 import { msOf } from '../../model/time.ts'
 
-export interface Rights {
-  readonly can: Authorizer
+export interface ResolvedToken {
+  readonly authorizer: Authorizer
   /** Undefined if the secret has no stored token. */
   readonly token: AclToken | undefined
   /** Calls back once when this resolution is revoked. The secret must then be resolved again. */
-  onEnd(run: () => void): Cancel
+  onRevoke(run: () => void): Cancel
 }
 
 /**
  * Resolves a secret, synchronously if no RPC is needed.
  * @throws ConsulError acl-not-found, or rejects with it
  */
-export type FindRights = (secret: string) => Rights | Promise<Rights>
+export type ResolveToken = (secret: string) => ResolvedToken | Promise<ResolvedToken>
 
 const noop: Cancel = () => {}
 
@@ -25,21 +25,21 @@ const noop: Cancel = () => {}
 const tokensByAuthorizer = new WeakMap<Authorizer, AclToken>()
 
 /** @returns undefined if the authorizer belongs to no stored token */
-export function bearerOf(authorizer: Authorizer): AclToken | undefined {
+export function tokenOfAuthorizer(authorizer: Authorizer): AclToken | undefined {
   return tokensByAuthorizer.get(authorizer)
 }
 
-export function lasting(authorizer: Authorizer, token?: AclToken): Rights {
+export function staticToken(authorizer: Authorizer, token?: AclToken): ResolvedToken {
   if (token !== undefined) tokensByAuthorizer.set(authorizer, token)
-  return { can: authorizer, token, onEnd: () => noop }
+  return { authorizer, token, onRevoke: () => noop }
 }
 
 /** The result for every secret when ACLs are disabled. */
-export const UNRESTRICTED = lasting(allowAll)
+export const UNRESTRICTED = staticToken(allowAll)
 
 /** A resolved token that can be revoked. */
-export class PassingRights implements Rights {
-  readonly can: Authorizer
+export class RevocableToken implements ResolvedToken {
+  readonly authorizer: Authorizer
   readonly token: AclToken | undefined
   readonly #listeners = new Set<() => void>()
   readonly #onWatched: (watched: boolean) => void
@@ -47,7 +47,7 @@ export class PassingRights implements Rights {
 
   /** @param onWatched called with true when the first listener subscribes, and with false when the last one is gone */
   constructor(authorizer: Authorizer, token: AclToken | undefined, onWatched: (watched: boolean) => void = () => {}) {
-    this.can = authorizer
+    this.authorizer = authorizer
     this.token = token
     if (token !== undefined) tokensByAuthorizer.set(authorizer, token)
     this.#onWatched = onWatched
@@ -58,17 +58,17 @@ export class PassingRights implements Rights {
     return this.#listeners.size > 0
   }
 
-  onEnd(run: () => void): Cancel {
+  onRevoke(run: () => void): Cancel {
     this.#listeners.add(run)
     // The token may have been revoked while the caller awaited it.
-    if (this.#revoked) queueMicrotask(() => this.end())
+    if (this.#revoked) queueMicrotask(() => this.revoke())
     else if (this.#listeners.size === 1) this.#onWatched(true)
     return () => {
       if (this.#listeners.delete(run) && this.#listeners.size === 0) this.#onWatched(false)
     }
   }
 
-  end(): void {
+  revoke(): void {
     this.#revoked = true
     if (this.#listeners.size === 0) return
     const listeners = [...this.#listeners]
@@ -98,9 +98,9 @@ export function expiryOf({ ExpirationTime: expires }: AclToken): WallMs {
 }
 
 /** The accessor ID of a secret, for logging; "" if it cannot be resolved. */
-export async function accessorOf(resolveToken: FindRights, secret: string): Promise<string> {
+export async function accessorOf(resolveToken: ResolveToken, secret: string): Promise<string> {
   try {
-    const { can: authorizer } = await resolveToken(secret)
+    const { authorizer } = await resolveToken(secret)
     return authorizer.accessor ?? ''
   } catch {
     return ''
@@ -110,9 +110,9 @@ export async function accessorOf(resolveToken: FindRights, secret: string): Prom
 /** Resolves a secret to its authorizer, for one-time checks. @param token absent for anonymous requests */
 export type Authorize = (token?: string) => Authorizer | Promise<Authorizer>
 
-export function authorizeBy(resolveToken: FindRights): Authorize {
+export function authorizeWith(resolveToken: ResolveToken): Authorize {
   return (token = '') => {
     const resolved = resolveToken(token)
-    return resolved instanceof Promise ? resolved.then(({ can: authorizer }) => authorizer) : resolved.can
+    return resolved instanceof Promise ? resolved.then(({ authorizer }) => authorizer) : resolved.authorizer
   }
 }

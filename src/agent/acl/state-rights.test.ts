@@ -7,7 +7,7 @@ import { makeStore } from '../../core/store/store.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { timeOf } from '../../model/time.ts'
-import { stateRights } from './state-rights.ts'
+import { stateResolver } from './state-rights.ts'
 
 const POLICY = '10000000-0000-0000-0000-000000000000'
 const ROLE = '20000000-0000-0000-0000-000000000000'
@@ -19,7 +19,7 @@ function setup() {
   const timers = new Set<{ at: number; run(): void }>()
   let index = 0
   const write = (command: Command) => assert.notEqual(store.apply(++index, command).result.kind, 'failed')
-  const find = stateRights({
+  const find = stateResolver({
     ...{ store, datacenter: 'dc1', compile: makeCompiler('deny'), hide: () => {} },
     host: {
       now: () => clock.now,
@@ -51,7 +51,7 @@ function setup() {
     }
     write({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
   }
-  const mayWrite = () => find('secret')?.can.allowed('key', 'write', 'k')
+  const mayWrite = () => find('secret')?.authorizer.allowed('key', 'write', 'k')
   return { clock, timers, write, find, setPolicy, setRole, setToken, mayWrite }
 }
 
@@ -82,7 +82,7 @@ suite('state token resolver', () => {
     setToken({ Policies: [{ ID: POLICY, Name: '' }] })
     const resolved = find('secret')!
     let revoked = 0
-    resolved.onEnd(() => revoked++)
+    resolved.onRevoke(() => revoked++)
     setToken({ AccessorID: 'another', SecretID: 'another' })
     assert.equal(find('secret'), resolved)
     assert.equal(revoked, 0)
@@ -95,10 +95,10 @@ suite('state token resolver', () => {
     const { clock, timers, find, setToken } = setup()
     setToken({ ExpirationTime: timeOf(1_000) })
     const resolved = find('secret')!
-    resolved.onEnd(() => assert.fail('unsubscribed'))()
+    resolved.onRevoke(() => assert.fail('unsubscribed'))()
     assert.equal(timers.size, 0)
     let revoked = 0
-    resolved.onEnd(() => revoked++)
+    resolved.onRevoke(() => revoked++)
     const [timer] = timers
     assert.equal(timer?.at, 1_000)
     clock.now = 1_000
@@ -112,7 +112,7 @@ suite('state token resolver', () => {
     const resolved = find('secret')!
     write({ type: 'ACLTokenDelete', body: { TokenIDs: ['accessor'] } })
     let revoked = 0
-    resolved.onEnd(() => revoked++)
+    resolved.onRevoke(() => revoked++)
     await Promise.resolve()
     assert.equal(revoked, 1)
   })

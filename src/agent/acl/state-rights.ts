@@ -10,12 +10,12 @@ import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
-import { expiryOf, onExpiry, PassingRights } from './rights.ts'
+import { expiryOf, onExpiry, RevocableToken } from './rights.ts'
 
 /** Maximum number of cached tokens. */
 const CACHE_SIZE_MAX = 65_536
 
-export interface StateRightsParts {
+export interface StateResolverDeps {
   store: Store
   datacenter: string
   compile: Compile
@@ -25,13 +25,13 @@ export interface StateRightsParts {
 }
 
 interface CachedToken {
-  rights: PassingRights
+  resolved: RevocableToken
   expires: WallMs
   unwatch: Cancel
 }
 
 /** The resolver returns undefined if the secret matches no stored token, or the token has expired. */
-export function stateRights({ store, datacenter, compile, host, hide }: StateRightsParts) {
+export function stateResolver({ store, datacenter, compile, host, hide }: StateResolverDeps) {
   const cache = new Map<string, CachedToken>()
 
   function evict(secret: string): void {
@@ -39,13 +39,13 @@ export function stateRights({ store, datacenter, compile, host, hide }: StateRig
     if (cached === undefined) return
     cache.delete(secret)
     cached.unwatch()
-    cached.rights.end()
+    cached.resolved.revoke()
   }
 
-  return (secret: string): PassingRights | undefined => {
+  return (secret: string): RevocableToken | undefined => {
     const cached = cache.get(secret)
     if (cached !== undefined) {
-      if (cached.expires === Number.POSITIVE_INFINITY || host.date() < cached.expires) return cached.rights
+      if (cached.expires === Number.POSITIVE_INFINITY || host.date() < cached.expires) return cached.resolved
       evict(secret)
       return undefined
     }
@@ -56,12 +56,12 @@ export function stateRights({ store, datacenter, compile, host, hide }: StateRig
     const expires = expiryOf(token)
     if (host.date() >= expires) return undefined
     let cancelExpiry: Cancel | undefined
-    const resolved = new PassingRights(compile(policies, token.AccessorID), token, (watched) => {
+    const resolved = new RevocableToken(compile(policies, token.AccessorID), token, (watched) => {
       cancelExpiry?.()
       cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
     const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => evict(secret))
-    cache.set(secret, { rights: resolved, expires, unwatch })
+    cache.set(secret, { resolved, expires, unwatch })
     if (cache.size > CACHE_SIZE_MAX) evict(cache.keys().next().value!)
     return resolved
   }

@@ -10,18 +10,18 @@ import { makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { seededRandom } from '../../base/random.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
-import { withoutOldRoots } from '../../core/leader/authority.ts'
+import { pruneRootsCommand } from '../../core/leader/authority.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Command } from '../../model/command.ts'
 import type { CaConfiguration, IndexedCaRoots } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type AuthorityParts, makeAuthority } from './authority.ts'
+import { type CaManagerDeps, makeCaManager } from './authority.ts'
 
 const CONNECT = { enabled: true, caProvider: 'consul', caConfig: {}, clusterId: '', vaultCredentialDirs: [] }
 
 function setup(
-  overrides: Partial<AuthorityParts['config']> = {},
+  overrides: Partial<CaManagerDeps['config']> = {},
   primary?: IndexedCaRoots,
   signAtPrimary?: (request: string) => Promise<string>,
 ) {
@@ -43,13 +43,13 @@ function setup(
     return primary
   }
   const newManager = () =>
-    makeAuthority({
+    makeCaManager({
       config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect: CONNECT, ...overrides },
       host,
       store: cluster.store,
       caller: { call } as unknown as Pick<Caller, 'call'>,
       tokens: { get: () => '' },
-      certifier: certifierHere,
+      signer: certifierHere,
       async propose(command) {
         await turn()
         written.push(command)
@@ -126,7 +126,7 @@ suite('the root certificate', { timeout: 60_000 }, () => {
     ca.start()
     await primary.next()
     const primaryRoots = { ...primary.roots(), LastContact: 0, KnownLeader: true }
-    const other = setup({ datacenter: 'dc2' }, primaryRoots, ca.signAuthority)
+    const other = setup({ datacenter: 'dc2' }, primaryRoots, ca.signIntermediate)
     const secondaryCa = other.newManager()
     secondaryCa.start()
     assert.match(await other.next(), /^received new intermediate certificate/)
@@ -208,7 +208,7 @@ suite('the CA manager', { timeout: 60_000 }, () => {
     await ca.configure(configuration)
     assert.equal(roots().ActiveRootID, ActiveRootID)
 
-    const afterDays = (days: number) => cluster.store.read((txn) => withoutOldRoots(txn, Date.UTC(2026, 0, 1 + days)))
+    const afterDays = (days: number) => cluster.store.read((txn) => pruneRootsCommand(txn, Date.UTC(2026, 0, 1 + days)))
     assert.equal(afterDays(5), undefined, 'leaf certificates of the old root are valid for three days')
     cluster.apply(afterDays(7)!)
     assert.deepEqual(
@@ -267,7 +267,7 @@ const CONFIGURATION: CaConfiguration = {
 
 async function requestFor(value: string): Promise<string> {
   const options = { names: [{ type: 'url', value } as const], authority: false, keyType: 'ec', keyBits: 256 }
-  return (await certifierHere.make('request', options)).request
+  return (await certifierHere.run('request', options)).request
 }
 
 const opOf = (command: Command) => (command.type === 'ConnectCA' ? command.body.Op : command.type)

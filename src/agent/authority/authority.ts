@@ -10,23 +10,23 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
 import type { Millis } from '../../base/units.ts'
-import { firstConfiguration, stateOf, withoutOldRoots } from '../../core/leader/authority.ts'
+import { initialConfiguration as firstConfiguration, pruneRootsCommand, stateOf } from '../../core/leader/authority.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { keepReading, type Reading } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
 import { builtInProvider } from './built-in.ts'
-import { beginPrimary, isSameConfiguration, keepSigner, reconfigurePrimary } from './primary.ts'
+import { initializePrimary, isSameConfiguration, maintainSigningCert, reconfigurePrimary } from './primary.ts'
 import type { Provider } from './provider.ts'
-import { authorityRows } from './rows.ts'
-import { takeRoot } from './secondary.ts'
-import { makeSigning, type Sign } from './signing.ts'
+import { makeCaState } from './rows.ts'
+import { adoptPrimaryRoot } from './secondary.ts'
+import { makeLeafSigner, type Sign } from './signing.ts'
 import { vaultProvider } from './vault.ts'
 import type { FilePolicy } from './vault-files.ts'
 import { type Environment, vaultSettings } from './vault-settings.ts'
@@ -38,37 +38,37 @@ const BACKOFF_MS_MAX: Millis = 60_000
 /** How often the leader checks whether the intermediate needs renewal, or the provider has a new root. */
 const RENEWAL_INTERVAL_MS: Millis = 3_600_000
 
-export interface AuthorityParts {
+export interface CaManagerDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'ask' | 'metrics'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'metrics'>
   store: Pick<Store, 'read'>
   caller: Pick<Caller, 'call'>
   /** The agent's tokens. The primary datacenter signs an intermediate only for a token with `operator:write`. */
   tokens: Pick<AgentTokens, 'get'>
-  certifier: Certifier
+  signer: CertSigner
   /** For the `VAULT_*` variables. Defaults to `process.env`. */
   env?: Environment
   propose(command: Command): Promise<{ result: Result }>
   log: Log
 }
 
-export interface Authority {
+export interface CaManager {
   start(): void
   stop(): void
   sign: Sign
   /** Signs the intermediate CSR of a secondary datacenter. @returns PEM */
-  signAuthority(request: string): Promise<string>
+  signIntermediate(request: string): Promise<string>
   configure(requested: CaConfiguration): Promise<void>
 }
 
 const isEmpty = (state: CaConfiguration['State']) => Object.keys(state ?? {}).length === 0
 
 /** Does nothing if Connect is disabled. */
-export function makeAuthority(deps: AuthorityParts): Authority {
-  const { config, host, store, caller, tokens, certifier: signer, env = process.env, log } = deps
+export function makeCaManager(deps: CaManagerDeps): CaManager {
+  const { config, host, store, caller, tokens, signer, env = process.env, log } = deps
   const { connect, datacenter, primaryDatacenter } = config
   const isPrimary = primaryDatacenter === datacenter
-  const rows = authorityRows(store, deps.propose)
+  const rows = makeCaState(store, deps.propose)
   const logins: LoginCache = {}
   /** Identifies the current leadership term; work started in an earlier one is abandoned. */
   let term: object | undefined
@@ -77,7 +77,7 @@ export function makeAuthority(deps: AuthorityParts): Authority {
   let primaryRoot: CaRoot | undefined
   let cancelRetry: Cancel = () => {}
   let cancelRenewal: Cancel = () => {}
-  let rootsWatch: Reading | undefined
+  let rootsWatch: BlockingWatch | undefined
   /** Serializes changes to the root and the configuration. */
   let queue: Promise<unknown> = Promise.resolve()
 
@@ -95,7 +95,7 @@ export function makeAuthority(deps: AuthorityParts): Authority {
       throw new ConsulError('refused', `could not initialize provider: ${reason}`)
     }
     try {
-      const common = { host, certifier: signer, isPrimary, log: log.named(name) }
+      const common = { host, signer, isPrimary, log: log.named(name) }
       return name === 'vault'
         ? await vaultProvider({ ...common, env, logins, filePolicy: filePolicy() }, configuration)
         : builtInProvider({ ...common, store, write: rows.write }, configuration)
@@ -130,13 +130,13 @@ export function makeAuthority(deps: AuthorityParts): Authority {
   const initialConfiguration = (clusterId: string) =>
     firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
   const primaryDeps = (startedTerm: object | undefined) => ({
-    ...{ host, store, rows, certifier: signer, makeProvider, log },
-    stillLeads() {
+    ...{ host, store, rows, signer, makeProvider, log },
+    assertLeader() {
       if (term !== startedTerm) throw new ConsulError('not-leader')
     },
   })
   const secondary = {
-    ...{ host, store, rows, certifier: signer, log },
+    ...{ host, store, rows, signer, log },
     signAtPrimary: (CSR: string) =>
       caller.call('ConnectCA.SignIntermediate', {
         ...{ Datacenter: primaryDatacenter, CSR },
@@ -147,7 +147,7 @@ export function makeAuthority(deps: AuthorityParts): Authority {
   async function initialize(startedTerm: object, backoffMs: Millis): Promise<void> {
     try {
       const created = await serialize(() =>
-        beginPrimary(primaryDeps(startedTerm), () => initialConfiguration(connect.clusterId || uuid(host.random))),
+        initializePrimary(primaryDeps(startedTerm), () => initialConfiguration(connect.clusterId || uuid(host.random))),
       )
       install(startedTerm, created)
     } catch (error) {
@@ -167,7 +167,7 @@ export function makeAuthority(deps: AuthorityParts): Authority {
     install(startedTerm, created)
     if (term !== startedTerm) return
     primaryRoot = root
-    await takeRoot(secondary, created, root)
+    await adoptPrimaryRoot(secondary, created, root)
   }
 
   /** Schedules the periodic renewal of the intermediate that signs leaf certificates, if there is one. */
@@ -183,20 +183,20 @@ export function makeAuthority(deps: AuthorityParts): Authority {
   async function renewIfDue(startedTerm: object): Promise<void> {
     const configuration = rows.configuration()
     if (provider === undefined || configuration === undefined) return
-    const pruned = store.read((txn) => withoutOldRoots(txn, host.date()))
+    const pruned = store.read((txn) => pruneRootsCommand(txn, host.date()))
     if (pruned !== undefined) {
       log.info('pruning old unused root CA')
       await rows.propose(pruned)
     }
-    if (isPrimary) await keepSigner(primaryDeps(startedTerm), provider, configuration)
-    else if (primaryRoot !== undefined) await takeRoot(secondary, provider, primaryRoot)
+    if (isPrimary) await maintainSigningCert(primaryDeps(startedTerm), provider, configuration)
+    else if (primaryRoot !== undefined) await adoptPrimaryRoot(secondary, provider, primaryRoot)
   }
 
   /** Adopts a root that was rotated in the provider, without waiting for the next periodic check. */
   async function syncRoot(startedTerm: object | undefined): Promise<void> {
     const configuration = rows.configuration()
     if (isPrimary && provider?.externalRoot && configuration)
-      await keepSigner(primaryDeps(startedTerm), provider, configuration)
+      await maintainSigningCert(primaryDeps(startedTerm), provider, configuration)
   }
 
   return {
@@ -209,15 +209,15 @@ export function makeAuthority(deps: AuthorityParts): Authority {
         void initialize(startedTerm, BACKOFF_MS)
         return
       }
-      rootsWatch = keepReading({
+      rootsWatch = watchBlocking({
         host,
         read: (blocking, signal) =>
           caller.call('ConnectCA.Roots', { ...blocking, Datacenter: primaryDatacenter }, { signal }),
-        async tell({ Roots, ActiveRootID }) {
+        async onReply({ Roots, ActiveRootID }) {
           const root = Roots?.find(({ ID }) => ID === ActiveRootID)
           if (root !== undefined) await serialize(() => syncFromPrimary(startedTerm, root))
         },
-        failed: (error) =>
+        onError: (error) =>
           log.warn('failed to get an intermediate certificate from the primary datacenter, will retry', {
             error: messageOf(error),
           }),
@@ -234,22 +234,22 @@ export function makeAuthority(deps: AuthorityParts): Authority {
       rootsWatch = undefined
     },
 
-    sign: makeSigning({
+    sign: makeLeafSigner({
       reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
       host,
       datacenter,
-      certifier: signer,
+      signer,
       rows,
       provider: () => provider,
       reconfigured: () => queue,
     }),
 
-    async signAuthority(request) {
+    async signIntermediate(request) {
       const startedTerm = term
       // Otherwise the secondary could get an intermediate from a root that is not trusted yet.
       if (provider?.externalRoot) await serialize(() => syncRoot(startedTerm))
       if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
-      return provider.signAuthority(request)
+      return provider.signIntermediate(request)
     },
 
     configure: (requested) =>
@@ -269,7 +269,7 @@ export function makeAuthority(deps: AuthorityParts): Authority {
         if (primaryRoot === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
         const created = await makeProvider(next)
         try {
-          await takeRoot(secondary, created, primaryRoot, next)
+          await adoptPrimaryRoot(secondary, created, primaryRoot, next)
         } catch (error) {
           created.stop?.()
           throw error

@@ -3,29 +3,29 @@
  * leader. Source: Consul's agent/connect/ca/provider_consul.go.
  */
 import { createHash, createPrivateKey, type KeyObject } from 'node:crypto'
-import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
+import { type CaSettings, caSettings } from '../../core/leader/authority-settings.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
 import { exactKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import { bitsOf } from '../../host/x509/keys.ts'
 import type { CaConfiguration, CaProviderState, CaRequest } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Provider } from './provider.ts'
 
-export interface BuiltInParts {
+export interface BuiltInDeps {
   host: Pick<Host, 'date'>
   store: Pick<Store, 'read'>
   /** @returns the command's numeric result, such as the next serial number */
   write(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Promise<number>
-  certifier: Certifier
+  signer: CertSigner
   isPrimary: boolean
 }
 
-export function builtInProvider(deps: BuiltInParts, configuration: CaConfiguration): Provider {
-  const { host, store, write, certifier: signer, isPrimary } = deps
-  const settings = authoritySettings(configuration)
+export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguration): Provider {
+  const { host, store, write, signer, isPrimary } = deps
+  const settings = caSettings(configuration)
   const { crossSigns, leafMs, intermediateMs } = settings
   const { ClusterID: clusterId } = configuration
   const rowOf = (id: string) => store.read((txn) => txn.get('ca-provider-state', exactKey(id)))
@@ -48,7 +48,7 @@ export function builtInProvider(deps: BuiltInParts, configuration: CaConfigurati
   async function root() {
     const row = stored()
     const exists = row !== undefined && row.RootCert !== ''
-    const result = await signer.make('makeRoot', {
+    const result = await signer.run('makeRoot', {
       ...{ privateKey: settings.privateKey, certificate: settings.certificate },
       ...(exists && { privateKey: row.PrivateKey, certificate: row.RootCert }),
       ...{ keyType: settings.keyType, keyBits: settings.keyBits, lifeMs: settings.rootMs, clusterId },
@@ -61,38 +61,38 @@ export function builtInProvider(deps: BuiltInParts, configuration: CaConfigurati
 
   return {
     root,
-    signing: async () => (isPrimary ? stored()?.RootCert : stored()?.IntermediateCert) ?? '',
+    signingCert: async () => (isPrimary ? stored()?.RootCert : stored()?.IntermediateCert) ?? '',
 
     async signLeaf(request, names) {
       const serial = await nextSerial()
       const options = { request, names, authority: authority(), serial, now: host.date(), lifeMs: leafMs }
-      return signer.make('signLeaf', options)
+      return signer.run('signLeaf', options)
     },
 
-    async signAuthority(request) {
+    async signIntermediate(request) {
       const serial = await nextSerial()
       const options = { request, authority: authority(), serial, now: host.date(), lifeMs: intermediateMs }
-      return signer.make('signAuthority', options)
+      return signer.run('signAuthority', options)
     },
 
     ...(crossSigns && {
       async crossSign(certificate: string) {
         const serial = await nextSerial()
-        return signer.make('crossSign', { certificate, authority: authority(), serial, now: host.date() })
+        return signer.run('crossSign', { certificate, authority: authority(), serial, now: host.date() })
       },
     }),
 
     async renew(rootCertificate, sign) {
       const names = [{ type: 'url', value: `spiffe://${trustDomainOf(clusterId)}` } as const]
       const { keyType, keyBits } = settings
-      const csr = await signer.make('request', { names, authority: true, keyType, keyBits })
+      const csr = await signer.run('request', { names, authority: true, keyType, keyBits })
       const certificate = await sign(csr.request)
       // Save key and certificate together: storing the key before its CSR is signed could leave nothing to sign with.
       await save({ PrivateKey: csr.privateKey, IntermediateCert: certificate, RootCert: rootCertificate })
       return certificate
     },
 
-    async forget() {
+    async cleanup() {
       const row = stored()
       if (row !== undefined) await write({ Op: 'delete-provider-state', ProviderState: row })
     },
@@ -107,11 +107,7 @@ function newRow(ID: string): CaProviderState {
  * The ID of the provider's state row. Consul 1.8 omits the key type from the ID, and later versions migrate such a row.
  * So the short ID is used whenever it is free or holds a key of the configured type.
  */
-function rowId(
-  settings: AuthoritySettings,
-  isPrimary: boolean,
-  rowOf: (id: string) => CaProviderState | undefined,
-): string {
+function rowId(settings: CaSettings, isPrimary: boolean, rowOf: (id: string) => CaProviderState | undefined): string {
   const { privateKey, certificate, keyType, keyBits } = settings
   const [legacyId, currentId] = [
     `${privateKey},${certificate},${isPrimary}`,

@@ -18,15 +18,15 @@ export interface Limits {
   /** 0 disables the rate limit. */
   perSecondMax: number
   /** Applies only without a rate limit. */
-  atOnceMax: number
+  concurrentMax: number
 }
 
-export interface Pace {
+export interface SignLimiter {
   /** Runs the task when the limits allow it. @throws ConsulError if the wait would be too long */
   run<T>(limits: Limits, task: () => Promise<T>): Promise<T>
 }
 
-export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_LIMITS): Pace {
+export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_LIMITS): SignLimiter {
   /** The earliest start of the next task. */
   let next: Instant = 0
   let running = 0
@@ -64,7 +64,7 @@ export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_
   }
 
   return {
-    async run({ perSecondMax, atOnceMax }, task) {
+    async run({ perSecondMax, concurrentMax }, task) {
       if (perSecondMax > 0) {
         const now = host.now()
         const startAt = Math.max(now, next)
@@ -73,8 +73,8 @@ export function makePace(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_
         if (startAt > now) await until(startAt)
         return task()
       }
-      if (atOnceMax <= 0) return task()
-      await acquire(atOnceMax)
+      if (concurrentMax <= 0) return task()
+      await acquire(concurrentMax)
       try {
         return await task()
       } finally {

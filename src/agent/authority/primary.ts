@@ -7,32 +7,35 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { rootOf, withRoot } from '../../core/leader/authority.ts'
+import { rootOf, setRootCommand } from '../../core/leader/authority.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { MakeProvider, Provider } from './provider.ts'
-import type { AuthorityRows } from './rows.ts'
-import { isSignerDue, type SignerParts, withSigner } from './signers.ts'
+import type { CaState } from './rows.ts'
+import { type IntermediateDeps, isIntermediateDue, withIntermediate } from './signers.ts'
 
-export interface PrimaryParts extends SignerParts {
+export interface PrimaryDeps extends IntermediateDeps {
   store: Pick<Store, 'read'>
-  rows: AuthorityRows
+  rows: CaState
   makeProvider: MakeProvider
   /** @throws if this server is no longer the leader */
-  stillLeads(): void
+  assertLeader(): void
   log: Log
 }
 
 /** @param initialConfiguration used if the cluster has no CA configuration yet */
-export async function beginPrimary(deps: PrimaryParts, initialConfiguration: () => CaConfiguration): Promise<Provider> {
+export async function initializePrimary(
+  deps: PrimaryDeps,
+  initialConfiguration: () => CaConfiguration,
+): Promise<Provider> {
   const { rows, makeProvider, log } = deps
   const stored = rows.configuration()
   const configuration = stored ?? initialConfiguration()
   const provider = await makeProvider(configuration)
   try {
     if (stored === undefined) await rows.write({ Op: 'set-config', Config: configuration })
-    await keepSigner(deps, provider, configuration)
+    await maintainSigningCert(deps, provider, configuration)
   } catch (error) {
     provider.stop?.()
     throw error
@@ -42,15 +45,15 @@ export async function beginPrimary(deps: PrimaryParts, initialConfiguration: () 
 }
 
 /** Creates the first root, adopts one that was rotated in the provider, and renews the intermediate when it is due. */
-export async function keepSigner(
-  deps: PrimaryParts,
+export async function maintainSigningCert(
+  deps: PrimaryDeps,
   provider: Provider,
   configuration: CaConfiguration,
 ): Promise<void> {
   const { rows, log } = deps
   const active = rows.active()
   if (active === undefined) return activate(deps, provider, await rootFrom(provider, configuration))
-  const isDue = provider.makeSigning !== undefined && (await isSignerDue(deps, provider, active))
+  const isDue = provider.generateIntermediate !== undefined && (await isIntermediateDue(deps, provider, active))
   // A root that has vanished from the provider is replaced only once a new intermediate is needed.
   const current = isDue ? await provider.root() : await provider.externalRoot?.()
   if (current !== undefined && current.id !== active.ID) {
@@ -65,24 +68,25 @@ export async function keepSigner(
 
 /** @returns the new provider. @throws ConsulError, leaving the previous configuration in effect */
 export async function reconfigurePrimary(
-  deps: PrimaryParts,
+  deps: PrimaryDeps,
   before: Provider | undefined,
   requested: CaConfiguration,
 ): Promise<Provider> {
-  const { rows, makeProvider, stillLeads, log } = deps
+  const { rows, makeProvider, assertLeader, log } = deps
   const next = await makeProvider(requested)
   try {
     const root = await rootFrom(next, requested)
     const active = rows.active()
-    stillLeads()
+    assertLeader()
     if (active?.ID !== root.ID) {
       await rotate(deps, before, next, root, requested)
       return next
     }
     // The root is unchanged, but its intermediate may have moved to another mount or provider.
     const isOtherProvider = rows.configuration()?.Provider !== requested.Provider
-    if (isOtherProvider && !next.makeSigning) await activate(deps, next, root, requested)
-    else if (next.makeSigning && (await isSignerDue(deps, next, active))) await activate(deps, next, active, requested)
+    if (isOtherProvider && !next.generateIntermediate) await activate(deps, next, root, requested)
+    else if (next.generateIntermediate && (await isIntermediateDue(deps, next, active)))
+      await activate(deps, next, active, requested)
     else await rows.write({ Op: 'set-config', Config: requested })
     log.info('CA provider config updated')
     return next
@@ -93,7 +97,7 @@ export async function reconfigurePrimary(
 }
 
 async function rotate(
-  deps: PrimaryParts,
+  deps: PrimaryDeps,
   before: Provider | undefined,
   next: Provider,
   root: CaRoot,
@@ -105,12 +109,12 @@ async function rotate(
     const IntermediateCerts = active === undefined ? [] : await crossSigned(before, root, active, requested, log)
     await activate(deps, next, { ...root, IntermediateCerts }, requested)
   } catch (error) {
-    await next.forget(rows.configuration()).catch((reason) => log.warn(CLEANUP_FAILED, { error: messageOf(reason) }))
+    await next.cleanup(rows.configuration()).catch((reason) => log.warn(CLEANUP_FAILED, { error: messageOf(reason) }))
     throw error
   }
   log.info('CA rotated to new root under provider', { provider: requested.Provider })
   // The old provider's leftovers are harmless, so a failed cleanup is only logged.
-  await before?.forget(requested).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
+  await before?.cleanup(requested).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
 }
 
 const CLEANUP_FAILED = 'failed to clean up CA provider'
@@ -120,12 +124,14 @@ async function rootFrom(provider: Provider, { Provider: name, ClusterID }: CaCon
 }
 
 /** Commits the root as the active one, with a new intermediate if the provider uses one. */
-async function activate(deps: PrimaryParts, provider: Provider, root: CaRoot, requested?: CaConfiguration) {
-  const { host, store, rows, stillLeads } = deps
-  stillLeads()
-  const signed = provider.makeSigning ? await withSigner(deps, root, await provider.makeSigning()) : root
-  stillLeads()
-  await rows.propose(store.read((txn) => withRoot(txn, signed, host.date(), requested)))
+async function activate(deps: PrimaryDeps, provider: Provider, root: CaRoot, requested?: CaConfiguration) {
+  const { host, store, rows, assertLeader } = deps
+  assertLeader()
+  const signed = provider.generateIntermediate
+    ? await withIntermediate(deps, root, await provider.generateIntermediate())
+    : root
+  assertLeader()
+  await rows.propose(store.read((txn) => setRootCommand(txn, signed, host.date(), requested)))
 }
 
 async function crossSigned(

@@ -1,27 +1,27 @@
 /** The interface of a CA provider, which holds the signing keys. Source: Consul's agent/connect/ca/provider.go. */
 import type { AlternativeName } from '../../host/x509/certificate.ts'
-import type { CertificateFacts } from '../../host/x509/mesh.ts'
+import type { CertificateInfo } from '../../host/x509/mesh.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 
 export interface Provider {
   /** Primary datacenter only: returns the root, creating it if necessary. */
-  root(): Promise<CertificateFacts>
+  root(): Promise<CertificateInfo>
   /**
    * Returns the current root of a provider in which it can be rotated without a configuration change. Never creates
    * one.
    */
-  externalRoot?(): Promise<CertificateFacts | undefined>
+  externalRoot?(): Promise<CertificateInfo | undefined>
   /** The certificate (PEM) that signs leaf certificates; '' if there is none yet. */
-  signing(): Promise<string>
+  signingCert(): Promise<string>
   /**
    * Primary datacenter only, if the root does not sign leaf certificates itself: generates a new intermediate. @returns
    * PEM
    */
-  makeSigning?(): Promise<string>
+  generateIntermediate?(): Promise<string>
   /** @param names replace the SANs of the CSR */
-  signLeaf(request: string, names: AlternativeName[]): Promise<CertificateFacts>
+  signLeaf(request: string, names: AlternativeName[]): Promise<CertificateInfo>
   /** Signs the intermediate CSR of a secondary datacenter. @returns PEM */
-  signAuthority(request: string): Promise<string>
+  signIntermediate(request: string): Promise<string>
   /** Cross-signs a new root with the active root `by`; all are PEM. Absent if unsupported. */
   crossSign?(certificate: string, by: string): Promise<string>
   /** Secondary datacenter only: generates a key, has the primary sign its CSR, and switches to the new intermediate. */
@@ -30,7 +30,7 @@ export interface Provider {
    * Deletes the provider's keys and state after it was replaced. @param next its successor, which may share the same
    * mounts
    */
-  forget(next?: CaConfiguration): Promise<void>
+  cleanup(next?: CaConfiguration): Promise<void>
   /** Stops background work, for example when this server loses leadership. */
   stop?(): void
 }

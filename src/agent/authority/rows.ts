@@ -6,7 +6,7 @@ import type { Command, Result } from '../../model/command.ts'
 import type { CaConfiguration, CaRequest, CaRoot } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 
-export interface AuthorityRows {
+export interface CaState {
   configuration(): CaConfiguration | undefined
   active(): CaRoot | undefined
   /** @returns the command's numeric result, or 0. @throws ConsulError if the command fails */
@@ -14,10 +14,10 @@ export interface AuthorityRows {
   write(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): Promise<number>
 }
 
-export function authorityRows(
+export function makeCaState(
   store: Pick<Store, 'read'>,
   proposeCommand: (command: Command) => Promise<{ result: Result }>,
-): AuthorityRows {
+): CaState {
   async function propose(command: Command, casError = 'could not atomically update roots and config'): Promise<number> {
     const { result } = await proposeCommand(command)
     if (result.kind === 'failed') throw new ConsulError('refused', result.message)

@@ -4,20 +4,20 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withRoot } from '../../core/leader/authority.ts'
+import { setRootCommand } from '../../core/leader/authority.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
 import type { Provider } from './provider.ts'
-import type { AuthorityRows } from './rows.ts'
-import { isSignerDue, withSigner } from './signers.ts'
+import type { CaState } from './rows.ts'
+import { isIntermediateDue, withIntermediate } from './signers.ts'
 
-export interface SecondaryParts {
+export interface SecondaryDeps {
   host: Pick<Host, 'date'>
   store: Pick<Store, 'read'>
-  rows: AuthorityRows
-  certifier: Certifier
+  rows: CaState
+  signer: CertSigner
   /** Sends the CSR to the primary datacenter. @returns PEM */
   signAtPrimary(request: string): Promise<string>
   log: Log
@@ -27,8 +27,8 @@ export interface SecondaryParts {
  * Adopts the primary's root, and requests a new intermediate if one is due.
  * @throws if the primary does not sign; its root is adopted even then
  */
-export async function takeRoot(
-  deps: SecondaryParts,
+export async function adoptPrimaryRoot(
+  deps: SecondaryDeps,
   provider: Provider,
   root: CaRoot,
   configuration?: CaConfiguration,
@@ -36,13 +36,13 @@ export async function takeRoot(
   const { host, store, rows, log } = deps
   const active = rows.active()
   const adopt = (adopted: CaRoot) =>
-    rows.propose(store.read((txn) => withRoot(txn, { ...adopted, Active: true }, host.date(), configuration)))
-  if (active?.ID === root.ID && !(await isSignerDue(deps, provider, active))) {
+    rows.propose(store.read((txn) => setRootCommand(txn, { ...adopted, Active: true }, host.date(), configuration)))
+  if (active?.ID === root.ID && !(await isIntermediateDue(deps, provider, active))) {
     if (configuration !== undefined) await rows.write({ Op: 'set-config', Config: configuration })
     return
   }
   try {
-    await adopt(await withSigner(deps, root, await provider.renew(root.RootCert, deps.signAtPrimary)))
+    await adopt(await withIntermediate(deps, root, await provider.renew(root.RootCert, deps.signAtPrimary)))
     log.info('received new intermediate certificate from primary datacenter')
   } catch (error) {
     if (active?.ID !== root.ID) await adopt(root)

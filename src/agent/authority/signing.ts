@@ -4,25 +4,25 @@
 import type { ReportLimit } from '../../base/limits.ts'
 import type { WallMs } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
+import { type CaSettings, caSettings } from '../../core/leader/authority-settings.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
-import { type AskingId, askedId, grantedNames } from '../../core/mesh/requests.ts'
+import { authorizeCsr, grantedNames, type LeafId } from '../../core/mesh/requests.ts'
 import type { Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
-import type { CertificateFacts } from '../../host/x509/mesh.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
+import type { CertificateInfo } from '../../host/x509/mesh.ts'
 import type { CaConfiguration, CaRoot, IssuedCert } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { msOf, timeOf } from '../../model/time.ts'
-import { makePace } from './pace.ts'
+import { makeSignLimiter } from './pace.ts'
 import type { Provider } from './provider.ts'
-import type { AuthorityRows } from './rows.ts'
+import type { CaState } from './rows.ts'
 
-export interface SigningParts {
+export interface SigningDeps {
   host: Pick<Host, 'now' | 'date' | 'wake'>
   reportLimit: ReportLimit
   datacenter: string
-  certifier: Certifier
-  rows: AuthorityRows
+  signer: CertSigner
+  rows: CaState
   /** Undefined until the CA is initialized. */
   provider(): Provider | undefined
   /** Resolves when no change of the root or the configuration is in progress. */
@@ -32,20 +32,20 @@ export interface SigningParts {
 /** Signs the CSR if the caller is authorized for its identity. */
 export type Sign = (request: string, authorizer: Authorizer) => Promise<IssuedCert>
 
-export function makeSigning({
+export function makeLeafSigner({
   host,
   reportLimit,
   datacenter,
-  certifier: signer,
+  signer,
   rows,
   provider,
   reconfigured,
-}: SigningParts): Sign {
-  const limiter = makePace(host, reportLimit)
-  let cached: { configuration: CaConfiguration; settings: AuthoritySettings } | undefined
+}: SigningDeps): Sign {
+  const limiter = makeSignLimiter(host, reportLimit)
+  let cached: { configuration: CaConfiguration; settings: CaSettings } | undefined
 
-  function settingsOf(configuration: CaConfiguration): AuthoritySettings {
-    if (cached?.configuration !== configuration) cached = { configuration, settings: authoritySettings(configuration) }
+  function settingsOf(configuration: CaConfiguration): CaSettings {
+    if (cached?.configuration !== configuration) cached = { configuration, settings: caSettings(configuration) }
     return cached.settings
   }
 
@@ -63,8 +63,8 @@ export function makeSigning({
   }
 
   async function sign(request: string, authorizer: Authorizer): Promise<IssuedCert> {
-    const names = await signer.make('readNames', { request })
-    const id = askedId(names, authorizer, datacenter)
+    const names = await signer.run('readNames', { request })
+    const id = authorizeCsr(names, authorizer, datacenter)
     const [activeProvider, root, configuration] = [provider(), rows.active(), rows.configuration()]
     if (activeProvider === undefined || configuration === undefined) throw uninitializedError('provider is nil')
     if (root === undefined) throw uninitializedError('no root certificate')
@@ -83,7 +83,7 @@ function uninitializedError(reason: string): ConsulError {
   return new ConsulError('refused', `CA is uninitialized and unable to sign certificates yet: ${reason}`)
 }
 
-function issued(leaf: CertificateFacts, root: CaRoot, id: AskingId, uri: string, index: number): IssuedCert {
+function issued(leaf: CertificateInfo, root: CaRoot, id: LeafId, uri: string, index: number): IssuedCert {
   const chain = [leaf.certificate, ...(root.IntermediateCerts ?? [])]
   return {
     SerialNumber: hexOf(BigInt(leaf.serial)),

@@ -3,21 +3,21 @@ import type { Log } from '../../base/log.ts'
 import type { Host } from '../../host/host.ts'
 import { connectToVault, hasStatus, type VaultData, type VaultRequest } from './vault-connection.ts'
 import { type FilePolicy, restrictedFiles } from './vault-files.ts'
-import type { Environment, VaultPlace, VaultSettings } from './vault-settings.ts'
+import type { Environment, VaultMount, VaultSettings } from './vault-settings.ts'
 import { type LoginCache, openToken } from './vault-token.ts'
 
 export interface VaultClient {
   /** @param path below the mount. @returns the response's `data`; rejects with Vault's error message */
-  read(mount: VaultPlace, path: string): Promise<VaultData>
-  write(mount: VaultPlace, path: string, data: VaultData): Promise<VaultData>
-  delete(mount: VaultPlace, path: string): Promise<void>
+  read(mount: VaultMount, path: string): Promise<VaultData>
+  write(mount: VaultMount, path: string, data: VaultData): Promise<VaultData>
+  delete(mount: VaultMount, path: string): Promise<void>
   /** The raw body, such as PEM. @returns undefined if nothing is mounted there */
-  text(mount: VaultPlace, path: string): Promise<string | undefined>
+  text(mount: VaultMount, path: string): Promise<string | undefined>
   stop(): void
 }
 
 export interface VaultClientDeps {
-  host: Pick<Host, 'now' | 'wake' | 'ask'>
+  host: Pick<Host, 'now' | 'wake' | 'fetch'>
   env: Environment
   filePolicy: FilePolicy
   logins: LoginCache
@@ -31,7 +31,7 @@ export async function openVault(settings: VaultSettings, deps: VaultClientDeps):
   const send = await connectToVault(host, settings, files, env)
   const token = await openToken({ host, send, files, logins, log }, settings)
 
-  async function request(method: VaultRequest['method'], mount: VaultPlace, path: string, data?: VaultData) {
+  async function request(method: VaultRequest['method'], mount: VaultMount, path: string, data?: VaultData) {
     const first = { method, namespace: mount.namespace, path: mount.path + path, token: token.current(), data }
     try {
       return await send(first)

@@ -2,7 +2,7 @@
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import type { Errand, ErrandAnswer, Host } from '../../host/host.ts'
+import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { unrestrictedFiles, type VaultFiles } from './vault-files.ts'
 import type { Environment, VaultSettings } from './vault-settings.ts'
@@ -10,7 +10,7 @@ import type { Environment, VaultSettings } from './vault-settings.ts'
 export type VaultData = Record<string, unknown>
 
 export interface VaultRequest {
-  method: Errand['method']
+  method: OutboundRequest['method']
   namespace: string
   /** Below `/v1/`. */
   path: string
@@ -25,7 +25,7 @@ export type VaultConnection = (request: VaultRequest) => Promise<string>
 export class VaultError extends ConsulError {
   readonly status: number
 
-  constructor({ method, path }: VaultRequest, response: ErrandAnswer) {
+  constructor({ method, path }: VaultRequest, response: OutboundResponse) {
     super('refused', `Vault rejected ${method} ${path}: ${errorsIn(response)}`)
     this.status = response.status
   }
@@ -41,7 +41,7 @@ const ERROR_CHARS_MAX = 1000
 
 /** Rejects with ConsulError if a TLS file cannot be read or a variable is malformed. */
 export async function connectToVault(
-  host: Pick<Host, 'ask'>,
+  host: Pick<Host, 'fetch'>,
   settings: VaultSettings,
   files: VaultFiles,
   env: Environment,
@@ -54,7 +54,7 @@ export async function connectToVault(
     manualRedirect: true,
   }
   return async (request) => {
-    if (host.ask === undefined) throw new Error('this host cannot make HTTP requests')
+    if (host.fetch === undefined) throw new Error('this host cannot make HTTP requests')
     const { method, namespace, path, token, data } = request
     const headers = {
       'X-Vault-Request': 'true',
@@ -64,7 +64,7 @@ export async function connectToVault(
     const body = data === undefined ? '' : JSON.stringify(data)
     let url = `${settings.address.replace(/\/+$/, '')}/v1/${path}`
     for (let redirects = 0; ; redirects++) {
-      const response = await host.ask({ ...options, method, url, headers, body })
+      const response = await host.fetch({ ...options, method, url, headers, body })
       if (response.status < 300) return Buffer.from(response.body).toString()
       const location = REDIRECTS.has(response.status) ? response.headers?.location : undefined
       if (location === undefined || redirects === REDIRECTS_MAX) throw new VaultError(request, response)
@@ -80,7 +80,7 @@ function redirectTarget(from: string, location: string): string {
   throw new ConsulError('refused', `refused Vault's redirect from HTTPS to ${target.origin}: ${advice}`)
 }
 
-function errorsIn({ reason, body }: ErrandAnswer): string {
+function errorsIn({ reason, body }: OutboundResponse): string {
   try {
     const { errors } = JSON.parse(Buffer.from(body).toString()) as { errors?: string[] }
     if (errors?.length) return `${reason}: ${errors.join('; ').slice(0, ERROR_CHARS_MAX).replace(/\s+/g, ' ').trim()}`
@@ -112,7 +112,7 @@ async function tlsOptions(tls: VaultSettings['tls'], files: VaultFiles, env: Env
   return {
     serverName: tls.serverName || (env.VAULT_TLS_SERVER_NAME ?? ''),
     skipVerify: tls.skipVerify || (variable(env, 'VAULT_SKIP_VERIFY', parseGoBool) ?? false),
-    ...((ca.length > 0 || pair !== undefined) && { papers: { ca, cert: '', key: '', ...pair } }),
+    ...((ca.length > 0 || pair !== undefined) && { credentials: { ca, cert: '', key: '', ...pair } }),
   }
 }
 

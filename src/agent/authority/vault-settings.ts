@@ -2,23 +2,23 @@
  * Parses the configuration of the Vault CA provider. Source: Consul's agent/connect/ca/provider_vault.go
  * (ParseVaultCAConfig).
  */
-import { type AuthoritySettings, authoritySettings } from '../../core/leader/authority-settings.ts'
+import { type CaSettings, caSettings } from '../../core/leader/authority-settings.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 
-export interface VaultSettings extends AuthoritySettings {
+export interface VaultSettings extends CaSettings {
   address: string
   namespace: string
   /** Exactly one of `token` and `login` is set. */
   token: string
   login: VaultLogin | undefined
   /** The PKI mounts of the root and the intermediate. Paths end with a slash. */
-  root: VaultPlace
-  intermediate: VaultPlace
+  root: VaultMount
+  intermediate: VaultMount
   tls: { caFile: string; caPath: string; certFile: string; keyFile: string; serverName: string; skipVerify: boolean }
 }
 
-export interface VaultPlace {
+export interface VaultMount {
   namespace: string
   path: string
 }
@@ -38,11 +38,11 @@ export type Environment = Readonly<Record<string, string | undefined>>
  * @throws ConsulError
  */
 export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, env: Environment = {}): VaultSettings {
-  const common = authoritySettings(configuration)
+  const common = caSettings(configuration)
   const raw = withLowerCaseKeys(configuration.Config ?? {})
   const text = (name: string) => String(raw.get(name) ?? '')
   const namespace = text('namespace') || (env.VAULT_NAMESPACE ?? '')
-  const mount = (what: string, name: string, ownNamespace: string): VaultPlace => {
+  const mount = (what: string, name: string, ownNamespace: string): VaultMount => {
     const path = text(name)
     if (path === '') throw new ConsulError('refused', `must provide a valid path ${what} PKI backend`)
     return { namespace: text(ownNamespace) || namespace, path: path.endsWith('/') ? path : `${path}/` }

@@ -7,16 +7,16 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Provider } from './provider.ts'
 import { openVault, type VaultClientDeps } from './vault-client.ts'
 import type { VaultData } from './vault-connection.ts'
-import { type VaultPlace, vaultSettings } from './vault-settings.ts'
+import { type VaultMount, vaultSettings } from './vault-settings.ts'
 
-export interface VaultParts extends VaultClientDeps {
-  certifier: Certifier
+export interface VaultDeps extends VaultClientDeps {
+  signer: CertSigner
   isPrimary: boolean
 }
 
@@ -33,8 +33,8 @@ const SAME_SUBJECT =
 const duration = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
 
 /** Rejects if Vault cannot be set up. */
-export async function vaultProvider(deps: VaultParts, configuration: CaConfiguration): Promise<Provider> {
-  const { certifier: signer, isPrimary, env, log } = deps
+export async function vaultProvider(deps: VaultDeps, configuration: CaConfiguration): Promise<Provider> {
+  const { signer, isPrimary, env, log } = deps
   const settings = vaultSettings(configuration, env)
   const { root, intermediate, rootMs, intermediateMs, leafMs, keyType, keyBits } = settings
   const vault = await openVault(settings, deps)
@@ -42,10 +42,10 @@ export async function vaultProvider(deps: VaultParts, configuration: CaConfigura
   const key = { key_type: keyType, key_bits: keyBits }
 
   /** @returns "" if the mount has no certificate yet, undefined if it does not exist */
-  const certificateAt = async (mount: VaultPlace) => (await vault.text(mount, 'ca/pem'))?.trim()
+  const certificateAt = async (mount: VaultMount) => (await vault.text(mount, 'ca/pem'))?.trim()
 
-  const mounts = ({ namespace }: VaultPlace) => ({ namespace, path: 'sys/mounts/' })
-  const nameOf = ({ path }: VaultPlace) => path.replace(/\/$/, '')
+  const mounts = ({ namespace }: VaultMount) => ({ namespace, path: 'sys/mounts/' })
+  const nameOf = ({ path }: VaultMount) => path.replace(/\/$/, '')
 
   async function setUp(): Promise<void> {
     const config = { max_lease_ttl: duration(intermediateMs) }
@@ -104,7 +104,7 @@ export async function vaultProvider(deps: VaultParts, configuration: CaConfigura
     return textOf(await vault.write(root, 'root/sign-intermediate', body), 'certificate')
   }
 
-  const factsOf = (pem: string) => signer.make('factsOf', `${pem}\n`)
+  const factsOf = (pem: string) => signer.run('factsOf', `${pem}\n`)
 
   async function externalRoot() {
     const certificate = await certificateAt(root)
@@ -126,8 +126,8 @@ export async function vaultProvider(deps: VaultParts, configuration: CaConfigura
 
   /** The path under which a root signs. After a rotation inside Vault, the previous root is no longer the default issuer. */
   async function issuerPath(certificate: string): Promise<string> {
-    const { id } = await signer.make('factsOf', certificate)
-    const isWanted = async (pem: unknown) => !!pem && (await signer.make('factsOf', String(pem))).id === id
+    const { id } = await signer.run('factsOf', certificate)
+    const isWanted = async (pem: unknown) => !!pem && (await signer.run('factsOf', String(pem))).id === id
     if (await isWanted(await certificateAt(root))) return 'root'
     const { keys } = await vault.read(root, 'issuers?list=true')
     for (const issuer of Array.isArray(keys) ? keys : []) {
@@ -145,16 +145,16 @@ export async function vaultProvider(deps: VaultParts, configuration: CaConfigura
   return {
     externalRoot,
     root: async () => (await externalRoot()) ?? createRoot(),
-    signing: async () => {
+    signingCert: async () => {
       const found = await certificateAt(intermediate)
       return found ? `${found}\n` : ''
     },
-    makeSigning: () => renewIntermediate(signedByRoot),
+    generateIntermediate: () => renewIntermediate(signedByRoot),
     async signLeaf(csr) {
       const signed = await vault.write(intermediate, `sign/${ROLE}`, { csr, ttl: duration(leafMs) })
-      return signer.make('factsOf', `${textOf(signed, 'certificate')}\n`)
+      return signer.run('factsOf', `${textOf(signed, 'certificate')}\n`)
     },
-    signAuthority: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
+    signIntermediate: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
     async crossSign(certificate, by) {
       const next = new X509Certificate(certificate)
       if (next.issuer !== next.subject) throw new ConsulError('refused', NOT_SELF_ISSUED)
@@ -165,7 +165,7 @@ export async function vaultProvider(deps: VaultParts, configuration: CaConfigura
       return `${textOf(signed, 'certificate')}\n`
     },
     renew: (_, sign) => renewIntermediate(sign),
-    async forget(next) {
+    async cleanup(next) {
       vault.stop()
       const isUsed = next?.Provider === 'vault' && vaultSettings(next).intermediate.path === intermediate.path
       if (!isUsed) await vault.delete(mounts(intermediate), nameOf(intermediate))

@@ -8,45 +8,45 @@ import type { Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import type { IssuedCert } from '../../model/connect-ca.ts'
 import { msOf } from '../../model/time.ts'
-import type { LeafWish } from '../../serve/backend.ts'
+import type { LeafRequest } from '../../serve/backend.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { AgentCache } from '../cache.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { Leaves } from '../leaves.ts'
-import { keepReading } from '../rpc/keep-reading.ts'
-import type { Certified, Introduction } from './introduce.ts'
+import type { LeafCerts } from '../leaves.ts'
+import { watchBlocking } from '../rpc/keep-reading.ts'
+import type { AgentCertificate, Bootstrap } from './introduce.ts'
 
 /** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
 const LEEWAY_MS: Millis = 10_000
 const BACKOFF_MS: Millis = 1_000
 const BACKOFF_MS_MAX: Millis = 60_000
 
-export interface FollowParts {
-  config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'automatic'>
+export interface RenewalDeps {
+  config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'autoConfig'>
   host: Pick<Host, 'now' | 'date' | 'wake' | 'log'>
-  leaves: Pick<Leaves, 'get' | 'put'>
+  leaves: Pick<LeafCerts, 'get' | 'put'>
   cache: Pick<AgentCache, 'get'>
   tokens: Pick<AgentTokens, 'forAgent' | 'onChange'>
-  introduction: Pick<Introduction, 'again' | 'renewed'>
-  first: Certified
+  bootstrap: Pick<Bootstrap, 'rebootstrap' | 'renewed'>
+  initial: AgentCertificate
   /** The servers known through gossip, as `host:port`. */
   servers(): string[]
 }
 
-export function followCertificate(deps: FollowParts): { stop(): void } {
-  const { config, host, leaves, cache, tokens, introduction, servers } = deps
+export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
+  const { config, host, leaves, cache, tokens, bootstrap, servers } = deps
   const log = host.log.named('auto_config')
   const stopped = new AbortController()
-  let current = deps.first
+  let current = deps.initial
   /** Functions that cancel the pending waits. */
   const waits = new Set<() => void>()
   const cancelWaits = () => {
     for (const end of waits) end()
   }
 
-  async function changed(next: Partial<Certified>): Promise<void> {
+  async function changed(next: Partial<AgentCertificate>): Promise<void> {
     current = { ...current, ...next }
-    await introduction.renewed(current)
+    await bootstrap.renewed(current)
   }
 
   /** Waits until gossip has found a server, which happens soon after startup. */
@@ -54,24 +54,24 @@ export function followCertificate(deps: FollowParts): { stop(): void } {
     while (servers().length === 0 && !stopped.signal.aborted) await sleep(BACKOFF_MS)
   }
 
-  const rootsWatch = keepReading({
+  const rootsWatch = watchBlocking({
     host,
     async read(blocking, signal) {
       await waitForServers()
       const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: config.datacenter, ...blocking }, { signal })
       return reply
     },
-    async tell(roots) {
+    async onReply(roots) {
       // Restoring another cluster's snapshot can change the roots without changing the index.
       if (roots.Index === current.roots.Index && roots.ActiveRootID === current.roots.ActiveRootID) return
       log.debug('roots watch fired - updating CA certificates')
       await changed({ roots })
     },
-    failed: (error) => log.debug('failed to fetch the CA roots', { error: messageOf(error) }),
+    onError: (error) => log.debug('failed to fetch the CA roots', { error: messageOf(error) }),
   })
 
-  const leafRequest = (token: string, index: number): LeafWish => ({
-    ...{ service: '', agent: config.nodeName, names: config.automatic.client!.names },
+  const leafRequest = (token: string, index: number): LeafRequest => ({
+    ...{ service: '', agent: config.nodeName, names: config.autoConfig.client!.names },
     ...{ token, index, waitMs: 0 },
   })
 
@@ -117,7 +117,7 @@ export function followCertificate(deps: FollowParts): { stop(): void } {
   }
 
   async function rebootstrap(): Promise<void> {
-    current = (await introduction.again(servers(), stopped.signal)) ?? current
+    current = (await bootstrap.rebootstrap(servers(), stopped.signal)) ?? current
   }
 
   function sleep(ms: Millis): Promise<void> {

@@ -9,59 +9,59 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { meshIdText } from '../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import type { AutoConfigResponse } from '../../model/auto-config.ts'
 import type { IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { isDiscovery, shownAddress } from '../config/secrets.ts'
+import { isDiscovery, redactAddress } from '../config/secrets.ts'
 import { resolveJoin } from '../gossip/addresses.ts'
-import type { Expiry } from '../tls/expiry.ts'
-import { type FirstMethod, firstCall } from '../tls/first-call.ts'
-import type { AgentTls, GivenPapers } from '../tls/tls.ts'
-import { keep, kept, settingsOf } from './kept.ts'
+import type { ExpiryMonitor } from '../tls/expiry.ts'
+import { type BootstrapMethod, bootstrapCall } from '../tls/first-call.ts'
+import type { AgentTls, AutoTlsMaterial } from '../tls/tls.ts'
+import { loadAutoConfig, persistAutoConfig, settingsOf } from './kept.ts'
 
 /** Initial retry backoff, doubled after each failure. Jitter spreads out the agents of a cluster that was down. */
 const BACKOFF_MS: Millis = 1_000
 const BACKOFF_MS_MAX: Millis = 60_000
 const JITTER = 0.25
 
-export interface IntroduceParts {
+export interface BootstrapDeps {
   config: RuntimeConfig
   host: Pick<Host, 'now' | 'wake' | 'random' | 'dial' | 'lookup' | 'log'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
-  tls: Pick<AgentTls, 'secureFirst' | 'adopt' | 'take'>
+  tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
   tokens: Pick<AgentTokens, 'forAgent'>
-  certifier: Certifier
-  expiry: Pick<Expiry, 'watch'>
+  signer: CertSigner
+  expiry: Pick<ExpiryMonitor, 'watch'>
   /** Reloads the configuration, with these settings at the lowest precedence. */
   reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
 }
 
 /** The certificate that the servers issued, with its key and the CA roots. */
-export interface Certified {
+export interface AgentCertificate {
   issued: IssuedCert
   roots: IndexedCaRoots
 }
 
-export interface Introduction {
+export interface Bootstrap {
   /** The configuration, including the settings from the servers. */
   config: RuntimeConfig
   reread(): RuntimeConfig | Promise<RuntimeConfig>
   /** Undefined if Connect is disabled: the servers then issue no certificate. */
-  certified: Certified | undefined
+  certificate: AgentCertificate | undefined
   /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
-  again(known: readonly string[], signal: AbortSignal): Promise<Certified | undefined>
+  rebootstrap(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate | undefined>
   /** Applies and persists a renewed certificate or new roots. */
-  renewed(certified: Certified): Promise<void>
+  renewed(certified: AgentCertificate): Promise<void>
 }
 
 /** Rejects if `signal` is aborted, or on an error that requires a configuration change. */
-export async function introduce(deps: IntroduceParts, signal: AbortSignal): Promise<Introduction> {
-  const { host, disk, tls, tokens, certifier: signer, expiry } = deps
+export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): Promise<Bootstrap> {
+  const { host, disk, tls, tokens, signer, expiry } = deps
   const log = host.log.named('auto_config')
-  const client = deps.config.automatic.client!
+  const client = deps.config.autoConfig.client!
   let { config } = deps
   /** Set only with `auto_config`. */
   let response: AutoConfigResponse | undefined
@@ -70,7 +70,7 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
     const found: Address[] = []
     for (const server of [...known, ...client.servers]) {
       if (isDiscovery(server)) {
-        log.error('cloud auto-join is not supported for server addresses', { address: shownAddress(server) })
+        log.error('cloud auto-join is not supported for server addresses', { address: redactAddress(server) })
         continue
       }
       const { at = [], problem } = await resolveJoin(host, server, config.ports.server)
@@ -80,7 +80,7 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
     return found
   }
 
-  async function tryServers<M extends FirstMethod>(
+  async function tryServers<M extends BootstrapMethod>(
     method: M,
     args: Args<M>,
     known: readonly string[],
@@ -91,7 +91,7 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
       const addr = joinHostPort(address.host, address.port)
       log.debug(`making ${method} RPC`, { addr })
       try {
-        return await firstCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
+        return await bootstrapCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
       } catch (error) {
         if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
       }
@@ -100,7 +100,7 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
   }
 
   /** @param args called for each attempt */
-  async function callWithRetry<M extends FirstMethod>(
+  async function callWithRetry<M extends BootstrapMethod>(
     method: M,
     args: () => Promise<Args<M>>,
     known: readonly string[],
@@ -138,25 +138,25 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
     // The trust domain is not known yet; the servers fill it in.
     const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
     const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
-    return signer.make('request', {
+    return signer.run('request', {
       names: [...client.names, id],
       ...{ authority: false, keyType: 'ec', keyBits: 256 },
     })
   }
 
-  async function adopt(certified: Certified | undefined, extra: Partial<GivenPapers> = {}): Promise<void> {
-    await tls.adopt({ ...(certified && credentialsOf(certified)), ...extra })
+  async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
+    await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
     if (certified !== undefined) expiry.watch(certified.issued.CertPEM, true)
   }
 
-  async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<Certified> {
+  async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate> {
     const { request: CSR, privateKey } = await makeCsr()
     const { datacenter: Datacenter } = config
     const args = async () => ({ Datacenter, CSR, Token: tokens.forAgent() })
     const signed = await callWithRetry('AutoEncrypt.Sign', args, known, signal)
     const certified = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
     await adopt(certified, {
-      authorities: signed.ManualCARoots ?? [],
+      caPems: signed.ManualCARoots ?? [],
       verifyServerHostname: signed.VerifyServerHostname,
     })
     return certified
@@ -187,38 +187,38 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
 
   const reread = () => deps.reread(response?.Config ? settingsOf(response.Config) : {})
 
-  async function applyResponse(received: AutoConfigResponse): Promise<Certified | undefined> {
+  async function applyResponse(received: AutoConfigResponse): Promise<AgentCertificate | undefined> {
     response = received
     config = await reread()
-    await tls.take(config)
+    await tls.reload(config)
     const { Certificate: issued, CARoots: roots, Config, ExtraCACertificates } = received
     const certified = issued && roots ? { issued, roots } : undefined
     await adopt(certified, {
-      authorities: ExtraCACertificates ?? [],
+      caPems: ExtraCACertificates ?? [],
       verifyServerHostname: Config?.TLS?.VerifyServerHostname ?? false,
     })
-    await keep(disk, received)
+    await persistAutoConfig(disk, received)
     return certified
   }
 
-  async function begin(): Promise<Certified | undefined> {
+  async function begin(): Promise<AgentCertificate | undefined> {
     if (client.by === 'auto_encrypt') {
       const certified = await autoEncrypt([], signal)
       log.info('automatically upgraded to TLS')
       return certified
     }
-    const persisted = await kept(disk)
+    const persisted = await loadAutoConfig(disk)
     if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
     else log.info('read persisted configuration')
     return applyResponse(persisted ?? (await autoConfig([], signal)))
   }
 
-  const certified = await begin()
+  const certificate = await begin()
   return {
     config,
     reread,
-    certified,
-    async again(known, signal) {
+    certificate,
+    async rebootstrap(known, signal) {
       log.warn("agent's client certificate has expired")
       return client.by === 'auto_encrypt' ? autoEncrypt(known, signal) : applyResponse(await autoConfig(known, signal))
     },
@@ -226,12 +226,12 @@ export async function introduce(deps: IntroduceParts, signal: AbortSignal): Prom
       await adopt({ issued, roots })
       if (response === undefined) return
       response = { ...response, Certificate: issued, CARoots: roots }
-      await keep(disk, response)
+      await persistAutoConfig(disk, response)
     },
   }
 }
 
-function credentialsOf({ issued, roots }: Certified): Pick<GivenPapers, 'roots' | 'cert' | 'key'> {
+function credentialsOf({ issued, roots }: AgentCertificate): Pick<AutoTlsMaterial, 'roots' | 'cert' | 'key'> {
   return {
     roots: (roots.Roots ?? []).map(({ RootCert }) => RootCert),
     cert: issued.CertPEM,

@@ -5,7 +5,7 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Disk } from '../../host/host.ts'
-import type { AutoConfigResponse, GivenConfig } from '../../model/auto-config.ts'
+import type { AutoConfigResponse, AutoConfigSettings } from '../../model/auto-config.ts'
 import type { CaRoot, IssuedCert } from '../../model/connect-ca.ts'
 import type { GoTime } from '../../model/time.ts'
 import { timeOf } from '../../model/time.ts'
@@ -39,7 +39,7 @@ function certificateJson({ CreateIndex, ModifyIndex, ...issued }: IssuedCert): o
   }
 }
 
-export async function keep(disk: Pick<Disk, 'writeFile'>, response: AutoConfigResponse): Promise<void> {
+export async function persistAutoConfig(disk: Pick<Disk, 'writeFile'>, response: AutoConfigResponse): Promise<void> {
   const { CARoots, Certificate } = response
   const json = {
     ...response,
@@ -76,7 +76,7 @@ const EMPTY_ROOT = {
 } as const
 
 /** @returns undefined if the file does not exist. @throws Error if it cannot be decoded */
-export async function kept(disk: Pick<Disk, 'readFile'>): Promise<AutoConfigResponse | undefined> {
+export async function loadAutoConfig(disk: Pick<Disk, 'readFile'>): Promise<AutoConfigResponse | undefined> {
   const bytes = await disk.readFile(FILE)
   if (bytes === undefined) return undefined
   try {
@@ -125,7 +125,9 @@ function certificateOf({ RaftIndex, ...issued }: Persisted<IssuedCert>): IssuedC
 }
 
 /** The persisted form omits empty fields. */
-type Sparse<T = GivenConfig> = { [K in keyof T]?: T[K] extends object | null ? Sparse<NonNullable<T[K]>> | null : T[K] }
+type Sparse<T = AutoConfigSettings> = {
+  [K in keyof T]?: T[K] extends object | null ? Sparse<NonNullable<T[K]>> | null : T[K]
+}
 
 /** Translates the response to configuration file keys, omitting empty values. */
 export function settingsOf(config: Sparse): Record<string, unknown> {

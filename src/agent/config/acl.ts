@@ -46,14 +46,14 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
   const ttl = (name: string) => read.duration(`acl.${name}`) / NANOS_PER_MS
   const enabled = read.isEnabled('acl.enabled')
   const readEnum = <T extends string>(key: string, what: string, known: readonly T[]): T => {
-    const text = read.text(key) ?? ''
+    const text = read.string(key) ?? ''
     const found = known.find((each) => each === text)
     if (found === undefined && enabled) {
       problems.push(`Unsupported ${what} ACL policy: ${text}; ${key} must be one of ${known.join(', ')}`)
     }
     return found ?? known[0]!
   }
-  const secret = (kind: string) => read.text(`acl.tokens.${kind}`) ?? ''
+  const secret = (kind: string) => read.string(`acl.tokens.${kind}`) ?? ''
   return {
     enabled,
     defaultPolicy: readEnum('acl.default_policy', 'default', ['allow', 'deny'] as const),

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { file, load, refusal } from './build.testing.ts'
+import { file, load, loadError } from './build.testing.ts'
 
 const audit = (sink: object, enabled = true) => file({ data_dir: '/d', audit: { enabled, sink: { a: sink } } })
 
@@ -53,7 +53,7 @@ suite('config: audit log', () => {
       [{ path: '/x', mode: 'rw' }, /\.mode cannot be "rw": must be octal/],
       [{ path: '/x', rotate_duration: 'daily' }, /\.rotate_duration: invalid duration: "daily"/],
     ] as const) {
-      assert.match(refusal(audit(sink)), reason)
+      assert.match(loadError(audit(sink)), reason)
     }
   })
 })

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
 import { suite, test } from 'node:test'
-import { file, type Given, load, refusal } from './build.testing.ts'
+import { file, load, loadError, type TestInput } from './build.testing.ts'
 import { withCertificates } from './whole-files.testing.ts'
 
 const LOCAL = ['localhost', '127.0.0.1', '::1']
 const key = String(generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'pem' }))
 
 /** A configuration that includes the certificate files it refers to. */
-function secured(value: object): Given {
+function secured(value: object): TestInput {
   const { args = [], files } = file({ data_dir: '/d', ca_file: 'tls/ca.pem', ...value })
   return { args, files: { ...withCertificates('first-steps.hcl'), ...files } }
 }
@@ -23,7 +23,7 @@ suite('config: auto-encrypt and auto-config', () => {
         auto_encrypt: { tls: true, dns_san: ['own.test'], ip_san: ['10.0.0.9', 'x'] },
       }),
     )
-    const { client, signs } = config.automatic
+    const { client, signs } = config.autoConfig
     assert.deepEqual([client?.by, signs], ['auto_encrypt', false])
     assert.deepEqual(client?.servers, ['10.0.0.1', 'a.test', '::5', '::6', 'b.test'])
     assert.deepEqual(
@@ -45,7 +45,7 @@ suite('config: auto-encrypt and auto-config', () => {
     assert.equal(config.datacenter, 'east')
     assert.equal(config.gossip.verifyIncoming, false)
     assert.deepEqual(config.gossip.lan.join.retry, ['10.0.0.2'])
-    assert.equal(config.automatic.client?.introToken, 'y')
+    assert.equal(config.autoConfig.client?.introToken, 'y')
     assert.ok(warnings.some((text) => text.includes('CONSUL_INTRO_TOKEN')))
   })
 
@@ -56,12 +56,12 @@ suite('config: auto-encrypt and auto-config', () => {
       return secured({ server: true, ...tlsFiles, auto_config: { authorization } })
     }
     const good = load(server({ claim_assertions: [`value.x == "\${node}"`], bound_audiences: ['a'] }))
-    assert.equal(good.config.automatic.authorization?.assertions.length, 1)
+    assert.equal(good.config.autoConfig.authorization?.assertions.length, 1)
     assert.match(
-      refusal(server({ claim_assertions: [`value.x == "\${host}"`] })),
+      loadError(server({ claim_assertions: [`value.x == "\${host}"`] })),
       /claim_assertion .* is invalid: .*host/,
     )
-    assert.match(refusal(server({ claim_assertions: ['foo == 1'] })), /claim_assertion "foo == 1" is invalid/)
-    assert.match(refusal(server({ jwks_url: 'https://a.test' })), /has invalid configuration: exactly one of/)
+    assert.match(loadError(server({ claim_assertions: ['foo == 1'] })), /claim_assertion "foo == 1" is invalid/)
+    assert.match(loadError(server({ jwks_url: 'https://a.test' })), /has invalid configuration: exactly one of/)
   })
 })

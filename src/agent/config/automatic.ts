@@ -3,26 +3,26 @@
  * servers, and which clients a server authorizes. Source: agent/config/builder.go (autoConfigVal, validateAutoConfig).
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { filterFault } from '../../core/filter/filter.ts'
+import { filterValidationError } from '../../core/filter/filter.ts'
 import { configOf } from '../../core/login/config.ts'
 import { blankIdentity } from '../../core/login/identity.ts'
-import { fillIn, TemplateFault } from '../../core/login/template.ts'
+import { interpolate, TemplateError } from '../../core/login/template.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
 import { parseIp } from './addresses.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
 
 /** A subject alternative name that a client agent requests in its certificate. */
-export interface AskedName {
+export interface SubjectAltName {
   type: 'dns' | 'ip'
   value: string
 }
 
 /** Settings of a client agent that gets its certificate from the servers. */
-export interface AutomaticClient {
+export interface AutoConfigClient {
   /** `auto_config` also provides configuration. */
   by: 'auto_encrypt' | 'auto_config'
-  names: AskedName[]
+  names: SubjectAltName[]
   /** Server addresses, with optional ports. */
   servers: string[]
   introToken: string
@@ -37,34 +37,34 @@ export interface Authorization {
   assertions: string[]
 }
 
-export interface AutomaticConfig {
+export interface AutoConfigSettings {
   /** Whether this server signs certificates for auto-encrypt clients. */
   signs: boolean
   /** Undefined if this server does not serve auto-config. */
   authorization: Authorization | undefined
   /** Undefined unless this agent gets its certificate from the servers. */
-  client: AutomaticClient | undefined
+  client: AutoConfigClient | undefined
 }
 
-const LOCAL: readonly AskedName[] = [
+const LOCAL: readonly SubjectAltName[] = [
   { type: 'dns', value: 'localhost' },
   { type: 'ip', value: '127.0.0.1' },
   { type: 'ip', value: '::1' },
 ]
 
-export function buildAutomatic(read: Reader, settings: Settings): AutomaticConfig {
+export function buildAutoConfig(read: Reader, settings: Settings): AutoConfigSettings {
   return {
     signs: read.isEnabled('auto_encrypt.allow_tls'),
-    authorization: read.flag('auto_config.authorization.enabled') ? authorization(read, settings) : undefined,
-    client: read.flag('auto_config.enabled')
+    authorization: read.boolean('auto_config.authorization.enabled') ? authorization(read, settings) : undefined,
+    client: read.boolean('auto_config.enabled')
       ? {
           by: 'auto_config',
           names: names(read, 'auto_config.dns_sans', 'auto_config.ip_sans'),
           servers: read.list('auto_config.server_addresses'),
-          introToken: read.text('auto_config.intro_token') ?? '',
-          introTokenFile: read.text('auto_config.intro_token_file') ?? '',
+          introToken: read.string('auto_config.intro_token') ?? '',
+          introTokenFile: read.string('auto_config.intro_token_file') ?? '',
         }
-      : read.flag('auto_encrypt.tls')
+      : read.boolean('auto_encrypt.tls')
         ? {
             by: 'auto_encrypt',
             names: names(read, 'auto_encrypt.dns_san', 'auto_encrypt.ip_san'),
@@ -77,7 +77,7 @@ export function buildAutomatic(read: Reader, settings: Settings): AutomaticConfi
 }
 
 /** Invalid IP addresses are skipped here, and reported as warnings by rules.ts. */
-function names(read: Reader, dns: string, ip: string): AskedName[] {
+function names(read: Reader, dns: string, ip: string): SubjectAltName[] {
   return [
     ...LOCAL,
     ...read.list(dns).map((value) => ({ type: 'dns', value }) as const),
@@ -92,7 +92,7 @@ function withoutPort(address: string): string {
 
 function authorization(read: Reader, settings: Settings): Authorization {
   const at = (key: string) => `auto_config.authorization.static.${key}`
-  const text = (key: string) => read.text(at(key)) ?? ''
+  const text = (key: string) => read.string(at(key)) ?? ''
   const given = (key: string) => settingAt(settings, at(key)) ?? null
   return {
     method: {
@@ -119,12 +119,12 @@ function authorization(read: Reader, settings: Settings): Authorization {
 }
 
 /** Validates the auth method and assertions as far as is possible without a token. */
-export function authorizationFault({ method, assertions }: Authorization): string | undefined {
+export function authorizationError({ method, assertions }: Authorization): string | undefined {
   const config = configOf(method)
   if (typeof config === 'string') return `auto_config.authorization.static has invalid configuration: ${config}`
   const { selectable } = blankIdentity(config)
   for (const assertion of assertions) {
-    const error = assertionError(assertion, (filled) => filterFault(filled, selectable))
+    const error = assertionError(assertion, (filled) => filterValidationError(filled, selectable))
     if (error === undefined) continue
     return `auto_config.authorization.static.claim_assertion ${quoteGo(assertion)} is invalid: ${error}`
   }
@@ -133,9 +133,9 @@ export function authorizationFault({ method, assertions }: Authorization): strin
 
 function assertionError(assertion: string, validate: (filled: string) => string | undefined): string | undefined {
   try {
-    return validate(fillIn(assertion, { node: 'fake', segment: 'fake', partition: 'fake' }))
+    return validate(interpolate(assertion, { node: 'fake', segment: 'fake', partition: 'fake' }))
   } catch (error) {
-    if (error instanceof TemplateFault) return error.message
+    if (error instanceof TemplateError) return error.message
     throw error
   }
 }

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { Interface } from './addresses.ts'
-import { diskOf, ETH0, file, LOOPBACK, load, refusal } from './build.testing.ts'
+import { diskOf, ETH0, file, LOOPBACK, load, loadError } from './build.testing.ts'
 import type { Settings } from './decode.ts'
 import { AGENT_FLAGS } from './flags.ts'
 import { CONFIG_SHAPE } from './keys.ts'
@@ -346,7 +346,7 @@ suite('config: HCL', () => {
     const text = fc.array(fc.oneof(line, block), { maxLength: 5 }).map((parts) => parts.join('\n'))
     fc.assert(
       fc.property(text, (written) => {
-        assert.equal(typeof refusal({ args: ['-dev', '-config-file=f.hcl'], files: { 'f.hcl': written } }), 'string')
+        assert.equal(typeof loadError({ args: ['-dev', '-config-file=f.hcl'], files: { 'f.hcl': written } }), 'string')
       }),
       { numRuns: 500 },
     )

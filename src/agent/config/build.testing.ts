@@ -7,7 +7,7 @@ import type { ConfigDisk } from './files.ts'
 export const LOOPBACK: Interface = { name: 'lo', address: '127.0.0.1', family: 4, internal: true }
 export const ETH0: Interface = { name: 'eth0', address: '10.1.2.3', family: 4, internal: false }
 
-export interface Given {
+export interface TestInput {
   args?: string[]
   files?: Record<string, string>
   interfaces?: Interface[]
@@ -35,12 +35,18 @@ export function diskOf(files: Record<string, string>): ConfigDisk {
   }
 }
 
-export function load({ args = [], files = {}, interfaces = [LOOPBACK, ETH0], hostname = 'host', ...overrides }: Given) {
+export function load({
+  args = [],
+  files = {},
+  interfaces = [LOOPBACK, ETH0],
+  hostname = 'host',
+  ...overrides
+}: TestInput) {
   return loadConfig({ ...overrides, args, hostname, interfaces, disk: diskOf(files) })
 }
 
 /** Returns the error message without source positions, which are tested separately. */
-export function refusal(given: Given): string {
+export function loadError(given: TestInput): string {
   try {
     load(given)
   } catch (problem) {
@@ -50,7 +56,7 @@ export function refusal(given: Given): string {
   return 'taken'
 }
 
-export const file = (value: unknown): Given => ({
+export const file = (value: unknown): TestInput => ({
   args: ['-config-file=f.json'],
   files: { 'f.json': JSON.stringify(value) },
 })

@@ -9,7 +9,7 @@ import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import { buildAcl } from './acl.ts'
 import { type AddressReader, type Interface, makeAddressReader } from './addresses.ts'
 import { buildAudit } from './audit.ts'
-import { buildAutomatic } from './automatic.ts'
+import { buildAutoConfig } from './automatic.ts'
 import { bootstrapEntries } from './bootstrap-entries.ts'
 import { clusterAddresses } from './cluster-addresses.ts'
 import { buildConnect } from './connect.ts'
@@ -78,12 +78,12 @@ function buildConfig(
   const server = read.isEnabled('server')
   const ports = buildPorts(read, server, problems)
   const cluster = clusterAddresses(read, reader, sources.interfaces, problems)
-  const multiplier = read.whole('performance.raft_multiplier')
+  const multiplier = read.integer('performance.raft_multiplier')
   if (multiplier < 1 || multiplier > 10) {
     throw new ConfigError(`performance.raft_multiplier cannot be ${multiplier}. Must be between 1 and 10`)
   }
   let bootstrap = read.isEnabled('bootstrap')
-  let bootstrapExpect = read.whole('bootstrap_expect')
+  let bootstrapExpect = read.integer('bootstrap_expect')
   if (bootstrapExpect === 1) {
     bootstrap = true
     bootstrapExpect = 0
@@ -96,30 +96,30 @@ function buildConfig(
   problems.push(...tlsProblems(settings))
   const entries = bootstrapEntries(settings)
   if (typeof entries === 'string') throw new ConfigError(entries)
-  const clientAddrs = reader.ips('client_addr', read.text('client_addr'))
+  const clientAddrs = reader.ips('client_addr', read.string('client_addr'))
   const listenerAddrs = (name: string) => listenerAddresses(`addresses.${name}`, read, reader, clientAddrs)
   const ms = (key: string) => read.duration(key) / NANOS_PER_MS
-  const nodeName = (read.text('node_name') || sources.hostname).trim()
-  const datacenter = (read.text('datacenter') ?? '').toLowerCase()
+  const nodeName = (read.string('node_name') || sources.hostname).trim()
+  const datacenter = (read.string('datacenter') ?? '').toLowerCase()
   const handshakeMs = ms('limits.https_handshake_timeout')
   return {
-    said: settings,
+    settings,
     dev,
     server,
     bootstrap,
     bootstrapExpect,
     nodeName,
-    nodeId: (read.text('node_id') ?? '').toLowerCase(),
+    nodeId: (read.string('node_id') ?? '').toLowerCase(),
     disableRemoteExec: read.isEnabled('disable_remote_exec'),
     disableHostNodeId: read.isEnabled('disable_host_node_id'),
     nodeMeta: read.map('node_meta'),
     datacenter,
-    dataDir: dev ? '' : (read.text('data_dir') ?? ''),
+    dataDir: dev ? '' : (read.string('data_dir') ?? ''),
     encryption: {
-      keyFile: read.text('proconsul.encryption.key_file') ?? '',
+      keyFile: read.string('proconsul.encryption.key_file') ?? '',
       enabled: read.isEnabled('proconsul.encryption.enabled'),
     },
-    memoryLimitMb: read.whole('proconsul.memory_limit_mb'),
+    memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
     ...cluster,
     clientAddrs,
     addresses: {
@@ -135,51 +135,51 @@ function buildConfig(
       {
         ...read,
         duration: (key) => (settingAt(settings, key) === undefined ? 0 : read.duration(key)),
-        ip: (key) => reader.ip(key, read.text(key)),
+        ip: (key) => reader.ip(key, read.string(key)),
       },
       cluster.bindAddr,
       dev,
     ),
-    logLevel: readLevel(read.text('log_level') ?? ''),
+    logLevel: readLevel(read.string('log_level') ?? ''),
     logJson: read.isEnabled('log_json'),
     logFile: {
-      path: read.text('log_file') ?? '',
-      rotateBytes: read.whole('log_rotate_bytes'),
+      path: read.string('log_file') ?? '',
+      rotateBytes: read.integer('log_rotate_bytes'),
       rotateMs: ms('log_rotate_duration'),
-      maxFiles: read.whole('log_rotate_max_files'),
+      maxFiles: read.integer('log_rotate_max_files'),
     },
-    syslogFacility: read.flag('enable_syslog') ? (read.text('syslog_facility') ?? '') : undefined,
+    syslogFacility: read.boolean('enable_syslog') ? (read.string('syslog_facility') ?? '') : undefined,
     raftMultiplier: multiplier,
     raftProtocol: settingAt(settings, 'raft_protocol') === 2 ? 2 : 3,
-    raftSnapshotThreshold: unlimitedBelowZero(read.whole('raft_snapshot_threshold')),
+    raftSnapshotThreshold: unlimitedBelowZero(read.integer('raft_snapshot_threshold')),
     raftSnapshotInterval: ms('raft_snapshot_interval'),
-    raftTrailingLogs: unlimitedBelowZero(read.whole('raft_trailing_logs')),
+    raftTrailingLogs: unlimitedBelowZero(read.integer('raft_trailing_logs')),
     autopilot: {
       CleanupDeadServers: read.isEnabled('autopilot.cleanup_dead_servers'),
       LastContactThreshold: read.duration('autopilot.last_contact_threshold'),
-      MaxTrailingLogs: read.whole('autopilot.max_trailing_logs'),
-      MinQuorum: read.whole('autopilot.min_quorum'),
+      MaxTrailingLogs: read.integer('autopilot.max_trailing_logs'),
+      MinQuorum: read.integer('autopilot.min_quorum'),
       ServerStabilizationTime: read.duration('autopilot.server_stabilization_time'),
-      RedundancyZoneTag: read.text('autopilot.redundancy_zone_tag') ?? '',
+      RedundancyZoneTag: read.string('autopilot.redundancy_zone_tag') ?? '',
       DisableUpgradeMigration: read.isEnabled('autopilot.disable_upgrade_migration'),
-      UpgradeVersionTag: read.text('autopilot.upgrade_version_tag') ?? '',
+      UpgradeVersionTag: read.string('autopilot.upgrade_version_tag') ?? '',
     },
-    kvMaxValueSize: read.whole('limits.kv_max_value_size'),
-    txnMaxReqLen: read.whole('limits.txn_max_req_len'),
-    httpMaxConnsPerClient: read.whole('limits.http_max_conns_per_client'),
-    rpcRate: readRate(read.whole('limits.rpc_rate')),
-    rpcMaxBurst: read.whole('limits.rpc_max_burst'),
+    kvMaxValueSize: read.integer('limits.kv_max_value_size'),
+    txnMaxReqLen: read.integer('limits.txn_max_req_len'),
+    httpMaxConnsPerClient: read.integer('limits.http_max_conns_per_client'),
+    rpcRate: readRate(read.integer('limits.rpc_rate')),
+    rpcMaxBurst: read.integer('limits.rpc_max_burst'),
     requestLimits: readRequestLimits(read, problems),
-    rpcMaxConnsPerClient: read.whole('limits.rpc_max_conns_per_client'),
+    rpcMaxConnsPerClient: read.integer('limits.rpc_max_conns_per_client'),
     rpcHandshakeTimeout: ms('limits.rpc_handshake_timeout'),
     rpcClientTimeout: ms('limits.rpc_client_timeout'),
-    streaming: read.flag('rpc.enable_streaming') ?? server,
+    streaming: read.boolean('rpc.enable_streaming') ?? server,
     streamingBackend: read.isEnabled('use_streaming_backend'),
     serverRejoinAgeMax: atLeast('server_rejoin_age_max', REJOIN_AGE_MIN, read, problems) / NANOS_PER_MS,
     autoReload: read.isEnabled('auto_reload_config'),
     sessionTtlMin: read.duration('session_ttl_min'),
-    leaveOnTerminate: read.flag('leave_on_terminate') ?? !server,
-    skipLeaveOnInterrupt: read.flag('skip_leave_on_interrupt') ?? server,
+    leaveOnTerminate: read.boolean('leave_on_terminate') ?? !server,
+    skipLeaveOnInterrupt: read.boolean('skip_leave_on_interrupt') ?? server,
     defaultQueryTime: read.duration('default_query_time'),
     maxQueryTime: read.duration('max_query_time'),
     httpResponseHeaders: read.map('http_config.response_headers'),
@@ -190,24 +190,24 @@ function buildConfig(
       useCache: read.isEnabled('http_config.use_cache'),
       printableOnly: !read.isEnabled('disable_http_unprintable_char_filter'),
       debug: read.isEnabled('enable_debug'),
-      maxHeaderBytes: read.whole('http_config.max_header_bytes') || MAX_HEADER_BYTES,
+      maxHeaderBytes: read.integer('http_config.max_header_bytes') || MAX_HEADER_BYTES,
       socket: {
-        user: read.text('unix_sockets.user') ?? '',
-        group: read.text('unix_sockets.group') ?? '',
-        mode: read.text('unix_sockets.mode') ?? '',
+        user: read.string('unix_sockets.user') ?? '',
+        group: read.string('unix_sockets.group') ?? '',
+        mode: read.string('unix_sockets.mode') ?? '',
       },
     },
     ui: buildUi(read, settings),
     translateWanAddrs: read.isEnabled('translate_wan_addrs'),
-    pidFile: read.text('pid_file') ?? '',
+    pidFile: read.string('pid_file') ?? '',
     enableScriptChecks: read.isEnabled('enable_script_checks'),
-    enableLocalScriptChecks: read.flag('enable_local_script_checks') ?? read.isEnabled('enable_script_checks'),
+    enableLocalScriptChecks: read.boolean('enable_local_script_checks') ?? read.isEnabled('enable_script_checks'),
     sidecarPorts: ranges.sidecar,
-    primaryDatacenter: (read.text('primary_datacenter') || read.text('datacenter') || '').toLowerCase(),
+    primaryDatacenter: (read.string('primary_datacenter') || read.string('datacenter') || '').toLowerCase(),
     bootstrapEntries: entries,
     acl: buildAcl(read, problems),
     audit: buildAudit(settings, problems, warnings),
-    automatic: buildAutomatic(read, settings),
+    autoConfig: buildAutoConfig(read, settings),
     connect: buildConnect(settings, read, problems),
     tls: buildTls({
       ...{ settings, read, disk: sources.disk, nodeName, server, handshakeMs, warnings },
@@ -217,7 +217,7 @@ function buildConfig(
     centralConfig: read.isEnabled('enable_central_service_config'),
     watches: (settings.watches ?? []) as Settings[],
     ...definitions,
-    checkOutputMaxSize: read.whole('check_output_max_size'),
+    checkOutputMaxSize: read.integer('check_output_max_size'),
     checkUpdateInterval: ms('check_update_interval'),
     telemetry: buildTelemetry(read, warnings),
     discardCheckOutput: read.isEnabled('discard_check_output'),
@@ -258,7 +258,7 @@ function atLeast(key: string, min: Nanos, read: Reader, problems: string[]): Nan
 const LIMIT_MODES = ['disabled', 'permissive', 'enforcing'] as const
 
 function readRequestLimits(read: Reader, problems: string[]): RequestLimits {
-  const text = read.text('limits.request_limits.mode') || 'disabled'
+  const text = read.string('limits.request_limits.mode') || 'disabled'
   const mode = LIMIT_MODES.find((known) => known === text)
   if (mode === undefined) {
     const known = LIMIT_MODES.join(', ')
@@ -266,13 +266,13 @@ function readRequestLimits(read: Reader, problems: string[]): RequestLimits {
   }
   return {
     mode: mode ?? 'disabled',
-    readRate: readRate(read.whole('limits.request_limits.read_rate')),
-    writeRate: readRate(read.whole('limits.request_limits.write_rate')),
+    readRate: readRate(read.integer('limits.request_limits.read_rate')),
+    writeRate: readRate(read.integer('limits.request_limits.write_rate')),
   }
 }
 
 function listenerAddresses(key: string, read: Reader, reader: AddressReader, clientAddrs: string[]): string[] {
-  const own = reader.all(key, read.text(key))
+  const own = reader.all(key, read.string(key))
   if (own.length === 0) return clientAddrs
   const ips: string[] = []
   for (const address of own) {

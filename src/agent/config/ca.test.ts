@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { caFault } from './ca.ts'
+import { validateCaConfig } from './ca.ts'
 
 test('CA settings that no provider could work with are rejected', () => {
   const vault = { Token: 't', RootPKIPath: 'r', IntermediatePKIPath: 'i' }
@@ -23,7 +23,7 @@ test('CA settings that no provider could work with are rejected', () => {
     ['aws-pca', { LeafCertTTL: '2h' }, /less than 24h/],
     ['aws-pca', { PrivateKeyBits: 521 }, /one of 256 for ec/],
   ] as const) {
-    const found = caFault(provider, { caConfig })
+    const found = validateCaConfig(provider, { caConfig })
     if (expected === undefined) assert.equal(found, undefined, JSON.stringify(caConfig))
     else assert.match(found ?? '', expected)
   }

@@ -16,7 +16,7 @@ const AWS_KEY_BITS: Record<string, readonly number[]> = { ec: [256], rsa: [2048,
  * @param provider as configured; nothing is validated if it is unset
  * @returns an error message, or undefined
  */
-export function caFault(provider: string, { caConfig }: Pick<ConnectConfig, 'caConfig'>): string | undefined {
+export function validateCaConfig(provider: string, { caConfig }: Pick<ConnectConfig, 'caConfig'>): string | undefined {
   const has = (name: string) => caConfig[name] !== undefined && caConfig[name] !== ''
   if (provider === 'consul') {
     if (has('RootCert') && !has('PrivateKey')) return 'connect.ca_config: root_cert requires private_key'

@@ -2,22 +2,16 @@
 import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { before, suite, test } from 'node:test'
-import {
-  type Authority,
-  makeAuthority,
-  type Pair,
-  selfSigned,
-  serverNames,
-} from '../../../test/support/certificates.ts'
+import { makeTestCa, type Pair, selfSigned, serverNames, type TestCa } from '../../../test/support/certificates.ts'
 import { diskOf } from './build.testing.ts'
 import { loadConfig } from './build.ts'
 import type { ConfigDisk } from './files.ts'
 
 suite('config: certificates', () => {
-  let authority: Authority
+  let authority: TestCa
   let server: Pair
   before(async () => {
-    authority = await makeAuthority()
+    authority = await makeTestCa()
     server = await authority.issue(serverNames())
   })
 
@@ -41,7 +35,7 @@ suite('config: certificates', () => {
   test('valid files load without warnings, and are watched', () => {
     const { config, paths: watched, text } = outcome(good())
     assert.equal(text, '')
-    const { ca, cert, key } = config!.tls.internalRpc.terms
+    const { ca, cert, key } = config!.tls.internalRpc.options
     assert.deepEqual([ca, cert], [[authority.cert], server.cert])
     assert.match(key, /PRIVATE KEY/)
     assert.deepEqual(watched, ['ca.pem', 'cert.pem', 'key.pem'])
@@ -53,7 +47,7 @@ suite('config: certificates', () => {
     )
     const { config, text } = outcome(windows)
     assert.equal(text, '')
-    assert.equal(config!.tls.https.terms.cert, server.cert)
+    assert.equal(config!.tls.https.options.cert, server.cert)
   })
 
   test('unusable files are rejected with their name and the cause', async () => {
@@ -101,7 +95,7 @@ suite('config: certificates', () => {
     const expired = await authority.issue({ ...serverNames(), fromDays: -9, untilDays: -2 })
     const early = await authority.issue({ ...serverNames(), fromDays: 2 })
     const alone = await selfSigned(serverNames())
-    const old = await makeAuthority('old', { fromDays: -9, untilDays: -2 })
+    const old = await makeTestCa('old', { fromDays: -9, untilDays: -2 })
     const first = await authority.intermediate('first')
     const second = await first.intermediate('second')
     const deep = await second.issue(serverNames())
@@ -132,11 +126,11 @@ suite('config: certificates', () => {
   })
 
   test('ca_path loads a directory recursively', async () => {
-    const second = await makeAuthority('second')
+    const second = await makeTestCa('second')
     const files = { 'cas/a.pem': authority.cert, 'cas/more/b.pem': second.cert }
     const { config, text } = outcome(files, { defaults: { ca_path: 'cas' } })
     assert.equal(text, '')
-    assert.deepEqual(config!.tls.internalRpc.terms.ca, [authority.cert, second.cert])
+    assert.deepEqual(config!.tls.internalRpc.options.ca, [authority.cert, second.cert])
     assert.equal(outcome({}, { defaults: { ca_path: 'cas' } }).text, '* cas: no such directory')
   })
 
@@ -163,14 +157,14 @@ suite('config: certificates', () => {
       internal_rpc: { verify_server_hostname: true },
     }
     const { internalRpc, https } = outcome(good(), tls).config!.tls
-    assert.equal(internalRpc.terms.minVersion, 'TLSv1.1')
-    assert.deepEqual(internalRpc.terms.ciphers, [AES])
+    assert.equal(internalRpc.options.minVersion, 'TLSv1.1')
+    assert.deepEqual(internalRpc.options.ciphers, [AES])
     assert.deepEqual(
       [internalRpc.verifyIncoming, internalRpc.verifyOutgoing, internalRpc.advertised],
       [false, true, true],
     )
-    assert.equal(https.terms.minVersion, 'TLSv1.3')
-    assert.deepEqual(https.terms.ciphers, [])
+    assert.equal(https.options.minVersion, 'TLSv1.3')
+    assert.deepEqual(https.options.ciphers, [])
     assert.equal(https.verifyIncoming, true)
   })
 })

@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
-import { pairFault } from '../../host/tls/tls-fault.ts'
+import { opensslKeyPairError } from '../../host/tls/tls-fault.ts'
 import { hostnameError } from '../../host/x509/names.ts'
 import { parseCertificate } from '../../host/x509/parse.ts'
 import { makeTrustStore } from '../../host/x509/trust-store.ts'
@@ -18,22 +18,22 @@ export interface CertificateFiles {
   keyFile: string
 }
 
-export interface Papers {
+export interface LoadedCertificates {
   ca: string[]
   cert: string
   key: string
   /** At least one file could not be used. */
-  faulty: boolean
+  hasErrors: boolean
 }
 
 export interface CertificateReader {
   /** Each error is reported once, however many settings name the file. */
-  read(files: CertificateFiles): Papers
+  read(files: CertificateFiles): LoadedCertificates
   /** The paths that were read. */
   paths(): string[]
 }
 
-export interface CertificateReaderParts {
+export interface CertificateReaderDeps {
   disk: ConfigDisk
   problems: string[]
   warnings: string[]
@@ -47,7 +47,7 @@ class FileError extends Error {
 const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 const KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----[\s\S]*?-----END \1-----/
 
-export function makeCertificateReader({ disk, problems, warnings }: CertificateReaderParts): CertificateReader {
+export function makeCertificateReader({ disk, problems, warnings }: CertificateReaderDeps): CertificateReader {
   const paths = new Set<string>()
   const caCache = new Map<string, X509Certificate[] | undefined>()
   const pairs = new Map<string, { chain: X509Certificate[]; key: string } | undefined>()
@@ -125,7 +125,7 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
         `the certificate for the key must come first, before its issuers, but is number ${leafIndex + 1}`,
       )
     }
-    const opensslError = pairFault(String(chain[0]), pem)
+    const opensslError = opensslKeyPairError(String(chain[0]), pem)
     if (opensslError !== undefined) return fail(certFile, `cannot be used for TLS: ${opensslError}`)
     warnIfNotValidNow(certFile, chain[0]!, 'the certificate')
     return { chain, key: pem }
@@ -176,7 +176,7 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
         ca: [...new Set(ca?.map(String))],
         cert: pair?.chain.map(String).join('') ?? '',
         key: pair?.key ?? '',
-        faulty: ca === undefined || (hasPair && pair === undefined),
+        hasErrors: ca === undefined || (hasPair && pair === undefined),
       }
     },
     paths: () => [...paths],
@@ -199,7 +199,7 @@ function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | u
 }
 
 /** Whether the certificate is valid for the name. @param cert PEM; only its first certificate is checked */
-export function isFor(cert: string, name: string): boolean {
+export function isValidFor(cert: string, name: string): boolean {
   try {
     return hostnameError(parseCertificate(new X509Certificate(cert).raw), name) === undefined
   } catch {

@@ -14,7 +14,7 @@ export function clusterAddresses(
   problems: string[],
 ): ClusterAddresses {
   const before = problems.length
-  const binds = reader.all('bind_addr', read.text('bind_addr'))
+  const binds = reader.all('bind_addr', read.string('bind_addr'))
   if (problems.length > before) throw new ConfigError(listProblems(problems.slice(before)))
   const bind = binds[0]
   if (bind === undefined) throw new ConfigError('bind_addr cannot be empty')
@@ -22,18 +22,18 @@ export function clusterAddresses(
     throw new ConfigError("bind_addr cannot contain multiple addresses. Use 'addresses.{dns,http,https}' instead.")
   }
   if (bind.kind === 'unix') throw new ConfigError('bind_addr cannot be a unix socket')
-  if (isAnyAddress(read.text('advertise_addr'))) throw new ConfigError(ANY_ADVERTISED)
-  if (isAnyAddress(read.text('advertise_addr_wan'))) throw new ConfigError(ANY_ADVERTISED_WAN)
+  if (isAnyAddress(read.string('advertise_addr'))) throw new ConfigError(ANY_ADVERTISED)
+  if (isAnyAddress(read.string('advertise_addr_wan'))) throw new ConfigError(ANY_ADVERTISED_WAN)
 
-  const advertised = reader.ip('advertise_addr', read.text('advertise_addr')) ?? bind.ip
+  const advertised = reader.ip('advertise_addr', read.string('advertise_addr')) ?? bind.ip
   const lan = isAnyAddress(advertised) ? detectAddress(advertised, interfaces) : advertised
-  const wan = reader.ip('advertise_addr_wan', read.text('advertise_addr_wan')) ?? lan
+  const wan = reader.ip('advertise_addr_wan', read.string('advertise_addr_wan')) ?? lan
   const tagged = read.map('tagged_addresses')
   const tagFamilies = (pool: 'lan' | 'wan', key: string, address: string) => {
     tagged[pool] = address
     for (const family of ['ipv4', 'ipv6'] as const) {
       const sameFamily = isIpv6(address) === (family === 'ipv6') ? address : undefined
-      const configured = reader.ip(`${key}_${family}`, read.text(`${key}_${family}`))
+      const configured = reader.ip(`${key}_${family}`, read.string(`${key}_${family}`))
       if (configured !== undefined && isIpv6(configured) !== (family === 'ipv6')) {
         throw new ConfigError(`${key}_${family} must be an ${family} address`)
       }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { file, load, one, refusal } from './build.testing.ts'
+import { file, load, loadError, one } from './build.testing.ts'
 
 test('connect is enabled unless a file disables it', () => {
   const off = load(file({ data_dir: '/d', connect: { enabled: false } }))
@@ -65,6 +65,6 @@ test('CA settings get their API names, however a file spells them', () => {
 
 test('a cluster ID that is not a UUID is rejected', () => {
   const withClusterId = (cluster_id: unknown) => file({ data_dir: '/d', connect: { ca_config: { cluster_id } } })
-  assert.equal(refusal(withClusterId('x')), one('connect.ca_config: cluster_id must be a UUID'))
-  assert.equal(refusal(withClusterId(1)), one('connect.ca_config: cluster_id must be a string'))
+  assert.equal(loadError(withClusterId('x')), one('connect.ca_config: cluster_id must be a UUID'))
+  assert.equal(loadError(withClusterId(1)), one('connect.ca_config: cluster_id must be a string'))
 })

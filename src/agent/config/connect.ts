@@ -4,7 +4,7 @@
  * runtime.go (ConnectCAConfiguration).
  */
 import { isAbsolute } from 'node:path'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import { type Setting, type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
 
@@ -41,7 +41,7 @@ export function buildConnect(settings: Settings, read: Reader, problems: string[
   const caConfig = apiNames((block.ca_config ?? {}) as Settings)
   const clusterId = caConfig.cluster_id ?? ''
   if (typeof clusterId !== 'string') problems.push('connect.ca_config: cluster_id must be a string')
-  else if (clusterId !== '' && uuidFault(clusterId) !== undefined) {
+  else if (clusterId !== '' && uuidError(clusterId) !== undefined) {
     problems.push('connect.ca_config: cluster_id must be a UUID')
   }
   const vaultCredentialDirs = read.list('proconsul.vault_credential_dirs')

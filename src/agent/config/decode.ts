@@ -4,7 +4,7 @@
  * unwraps single-element lists and treats null as unset; existing files rely on that.
  */
 import { quoteGo } from '../../base/go-flags.ts'
-import { HclBlocks, placeOf } from '../../base/hcl/hcl.ts'
+import { HclBlocks, positionOf } from '../../base/hcl/hcl.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { CONFIG_SHAPE } from './keys.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'
@@ -22,7 +22,7 @@ export type Setting = string | number | boolean | Setting[] | Settings
 export interface Decoded {
   settings: Settings
   /** The dotted keys that the source sets; a list or map counts as one key. */
-  given: string[]
+  setKeys: string[]
   warnings: string[]
 }
 
@@ -33,7 +33,7 @@ export interface Decoded {
  */
 export function decodeSettings(source: string, raw: unknown): Decoded {
   const state: DecodeState = { typeErrors: [], unknown: [], given: [], warnings: [] }
-  if (raw === null) return { settings: {}, given: [], warnings: [] }
+  if (raw === null) return { settings: {}, setKeys: [], warnings: [] }
   if (!isObject(raw)) {
     throw new ConfigError(
       `failed to parse ${source}: json: cannot unmarshal ${jsonName(raw)} into Go value of type map[string]interface {}`,
@@ -51,7 +51,7 @@ export function decodeSettings(source: string, raw: unknown): Decoded {
   }
   gatherSingle(settings, 'check', 'checks')
   gatherSingle(settings, 'service', 'services')
-  return { settings, given: state.given, warnings: state.warnings }
+  return { settings, setKeys: state.given, warnings: state.warnings }
 }
 
 /**
@@ -132,7 +132,7 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
 /** A hint for a repeated block that may appear only once: its position, and the list syntax to use instead. */
 function secondBlock(raw: unknown, path: string): string {
   const second = raw instanceof HclBlocks ? raw[1] : undefined
-  const position = second === undefined ? undefined : placeOf(second)
+  const position = second === undefined ? undefined : positionOf(second)
   if (position === undefined) return ''
   const list = path === 'service' || path === 'check' ? `; for several, use a list: ${path}s = [{ … }, { … }]` : ''
   return ` (repeated at ${position.line}:${position.column}${list})`

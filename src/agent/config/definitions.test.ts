@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CheckRun, checkType, NO_RUN } from '../../model/check-run.ts'
-import { runFault } from '../../model/registration-rules.ts'
+import { checkRunError } from '../../model/registration-rules.ts'
 import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/decode/definitions.ts'
 import { decodeJson } from '../../wire/json/decode.ts'
 import { load } from './build.testing.ts'
@@ -82,14 +82,14 @@ test('every kind of check decodes the same from every source', () => {
     )!.checks
     assert.deepEqual({ ...ofService!.run, DisableRedirects: expected.DisableRedirects }, expected, kind)
     assert.equal(checkType(expected), kind)
-    assert.equal(runFault(expected), undefined)
+    assert.equal(checkRunError(expected), undefined)
     assert.match(
-      runFault({ ...expected, Interval: 0 }) ?? '',
+      checkRunError({ ...expected, Interval: 0 }) ?? '',
       /^Interval must be > 0 for Script, HTTP, H2PING, TCP, UDP/,
     )
   }
   assert.equal(
-    runFault({ ...NO_RUN, TCP: 'a:1', Interval: 1, FailuresBeforeWarning: 2, FailuresBeforeCritical: 1 }),
+    checkRunError({ ...NO_RUN, TCP: 'a:1', Interval: 1, FailuresBeforeWarning: 2, FailuresBeforeCritical: 1 }),
     "FailuresBeforeWarning can't be higher than FailuresBeforeCritical",
   )
 })

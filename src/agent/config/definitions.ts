@@ -8,7 +8,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { ConnectProxyConfig, NodeService, ServiceKind, Upstream } from '../../model/catalog.ts'
 import { checkRun } from '../../model/check-run.ts'
 import { connectProxyConfig, upstream } from '../../model/proxy.ts'
-import { metaFault, weightsFault } from '../../model/registration-rules.ts'
+import { serviceMetaError, weightsError } from '../../model/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
 import type { Setting, Settings } from './decode.ts'
@@ -61,11 +61,11 @@ function buildService(block: Settings, problems: string[]): ServiceDefinition {
   const checks = [...listOf(block.checks), ...(block.check === undefined ? [] : [block.check as Settings])]
   const built = checks.map((check) => buildCheck(check, problems))
   const Meta = (block.meta as Record<string, string> | undefined) ?? null
-  const badMeta = metaFault({ Kind, Meta })
+  const badMeta = serviceMetaError({ Kind, Meta })
   if (badMeta !== undefined) problems.push(`invalid meta for service ${Service}: ${badMeta}`)
   const weights = { passing: 1, warning: 1, ...(block.weights as Settings | undefined) }
   const Weights = { Passing: integer(weights.passing), Warning: integer(weights.warning) }
-  const badWeights = weightsFault(Weights)
+  const badWeights = weightsError(Weights)
   if (badWeights !== undefined) {
     problems.push(`Invalid weight definition for service ${Service}: ${badWeights}`)
   }

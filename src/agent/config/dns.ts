@@ -13,8 +13,8 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
   const seconds = (nanos: Nanos) => Math.floor(nanos / NANOS_PER_SECOND)
   const serviceTtls = settingAt(settings, 'dns_config.service_ttl') as Record<string, string> | undefined
   return {
-    domain: canonicalDomain(read.text('domain') ?? ''),
-    altDomain: canonicalDomain(read.text('alt_domain') ?? ''),
+    domain: canonicalDomain(read.string('domain') ?? ''),
+    altDomain: canonicalDomain(read.string('alt_domain') ?? ''),
     nodeTtlSeconds: seconds(read.duration('dns_config.node_ttl')),
     serviceTtlSeconds: Object.fromEntries(
       Object.entries(serviceTtls ?? {}).map(([name, text]) => [
@@ -23,19 +23,19 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
       ]),
     ),
     onlyPassing: read.isEnabled('dns_config.only_passing'),
-    aRecordLimit: read.whole('dns_config.a_record_limit'),
-    udpAnswerLimit: read.whole('dns_config.udp_answer_limit'),
+    aRecordLimit: read.integer('dns_config.a_record_limit'),
+    udpAnswerLimit: read.integer('dns_config.udp_answer_limit'),
     enableTruncate: read.isEnabled('dns_config.enable_truncate'),
     disableCompression: read.isEnabled('dns_config.disable_compression'),
     soa: {
-      refresh: read.whole('dns_config.soa.refresh'),
-      retry: read.whole('dns_config.soa.retry'),
-      expire: read.whole('dns_config.soa.expire'),
-      minttl: read.whole('dns_config.soa.min_ttl'),
+      refresh: read.integer('dns_config.soa.refresh'),
+      retry: read.integer('dns_config.soa.retry'),
+      expire: read.integer('dns_config.soa.expire'),
+      minttl: read.integer('dns_config.soa.min_ttl'),
     },
     nodeMetaTxt: read.isEnabled('dns_config.enable_additional_node_meta_txt'),
     recursorTimeout:
-      readDuration('recursor_timeout', read.text('dns_config.recursor_timeout') ?? '', problems) / NANOS_PER_MS,
+      readDuration('recursor_timeout', read.string('dns_config.recursor_timeout') ?? '', problems) / NANOS_PER_MS,
     allowStale: read.isEnabled('dns_config.allow_stale'),
     maxStale: read.duration('dns_config.max_stale') / NANOS_PER_MS,
     useCache: read.isEnabled('dns_config.use_cache'),
@@ -46,7 +46,7 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
 }
 
 function readStrategy(read: Reader, problems: string[]): DnsConfig['recursorStrategy'] {
-  const text = read.text('dns_config.recursor_strategy') || 'sequential'
+  const text = read.string('dns_config.recursor_strategy') || 'sequential'
   if (text === 'sequential' || text === 'random') return text
   problems.push(`dns_config.recursor_strategy: unknown strategy ${quoteGo(text)}, must be sequential or random`)
   return 'sequential'

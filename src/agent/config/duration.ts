@@ -1,5 +1,5 @@
 /** Parses durations in the configuration, with Go's syntax and error messages. */
-import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Nanos } from '../../base/units.ts'
 
@@ -7,6 +7,6 @@ import type { Nanos } from '../../base/units.ts'
 export function readDuration(key: string, text: string, problems: string[]): Nanos {
   const nanos = parseGoDuration(text)
   if (nanos !== undefined) return nanos
-  problems.push(`${key}: invalid duration: ${quoteGo(text)}: ${goDurationFault(text)}`)
+  problems.push(`${key}: invalid duration: ${quoteGo(text)}: ${goDurationError(text)}`)
   return 0
 }

@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { getSystemErrorMap } from 'node:util'
 import { textOfFile } from '../../base/file-text.ts'
-import { HclBlocks, HclError, parseHcl, placeOf } from '../../base/hcl/hcl.ts'
+import { HclBlocks, HclError, parseHcl, positionOf } from '../../base/hcl/hcl.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { JsonError, parseWholeJson } from '../../wire/json/parse.ts'
 import { ConfigError } from './error.ts'
@@ -123,7 +123,7 @@ export function encodingWarning({ name, format, text }: SourceText): string | un
  * In JSON the last of two duplicate keys wins, so an earlier service or check would be lost silently.
  * @returns a warning
  */
-export function doubledWarning({ name, format, text }: SourceText): string | undefined {
+export function duplicateKeyWarning({ name, format, text }: SourceText): string | undefined {
   const duplicate = ['service', 'check'].find((key) => text.split(`"${key}"`).length > 2)
   if (format !== 'json' || duplicate === undefined) return undefined
   const position = positionOfSecond(text, duplicate)
@@ -132,10 +132,10 @@ export function doubledWarning({ name, format, text }: SourceText): string | und
 }
 
 /** Parses the text as HCL, which keeps both duplicates. */
-function positionOfSecond(text: string, key: string): ReturnType<typeof placeOf> {
+function positionOfSecond(text: string, key: string): ReturnType<typeof positionOf> {
   try {
     const blocks = parseHcl(text)[key]
-    return blocks instanceof HclBlocks && blocks[1] !== undefined ? placeOf(blocks[1]) : undefined
+    return blocks instanceof HclBlocks && blocks[1] !== undefined ? positionOf(blocks[1]) : undefined
   } catch (error) {
     // Some valid JSON, such as nested lists, is not valid HCL.
     if (error instanceof HclError) return undefined

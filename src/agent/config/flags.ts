@@ -8,7 +8,7 @@ export interface AgentFlag extends FlagSpec {
   /** The dotted configuration key; null for flags that select the mode or the configuration sources. */
   readonly key: string | null
   /** The replacement of a deprecated flag, which keeps working with a warning. */
-  readonly instead?: string
+  readonly replacedBy?: string
 }
 
 type Kind = 'bool' | 'int' | 'string' | 'strings'
@@ -105,7 +105,7 @@ export const AGENT_FLAGS = [
   flag('https-port', 'int', 'ports.https', 'Port for the HTTPS API; -1 disables it.'),
   {
     ...flag('join', 'strings', 'start_join', 'An agent to join at startup. Deprecated: use -retry-join.'),
-    instead: 'retry-join',
+    replacedBy: 'retry-join',
   },
   {
     ...flag(
@@ -114,7 +114,7 @@ export const AGENT_FLAGS = [
       'start_join_wan',
       'A WAN server to join at startup. Deprecated: use -retry-join-wan.',
     ),
-    instead: 'retry-join-wan',
+    replacedBy: 'retry-join-wan',
   },
   flag('log-file', 'string', 'log_file', 'Also write the log to this file.'),
   flag('log-json', 'bool', 'log_json', 'Log one JSON object per line.'),

@@ -11,8 +11,8 @@ import type { GossipConfig, JoinConfig, PoolConfig } from './runtime.ts'
 
 /** Typed accessors for the merged settings. */
 export interface GossipReader {
-  text(key: string): string | undefined
-  whole(key: string): number
+  string(key: string): string | undefined
+  integer(key: string): number
   isEnabled(key: string): boolean
   list(key: string): string[]
   /** Nanoseconds; 0 if unset. */
@@ -34,7 +34,7 @@ export function buildGossip(read: GossipReader, bindAddr: string, dev: boolean):
   return {
     lan: pool('lan', LAN),
     wan: pool('wan', WAN),
-    key: readKey(read.text('encrypt') ?? ''),
+    key: readKey(read.string('encrypt') ?? ''),
     verifyIncoming: read.isEnabled('encrypt_verify_incoming'),
     verifyOutgoing: read.isEnabled('encrypt_verify_outgoing'),
     keyringFile: !read.isEnabled('disable_keyring_file'),
@@ -49,13 +49,13 @@ function joins(read: GossipReader, suffix: '' | '_wan'): JoinConfig {
     atStart: read.list(`start_join${suffix}`),
     retry: read.list(`retry_join${suffix}`),
     retryIntervalMs: read.duration(`retry_interval${suffix}`) / NANOS_PER_MS,
-    attemptsMax: read.whole(`retry_max${suffix}`),
+    attemptsMax: read.integer(`retry_max${suffix}`),
   }
 }
 
 function withTuning(read: GossipReader, key: string, base: MemberlistConfig): MemberlistConfig {
   const ms = (name: string, value: number) => read.duration(`${key}.${name}`) / NANOS_PER_MS || value
-  const integer = (name: string, value: number) => read.whole(`${key}.${name}`) || value
+  const integer = (name: string, value: number) => read.integer(`${key}.${name}`) || value
   return {
     ...base,
     gossipNodes: integer('gossip_nodes', base.gossipNodes),

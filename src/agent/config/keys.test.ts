@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { makeLog } from '../../base/log.ts'
-import { load, refusal } from './build.testing.ts'
+import { load, loadError } from './build.testing.ts'
 import { type Setting, settingOf } from './decode.ts'
 import type { ConfigKey } from './keys/key.ts'
 import { KEYS } from './keys.ts'
@@ -29,7 +29,7 @@ test('every key has a one-line description and at most one kind of default', () 
 test('exactly the keys that are declared as durations are parsed as durations', () => {
   for (const { name, type, shape } of ACTIVE) {
     if (shape !== 'string') continue
-    assert.equal(/invalid duration/.test(refusal(withKey(name, 'soon'))), type === 'duration', name)
+    assert.equal(/invalid duration/.test(loadError(withKey(name, 'soon'))), type === 'duration', name)
   }
 })
 
@@ -38,7 +38,7 @@ test('an unset key behaves like its fallback', () => {
   for (const { name, fallback } of ACTIVE) {
     // An explicit `true` is rejected without a key file.
     if (fallback === undefined || name === 'proconsul.encryption.enabled') continue
-    assert.deepEqual({ ...load(withKey(name, fallback)).config, said: config.said }, config, name)
+    assert.deepEqual({ ...load(withKey(name, fallback)).config, settings: config.settings }, config, name)
   }
 })
 

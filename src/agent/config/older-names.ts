@@ -38,23 +38,23 @@ const OUTDATED: Record<string, string> = { start_join: 'retry_join', start_join_
 const IGNORED = new Set(['tls_prefer_server_cipher_suites'])
 
 /** Returns a source's settings with every key under its current name, and a warning for each deprecated one. */
-export function withNewestNames({ settings, given, warnings }: Decoded): Decoded {
+export function withCurrentNames({ settings, setKeys, warnings }: Decoded): Decoded {
   let out = settings
   for (const [key, newName] of RENAMED) {
-    const value = given.includes(key) ? settingAt(settings, key) : undefined
+    const value = setKeys.includes(key) ? settingAt(settings, key) : undefined
     if (value === undefined) continue
     const renamed = mergeSettings(IMPLIED_DEFAULTS[key] ?? {}, settingOf(newName, currentValue(key, value)))
     out = mergeSettings(mergeSettings(renamed, without(out, key.split('.'))), IMPLIED[key] ?? {})
   }
   const allWarnings = [...warnings]
-  for (const key of given) {
+  for (const key of setKeys) {
     const replacement = RENAMED.get(key) ?? OUTDATED[key]
     if (IGNORED.has(key)) allWarnings.push(`The '${key}' field is deprecated and will be ignored.`)
     if (replacement !== undefined)
       allWarnings.push(`The '${key}' field is deprecated. Use the '${replacement}' field instead.`)
   }
-  const keys = given.map((key) => RENAMED.get(key) ?? key)
-  return { settings: out, given: keys, warnings: allWarnings }
+  const keys = setKeys.map((key) => RENAMED.get(key) ?? key)
+  return { settings: out, setKeys: keys, warnings: allWarnings }
 }
 
 function currentValue(key: string, value: Setting): Setting {

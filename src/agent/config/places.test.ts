@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { withPlaces } from './places.ts'
+import { withPositions } from './places.ts'
 
 suite('the position of a key', () => {
   const positionOf = (text: string, path: string) =>
-    /At (\d+:\d+)/.exec(withPlaces(`* invalid config key ${path}`, text))?.[1]
+    /At (\d+:\d+)/.exec(withPositions(`* invalid config key ${path}`, text))?.[1]
 
   test('in JSON', () => {
     const text = `{
@@ -44,7 +44,7 @@ ports { foo = 1 }`
   test('prefixes each error, and tolerates malformed input', () => {
     const errors = "2 error(s) decoding:\n\n* 'ports.http' expected type 'int'\n* 'x' expected a map"
     assert.equal(
-      withPlaces(errors, '{"ports": {"http": "a"}}'),
+      withPositions(errors, '{"ports": {"http": "a"}}'),
       "2 error(s) decoding:\n\n* At 1:12: 'ports.http' expected type 'int'\n* 'x' expected a map",
     )
     for (const text of ['', '}}]]', '{{{[[[', '"', 'a = "', '= = :', '<<A'])

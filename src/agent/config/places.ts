@@ -15,7 +15,7 @@ const TOKEN =
   /\s+|#.*|\/\/.*|\/\*[\s\S]*?\*\/|"(?:[^"\\\n]|\\.)*"|<<-?(\w+)\n[\s\S]*?\n\s*\1\b|[{}[\],=:]|[^\s{}[\],=:"#]+|"/y
 
 /** Prefixes each error in a list from decode.ts with its position. */
-export function withPlaces(errors: string, text: string): string {
+export function withPositions(errors: string, text: string): string {
   let keys: KeyPosition[] | undefined
   return errors.replaceAll(/^(\t?\* )(.*)$/gm, (line, bullet: string, error: string) => {
     const path = /^invalid config key ([^\s:]+)|'([^']+)'/.exec(error)

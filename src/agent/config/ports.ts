@@ -7,7 +7,7 @@ import type { Ports } from './runtime.ts'
 /** The ranges from which proxy ports are assigned. @throws ConfigError if a maximum is below its minimum */
 export function buildPortRanges(read: Reader, problems: string[]): Record<'proxy' | 'sidecar' | 'expose', PortRange> {
   const port = (key: string) => {
-    const value = read.whole(`ports.${key}`)
+    const value = read.integer(`ports.${key}`)
     if (value > 65535) problems.push(`ports.${key}: invalid port: ${value}`)
     return value
   }
@@ -25,7 +25,7 @@ const GRPC_TLS = 8503
 /** @throws ConfigError if a required port is disabled */
 export function buildPorts(read: Reader, server: boolean, problems: string[]): Ports {
   const port = (name: string) => {
-    const value = read.whole(`ports.${name}`)
+    const value = read.integer(`ports.${name}`)
     if (value > 65535) problems.push(`ports.${name}: invalid port: ${value}`)
     return value < 0 ? -1 : value
   }
@@ -38,7 +38,7 @@ export function buildPorts(read: Reader, server: boolean, problems: string[]): P
     https: port('https'),
     server: port('server'),
     grpc: port('grpc'),
-    grpcTls: read.said('ports.grpc_tls') ? port('grpc_tls') : server ? GRPC_TLS : -1,
+    grpcTls: read.isSet('ports.grpc_tls') ? port('grpc_tls') : server ? GRPC_TLS : -1,
     serfLan: port('serf_lan'),
     serfWan: port('serf_wan'),
   }

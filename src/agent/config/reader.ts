@@ -5,10 +5,10 @@ import { readDuration } from './duration.ts'
 import { KEYS } from './keys.ts'
 
 export interface Reader {
-  said(key: string): boolean
-  text(key: string): string | undefined
-  whole(key: string): number
-  flag(key: string): boolean | undefined
+  isSet(key: string): boolean
+  string(key: string): string | undefined
+  integer(key: string): number
+  boolean(key: string): boolean | undefined
   /** False if the key is unset and has no default. */
   isEnabled(key: string): boolean
   list(key: string): string[]
@@ -22,21 +22,21 @@ export interface Reader {
  */
 export function makeReader(settings: Settings, problems: string[], { fallbacks = false } = {}): Reader {
   const at = (key: string) => settingAt(settings, key) ?? (fallbacks ? KEYS.get(key)?.fallback : undefined)
-  const text = (key: string) => {
+  const string = (key: string) => {
     const value = at(key)
     return typeof value === 'string' ? value : undefined
   }
   return {
-    said: (key) => settingAt(settings, key) !== undefined,
-    text,
-    whole: (key) => Number(at(key) ?? 0),
-    flag: (key) => {
+    isSet: (key) => settingAt(settings, key) !== undefined,
+    string,
+    integer: (key) => Number(at(key) ?? 0),
+    boolean: (key) => {
       const value = at(key)
       return typeof value === 'boolean' ? value : undefined
     },
     isEnabled: (key) => at(key) === true,
     list: (key) => ((at(key) as Setting[] | undefined) ?? []).map(String),
     map: (key) => ({ ...((at(key) as Record<string, string> | undefined) ?? {}) }),
-    duration: (key) => readDuration(key, text(key) ?? '0', problems),
+    duration: (key) => readDuration(key, string(key) ?? '0', problems),
   }
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { diskOf, ETH0, file, type Given, load, one, refusal, wrong } from './build.testing.ts'
+import { diskOf, ETH0, file, load, loadError, one, type TestInput, wrong } from './build.testing.ts'
 import { loadConfig } from './build.ts'
 import type { ConfigDisk } from './files.ts'
 import { CONFIG_SHAPE } from './keys.ts'
@@ -36,7 +36,7 @@ suite('config: invalid configurations', () => {
   })
 
   const server = ['-server', '-data-dir=/d']
-  const REFUSED: [what: string, given: Given, text: string][] = [
+  const REFUSED: [what: string, given: TestInput, text: string][] = [
     ['no data directory', {}, 'data_dir cannot be empty'],
     ['a file as data directory', { args: ['-data-dir=x'], files: { x: '' } }, 'data_dir "x" is not a directory'],
     ['positional arguments', { args: ['-dev', 'a', 'b'] }, 'Unexpected extra arguments: [a b]'],
@@ -296,11 +296,14 @@ suite('config: invalid configurations', () => {
       'ports.server cannot be disabled: every agent needs it',
     ],
   ]
-  for (const [what, sources, text] of REFUSED) test(what, () => assert.equal(refusal(sources), text))
+  for (const [what, sources, text] of REFUSED) test(what, () => assert.equal(loadError(sources), text))
 
   test('the error for malformed JSON names the file', () => {
     for (const text of ['{', '{"a":}', '\n', '{} {}']) {
-      assert.match(refusal({ args: ['-config-file=f.json'], files: { 'f.json': text } }), /^failed to parse f\.json: ./)
+      assert.match(
+        loadError({ args: ['-config-file=f.json'], files: { 'f.json': text } }),
+        /^failed to parse f\.json: ./,
+      )
     }
   })
 
@@ -316,7 +319,7 @@ suite('config: invalid configurations', () => {
     fc.assert(
       fc.property(sections, (value) => {
         assert.equal(
-          typeof refusal({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': JSON.stringify(value) } }),
+          typeof loadError({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': JSON.stringify(value) } }),
           'string',
         )
       }),

@@ -4,34 +4,34 @@
  * Source: agent/config/builder.go (Build, Validate).
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { runFault } from '../../model/registration-rules.ts'
-import { serviceFault } from '../../model/service-rules.ts'
+import { checkRunError } from '../../model/registration-rules.ts'
+import { serviceError } from '../../model/service-rules.ts'
 import type { CheckDefinition } from '../../serve/http/decode/definitions.ts'
 import { parseIp } from './addresses.ts'
-import { authorizationFault } from './automatic.ts'
+import { authorizationError } from './automatic.ts'
 import { bootstrapEntries } from './bootstrap-entries.ts'
-import { caFault } from './ca.ts'
+import { validateCaConfig } from './ca.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { RuntimeConfig } from './runtime.ts'
 import { isDiscovery } from './secrets.ts'
 import { misplacedTls } from './tls.ts'
-import { uiFault } from './ui.ts'
+import { uiError } from './ui.ts'
 
 /** The input of a rule. */
-export interface Facts {
+export interface RuleInput {
   config: RuntimeConfig
   settings: Settings
 }
 
-type Rule = (input: Facts & Accessors) => string | undefined | false
+type Rule = (input: RuleInput & Accessors) => string | undefined | false
 
 interface Accessors {
-  on(key: string): boolean
+  isEnabled(key: string): boolean
   /** Whether a TLS option is enabled for internal RPC, directly or through `tls.defaults`. */
-  inRpc(name: string): boolean
-  text(key: string): string
+  rpcTlsEnabled(name: string): boolean
+  string(key: string): string
   /** Undefined if the key is not set. */
-  whole(key: string): number | undefined
+  integer(key: string): number | undefined
   count(key: string): number
 }
 
@@ -43,50 +43,51 @@ const ERROR_RULES: readonly Rule[] = [
     const entries = bootstrapEntries(settings)
     return typeof entries === 'string' && entries
   },
-  ({ on }) =>
-    on('connect.enable_mesh_gateway_wan_federation') &&
-    !on('connect.enabled') &&
-    !on('auto_encrypt.allow_tls') &&
-    !on('auto_config.enabled') &&
+  ({ isEnabled }) =>
+    isEnabled('connect.enable_mesh_gateway_wan_federation') &&
+    !isEnabled('connect.enabled') &&
+    !isEnabled('auto_encrypt.allow_tls') &&
+    !isEnabled('auto_config.enabled') &&
     "'connect.enable_mesh_gateway_wan_federation=true' requires 'connect.enabled=true'",
-  ({ whole }) => strictlyPositive('cache.entry_fetch_max_burst', whole('cache.entry_fetch_max_burst')),
-  ({ whole }) => strictlyPositive('cache.entry_fetch_rate', whole('cache.entry_fetch_rate')),
-  ({ config, settings }) => uiFault(settings, config.dev),
-  ({ whole }) => {
-    const logs = whole('autopilot.max_trailing_logs') ?? 0
+  ({ integer }) => strictlyPositive('cache.entry_fetch_max_burst', integer('cache.entry_fetch_max_burst')),
+  ({ integer }) => strictlyPositive('cache.entry_fetch_rate', integer('cache.entry_fetch_rate')),
+  ({ config, settings }) => uiError(settings, config.dev),
+  ({ integer }) => {
+    const logs = integer('autopilot.max_trailing_logs') ?? 0
     return logs < 0 && `autopilot.max_trailing_logs cannot be ${logs}. Must be greater than or equal to zero`
   },
-  ({ text }) => {
-    const name = text('primary_datacenter').toLowerCase()
+  ({ string }) => {
+    const name = string('primary_datacenter').toLowerCase()
     return (
       name !== '' &&
       !DATACENTER.test(name) &&
       `primary_datacenter cannot be ${quoteGo(name)}. Please use only [a-z0-9-_]`
     )
   },
-  ({ config, on, count }) => {
-    if (!on('connect.enable_mesh_gateway_wan_federation')) return undefined
+  ({ config, isEnabled, count }) => {
+    if (!isEnabled('connect.enable_mesh_gateway_wan_federation')) return undefined
     const enabled = "'connect.enable_mesh_gateway_wan_federation = true'"
     if (!config.server) return `${enabled} requires 'server = true'`
     if (config.nodeName.includes('/')) return `${enabled} requires that 'node_name' not contain '/' characters`
     if (count('start_join_wan') > 0) return `'start_join_wan' is incompatible with ${enabled}`
     return count('retry_join_wan') > 0 && `'retry_join_wan' is incompatible with ${enabled}`
   },
-  ({ whole }) => {
+  ({ integer }) => {
     // Consul 1.8 servers accepted 2, and configurations migrated from there must still start.
-    const version = whole('raft_protocol') ?? 3
+    const version = integer('raft_protocol') ?? 3
     return (version < 2 || version > 3) && `raft_protocol cannot be ${version}: must be 3`
   },
-  ({ config, text, count }) => {
+  ({ config, string, count }) => {
     if (count('primary_gateways') === 0) return undefined
     if (!config.server) return "'primary_gateways' requires 'server = true'"
-    const primary = (text('primary_datacenter') || config.datacenter).toLowerCase()
+    const primary = (string('primary_datacenter') || config.datacenter).toLowerCase()
     return primary === config.datacenter && "'primary_gateways' should only be configured in a secondary datacenter"
   },
   ({ settings }) => misplacedTls(settings),
-  ({ config, settings, on, text }) => {
-    const hasCertificate = text('tls.grpc.cert_file') !== '' || text('tls.defaults.cert_file') !== ''
-    const hasAutoCert = on('tls.grpc.use_auto_cert') && (on('auto_encrypt.tls') || on('auto_config.enabled'))
+  ({ config, settings, isEnabled, string }) => {
+    const hasCertificate = string('tls.grpc.cert_file') !== '' || string('tls.defaults.cert_file') !== ''
+    const hasAutoCert =
+      isEnabled('tls.grpc.use_auto_cert') && (isEnabled('auto_encrypt.tls') || isEnabled('auto_config.enabled'))
     return (
       (hasCertificate || hasAutoCert) &&
       config.ports.grpc > 0 &&
@@ -94,15 +95,15 @@ const ERROR_RULES: readonly Rule[] = [
       'ports.grpc has no TLS since Consul 1.14, and a certificate is configured for gRPC: set ports.grpc_tls as well (-1 for none)'
     )
   },
-  ({ config, whole }) => {
+  ({ config, integer }) => {
     if (!config.server) return undefined
-    const size = whole('raft_logstore.wal.segment_size_mb') ?? 64
+    const size = integer('raft_logstore.wal.segment_size_mb') ?? 64
     return (
       (size < 1 || size > 1024) && `raft_logstore.wal.segment_size_mb cannot be ${size}. Must be between 1 and 1024`
     )
   },
-  ({ config, text }) => {
-    const backend = text('raft_logstore.backend')
+  ({ config, string }) => {
+    const backend = string('raft_logstore.backend')
     return (
       config.server &&
       !['boltdb', 'wal'].includes(backend) &&
@@ -115,50 +116,51 @@ const ERROR_RULES: readonly Rule[] = [
 const LATE_ERROR_RULES: readonly Rule[] = [
   ({ config }) => {
     for (const { service, checks } of config.services) {
-      const error = checksError(checks) ?? serviceFault(service)
+      const error = checksError(checks) ?? serviceError(service)
       if (error !== undefined) return `service ${quoteGo(service.Service)}: ${error}`
     }
     return checksError(config.checks)
   },
-  ({ config, text }) => {
-    const provider = text('connect.ca_provider')
+  ({ config, string }) => {
+    const provider = string('connect.ca_provider')
     if (!CA_PROVIDERS.has(provider)) return `${provider} is not a valid CA provider`
-    return caFault(provider, config.connect)
+    return validateCaConfig(provider, config.connect)
   },
-  ({ config, text }) =>
+  ({ config, string }) =>
     config.server &&
-    text('advertise_reconnect_timeout') !== '' &&
+    string('advertise_reconnect_timeout') !== '' &&
     'advertise_reconnect_timeout can only be set on client agents',
-  ({ on, text }) =>
-    on('proconsul.encryption.enabled') &&
-    text('proconsul.encryption.key_file') === '' &&
+  ({ isEnabled, string }) =>
+    isEnabled('proconsul.encryption.enabled') &&
+    string('proconsul.encryption.key_file') === '' &&
     'proconsul.encryption.enabled cannot be set to true without proconsul.encryption.key_file',
-  ({ config, on }) => config.server && on('auto_encrypt.tls') && 'auto_encrypt.tls can only be used on a client.',
-  ({ config, on }) =>
-    !config.server && on('auto_encrypt.allow_tls') && 'auto_encrypt.allow_tls can only be used on a server.',
-  ({ on }) =>
-    on('auto_config.enabled') &&
-    on('auto_encrypt.tls') &&
+  ({ config, isEnabled }) =>
+    config.server && isEnabled('auto_encrypt.tls') && 'auto_encrypt.tls can only be used on a client.',
+  ({ config, isEnabled }) =>
+    !config.server && isEnabled('auto_encrypt.allow_tls') && 'auto_encrypt.allow_tls can only be used on a server.',
+  ({ isEnabled }) =>
+    isEnabled('auto_config.enabled') &&
+    isEnabled('auto_encrypt.tls') &&
     'both auto_encrypt.tls and auto_config.enabled cannot be set to true.',
-  ({ config, on, text }) => {
-    if (!on('auto_config.authorization.enabled')) return undefined
+  ({ config, isEnabled, string }) => {
+    if (!isEnabled('auto_config.authorization.enabled')) return undefined
     const key = 'auto_config.authorization.enabled'
-    const { acl, datacenter, primaryDatacenter, automatic: hasAutoCert } = config
+    const { acl, datacenter, primaryDatacenter, autoConfig: hasAutoCert } = config
     if (acl.enabled && !acl.tokenReplication && datacenter !== primaryDatacenter) {
       return `${key} in a secondary datacenter creates local tokens: set acl.enable_token_replication as well`
     }
     if (!config.server) return `${key} cannot be set to true for client agents`
-    const certificate = text('tls.internal_rpc.cert_file') || text('tls.defaults.cert_file')
+    const certificate = string('tls.internal_rpc.cert_file') || string('tls.defaults.cert_file')
     if (certificate === '') return `${key} cannot be set without providing a TLS certificate for the server`
-    return authorizationFault(hasAutoCert.authorization!)
+    return authorizationError(hasAutoCert.authorization!)
   },
-  ({ config, on, inRpc, text, count }) => {
-    if (!on('auto_config.enabled')) return undefined
-    if (!inRpc('verify_outgoing') && !on('tls.internal_rpc.verify_server_hostname')) {
+  ({ config, isEnabled, rpcTlsEnabled, string, count }) => {
+    if (!isEnabled('auto_config.enabled')) return undefined
+    if (!rpcTlsEnabled('verify_outgoing') && !isEnabled('tls.internal_rpc.verify_server_hostname')) {
       return 'auto_config.enabled cannot be set without configuring TLS for server communications'
     }
     if (config.server) return 'auto_config.enabled cannot be set to true for server agents.'
-    if (text('auto_config.intro_token') === '' && text('auto_config.intro_token_file') === '') {
+    if (string('auto_config.intro_token') === '' && string('auto_config.intro_token_file') === '') {
       return 'One of auto_config.intro_token, auto_config.intro_token_file or the CONSUL_INTRO_TOKEN environment variable must be set to enable auto_config'
     }
     return (
@@ -168,10 +170,10 @@ const LATE_ERROR_RULES: readonly Rule[] = [
 ]
 
 const WARNINGS: readonly Rule[] = [
-  ({ on, text }) =>
-    on('auto_config.enabled') &&
-    text('auto_config.intro_token') !== '' &&
-    text('auto_config.intro_token_file') !== '' &&
+  ({ isEnabled, string }) =>
+    isEnabled('auto_config.enabled') &&
+    string('auto_config.intro_token') !== '' &&
+    string('auto_config.intro_token_file') !== '' &&
     'Both an intro token and intro token file are set. The intro token will be used instead of the file',
   ({ settings }) => {
     const keys = ['retry_join', 'retry_join_wan', 'start_join', 'start_join_wan', 'primary_gateways'].filter((key) =>
@@ -182,9 +184,9 @@ const WARNINGS: readonly Rule[] = [
       `Proconsul does not support cloud auto-join yet: ${keys.join(', ')} should list addresses or a DNS name of the servers`
     )
   },
-  ({ on, inRpc }) =>
-    on('auto_encrypt.allow_tls') &&
-    !inRpc('verify_incoming') &&
+  ({ isEnabled, rpcTlsEnabled }) =>
+    isEnabled('auto_encrypt.allow_tls') &&
+    !rpcTlsEnabled('verify_incoming') &&
     'auto_encrypt.allow_tls without tls.internal_rpc.verify_incoming or tls.defaults.verify_incoming: enable one of them once all agents use TLS',
   ({ config }) =>
     config.raftProtocol === 2 &&
@@ -199,19 +201,19 @@ const WARNINGS: readonly Rule[] = [
     config.dev &&
     config.encryption.keyFile !== '' &&
     'proconsul.encryption has no effect with -dev, which keeps nothing on disk',
-  ({ text }) =>
-    text('proconsul.state_engine') !== '' &&
+  ({ string }) =>
+    string('proconsul.state_engine') !== '' &&
     'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',
   ({ config, settings }) =>
     config.server &&
     settings.use_streaming_backend !== false &&
     settingAt(settings, 'rpc.enable_streaming') === false &&
     'use_streaming_backend requires rpc.enable_streaming, which is disabled',
-  ({ config, on }) =>
-    !config.server && on('rpc.enable_streaming') && 'rpc.enable_streaming has no effect on client agents',
-  ({ config, on, count }) =>
+  ({ config, isEnabled }) =>
+    !config.server && isEnabled('rpc.enable_streaming') && 'rpc.enable_streaming has no effect on client agents',
+  ({ config, isEnabled, count }) =>
     config.enableScriptChecks &&
-    !on('acl.enabled') &&
+    !isEnabled('acl.enabled') &&
     count('http_config.allow_write_http_from') === 0 &&
     'using enable-script-checks without ACLs and without allow_write_http_from is DANGEROUS, use enable-local-script-checks instead, see https://www.hashicorp.com/blog/protecting-consul-from-rce-risk-in-specific-configurations/',
 ]
@@ -228,15 +230,15 @@ export const UNREAD_DURATIONS: readonly string[] = [
   'raft_logstore.verification.interval',
 ]
 
-export function firstRefusal(input: Facts): string | undefined {
+export function firstRuleError(input: RuleInput): string | undefined {
   return firstOf(ERROR_RULES, input)
 }
 
-export function lateRefusal(input: Facts): string | undefined {
+export function lateRuleError(input: RuleInput): string | undefined {
   return firstOf(LATE_ERROR_RULES, input)
 }
 
-export function ruleWarnings(input: Facts): string[] {
+export function ruleWarnings(input: RuleInput): string[] {
   const all = { ...input, ...accessors(input.settings) }
   return [
     ...addressWarnings(input.settings),
@@ -255,7 +257,7 @@ function addressWarnings(settings: Settings): string[] {
   )
 }
 
-function firstOf(rules: readonly Rule[], input: Facts): string | undefined {
+function firstOf(rules: readonly Rule[], input: RuleInput): string | undefined {
   const all = { ...input, ...accessors(input.settings) }
   for (const rule of rules) {
     const text = rule(all)
@@ -267,13 +269,13 @@ function firstOf(rules: readonly Rule[], input: Facts): string | undefined {
 function accessors(settings: Settings): Accessors {
   const at = (key: string) => settingAt(settings, key)
   return {
-    on: (key) => at(key) === true,
-    inRpc: (name) => (at(`tls.internal_rpc.${name}`) ?? at(`tls.defaults.${name}`)) === true,
-    text(key) {
+    isEnabled: (key) => at(key) === true,
+    rpcTlsEnabled: (name) => (at(`tls.internal_rpc.${name}`) ?? at(`tls.defaults.${name}`)) === true,
+    string(key) {
       const value = at(key)
       return typeof value === 'string' ? value : ''
     },
-    whole(key) {
+    integer(key) {
       const value = at(key)
       return typeof value === 'number' ? value : undefined
     },
@@ -286,7 +288,7 @@ function accessors(settings: Settings): Accessors {
 
 function checksError(checks: readonly CheckDefinition[]): string | undefined {
   for (const { name, run } of checks) {
-    const error = runFault(run)
+    const error = checkRunError(run)
     if (error !== undefined) return `check ${quoteGo(name)}: ${error}`
   }
   return undefined

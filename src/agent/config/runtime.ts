@@ -11,7 +11,7 @@ import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import type { PortRange } from '../../model/sidecar.ts'
 import type { AclConfig } from './acl.ts'
 import type { AuditSink } from './audit.ts'
-import type { AutomaticConfig } from './automatic.ts'
+import type { AutoConfigSettings } from './automatic.ts'
 import type { ConnectConfig } from './connect.ts'
 import type { Settings } from './decode.ts'
 import type { Definitions } from './definitions.ts'
@@ -136,7 +136,7 @@ export interface MetricsProxy {
 }
 
 /** Access restrictions and socket settings of the HTTP API. */
-export interface HttpDoorConfig {
+export interface HttpConfig {
   /** Path prefixes that are rejected. */
   blockEndpoints: string[]
   /** If not empty, only addresses in these CIDR blocks may make write requests. */
@@ -175,7 +175,7 @@ export interface RequestLimits {
 
 export interface RuntimeConfig extends Definitions {
   /** The merged settings and defaults under their current key names, for `DebugConfig` and secret redaction. */
-  said: Settings
+  settings: Settings
   /** Dev mode: all state in memory, pretty-printed responses, and elections within milliseconds. */
   dev: boolean
   server: boolean
@@ -249,7 +249,7 @@ export interface RuntimeConfig extends Definitions {
   defaultQueryTime: Nanos
   maxQueryTime: Nanos
   httpResponseHeaders: Record<string, string>
-  http: HttpDoorConfig
+  http: HttpConfig
   ui: UiConfig
   /** Return WAN addresses for nodes and services in other datacenters. */
   translateWanAddrs: boolean
@@ -267,7 +267,7 @@ export interface RuntimeConfig extends Definitions {
   audit: AuditSink[]
   tls: TlsConfig
   /** Auto-config and auto-encrypt. */
-  automatic: AutomaticConfig
+  autoConfig: AutoConfigSettings
   /** The service mesh and its CA. */
   connect: ConnectConfig
   /** The datacenter that is authoritative for config entries and intentions; defaults to this one. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { secretsIn, shownAddress, shownValue } from './secrets.ts'
+import { redactAddress, redactValue, secretsIn } from './secrets.ts'
 
 test('redacts credentials in join addresses, for any name and quoting', () => {
   for (const [address, redacted] of [
@@ -20,18 +20,18 @@ test('redacts credentials in join addresses, for any name and quoting', () => {
     ['10.0.0.1:8301', '10.0.0.1:8301'],
     ['consul.service.consul', 'consul.service.consul'],
   ]) {
-    assert.equal(shownAddress(address!), redacted)
+    assert.equal(redactAddress(address!), redacted)
   }
 })
 
 test('redacts only the password of a URL', () => {
   const urls = { http: 'http://me:secret@web/x', open: 'https://web:8443/a:b@c', user: 'http://me@web/' }
-  assert.deepEqual(shownValue(urls), { ...urls, http: 'http://me:hidden@web/x' })
+  assert.deepEqual(redactValue(urls), { ...urls, http: 'http://me:hidden@web/x' })
 })
 
 test('redacts values with secret-like names at any depth', () => {
   const config = { token: 't', list: [{ Authorization: ['Bearer t'], address: 'a', key_count: 3 }], token_locality: '' }
-  assert.deepEqual(shownValue(config), {
+  assert.deepEqual(redactValue(config), {
     token: 'hidden',
     list: [{ Authorization: ['hidden'], address: 'a', key_count: 3 }],
     token_locality: 'hidden',

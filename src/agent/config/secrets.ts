@@ -27,15 +27,15 @@ const SETTING = new RegExp(
 )
 
 /** Redacts a join address such as `provider=aws secret_access_key=...`. */
-export function shownAddress(address: string): string {
+export function redactAddress(address: string): string {
   return withoutPassword(address.replaceAll(SETTING, `$1=${HIDDEN}`))
 }
 
 /** Redacts, at any depth, the strings whose name looks like a secret. */
-export function shownValue(value: unknown, name = ''): unknown {
-  if (Array.isArray(value)) return value.map((each) => shownValue(each, name))
+export function redactValue(value: unknown, name = ''): unknown {
+  if (Array.isArray(value)) return value.map((each) => redactValue(each, name))
   if (typeof value === 'object' && value !== null) {
-    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, shownValue(inner, key)]))
+    return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, redactValue(inner, key)]))
   }
   if (typeof value !== 'string') return value
   return isSecret(name) ? HIDDEN : withoutPassword(value)

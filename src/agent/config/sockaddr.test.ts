@@ -4,16 +4,16 @@ import { suite, test } from 'node:test'
 import { expandTemplate, type Interface } from './sockaddr.ts'
 
 const INTERFACES: Interface[] = [
-  { name: 'docker0', address: '172.17.0.1', family: 4, internal: false, bits: 16 },
+  { name: 'docker0', address: '172.17.0.1', family: 4, internal: false, prefixLength: 16 },
   { name: 'lo', address: '127.0.0.1', family: 4, internal: true },
   { name: 'lo', address: '::1', family: 6, internal: true },
   { name: 'eth0', address: 'fe80::1', family: 6, internal: false },
   { name: 'eth0', address: '2a00::5', family: 6, internal: false },
   { name: 'eth0', address: '203.0.114.7', family: 4, internal: false },
-  { name: 'eth1', address: '10.0.0.10', family: 4, internal: false, bits: 32, outward: true },
-  { name: 'eth1', address: '10.0.0.9', family: 4, internal: false, bits: 24, outward: true },
+  { name: 'eth1', address: '10.0.0.10', family: 4, internal: false, prefixLength: 32, defaultRoute: true },
+  { name: 'eth1', address: '10.0.0.9', family: 4, internal: false, prefixLength: 24, defaultRoute: true },
   { name: 'eth1.100', address: '192.168.4.4', family: 4, internal: false },
-  { name: 'eth1', address: 'fd00::9', family: 6, internal: false, bits: 64, outward: true },
+  { name: 'eth1', address: 'fd00::9', family: 6, internal: false, prefixLength: 64, defaultRoute: true },
 ]
 
 const expand = (text: string) => {

@@ -12,9 +12,9 @@ export interface Interface {
   family: 4 | 6
   internal: boolean
   /** Network prefix length; 0 if unknown. */
-  bits?: number
+  prefixLength?: number
   /** Whether the default route uses this interface. */
-  outward?: boolean
+  defaultRoute?: boolean
 }
 
 /**
@@ -104,7 +104,7 @@ function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): read
     case 'GetAllInterfaces':
       return interfaces
     case 'GetDefaultInterfaces':
-      return interfaces.filter(({ outward }) => outward === true)
+      return interfaces.filter(({ defaultRoute }) => defaultRoute === true)
     case 'GetPrivateInterfaces':
       return useful.filter(isPrivate)
     case 'GetPublicInterfaces':
@@ -225,9 +225,9 @@ const ORDERS: Record<string, Order> = {
   type: (a, b) => a.family - b.family,
   name: (a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)),
   address: byAddress,
-  default: (a, b) => Number(b.outward ?? false) - Number(a.outward ?? false),
+  default: (a, b) => Number(b.defaultRoute ?? false) - Number(a.defaultRoute ?? false),
   private: (a, b) => Number(isPublic(a)) - Number(isPublic(b)),
-  size: (a, b) => (a.bits ?? 0) - (b.bits ?? 0),
+  size: (a, b) => (a.prefixLength ?? 0) - (b.prefixLength ?? 0),
 }
 
 function byAddress(a: Interface, b: Interface): number {

@@ -18,14 +18,14 @@ import { ConfigError } from './error.ts'
 import {
   type ConfigDisk,
   type ConfigFormat,
-  doubledWarning,
+  duplicateKeyWarning,
   encodingWarning,
   parseSource,
   readSources,
 } from './files.ts'
 import { AGENT_FLAGS } from './flags.ts'
-import { withNewestNames } from './older-names.ts'
-import { withPlaces } from './places.ts'
+import { withCurrentNames } from './older-names.ts'
+import { withPositions } from './places.ts'
 import { supportWarnings } from './support.ts'
 
 export interface Gathered {
@@ -65,8 +65,8 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
     const value = values[flag.name as keyof typeof values] as Setting | undefined
     if (flag.key === null || value === undefined) continue
     keys.push(flag.key)
-    if ('instead' in flag)
-      warnings.push(`The flag '-${flag.name}' is deprecated. Use the '-${flag.instead}' flag instead.`)
+    if ('replacedBy' in flag)
+      warnings.push(`The flag '-${flag.name}' is deprecated. Use the '-${flag.replacedBy}' flag instead.`)
     // Only top-level list flags are merged before the files; Consul does not split off lists nested in structs.
     if (Array.isArray(value) && !flag.key.includes('.')) lists = mergeSettings(lists, settingOf(flag.key, value))
     else plain = mergeSettings(plain, settingOf(flag.key, value))
@@ -81,15 +81,15 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
   settings = mergeSettings(settings, lists)
   const overlay = (name: string, raw: unknown, text = '') => {
     const decoded = decodeAt(name, raw, text)
-    const current = withNewestNames(decoded)
-    given.push(...decoded.given)
-    keys.push(...current.given)
+    const current = withCurrentNames(decoded)
+    given.push(...decoded.setKeys)
+    keys.push(...current.setKeys)
     warnings.push(...current.warnings)
     settings = mergeSettings(settings, current.settings)
   }
   for (const source of read.sources) {
     overlay(source.name, parseSource(source), source.text)
-    for (const warning of [encodingWarning(source), doubledWarning(source)]) {
+    for (const warning of [encodingWarning(source), duplicateKeyWarning(source)]) {
       if (warning !== undefined) warnings.push(warning)
     }
   }
@@ -117,7 +117,7 @@ function decodeAt(name: string, raw: unknown, text: string): Decoded {
   try {
     return decodeSettings(name, raw)
   } catch (error) {
-    throw error instanceof ConfigError ? new ConfigError(withPlaces(error.message, text), error.code) : error
+    throw error instanceof ConfigError ? new ConfigError(withPositions(error.message, text), error.code) : error
   }
 }
 

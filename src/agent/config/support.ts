@@ -4,7 +4,7 @@ import { type Setting, type Settings, settingAt } from './decode.ts'
 import { KEYS } from './keys.ts'
 
 /** Keys that are set but have no effect. */
-export interface WithoutEffect {
+export interface InactiveKeys {
   /** The unimplemented feature; undefined for Consul Enterprise keys. */
   part: string | undefined
   keys: string[]
@@ -14,8 +14,8 @@ export interface WithoutEffect {
  * @param given the dotted keys that were set
  * @param settings the merged settings
  */
-export function withoutEffect(given: readonly string[], settings: Settings): WithoutEffect[] {
-  const found: WithoutEffect[] = []
+export function inactiveKeys(given: readonly string[], settings: Settings): InactiveKeys[] {
+  const found: InactiveKeys[] = []
   const missing = new Map<string, string[]>()
   for (const key of new Set(given)) {
     const value = settingAt(settings, key)
@@ -33,7 +33,7 @@ export function withoutEffect(given: readonly string[], settings: Settings): Wit
 }
 
 export function supportWarnings(given: readonly string[], settings: Settings): string[] {
-  return withoutEffect(given, settings).map(({ part, keys }) =>
+  return inactiveKeys(given, settings).map(({ part, keys }) =>
     part === undefined
       ? `${quoteGo(keys[0]!)} is a Consul Enterprise configuration and will have no effect`
       : `Proconsul has no ${part} yet: ${keys.join(', ')} ${keys.length === 1 ? 'has' : 'have'} no effect`,

@@ -27,7 +27,7 @@ export interface TelemetryConfig {
 }
 
 interface Reader {
-  text(key: string): string | undefined
+  string(key: string): string | undefined
   isEnabled(key: string): boolean
   list(key: string): string[]
   duration(key: string): Nanos
@@ -42,15 +42,15 @@ export function buildTelemetry(read: Reader, warnings: string[]): TelemetryConfi
     else if (rule.startsWith('-')) block.push(rule.slice(1))
     else warnings.push(`Filter rule must begin with either '+' or '-': ${quoteGo(rule)}`)
   }
-  const prefix = read.text('telemetry.metrics_prefix') ?? ''
+  const prefix = read.string('telemetry.metrics_prefix') ?? ''
   // This metric has one series per RPC method, so it is opt-in.
   const perMethod = `${prefix}.rpc.server.call`
   if (!allow.includes(perMethod) && !block.includes(perMethod)) block.push(perMethod)
-  const statsdAddress = read.text('telemetry.statsd_address') ?? ''
-  const statsiteAddress = read.text('telemetry.statsite_address') ?? ''
-  const dogstatsdAddress = read.text('telemetry.dogstatsd_addr') ?? ''
+  const statsdAddress = read.string('telemetry.statsd_address') ?? ''
+  const statsiteAddress = read.string('telemetry.statsite_address') ?? ''
+  const dogstatsdAddress = read.string('telemetry.dogstatsd_addr') ?? ''
   const prometheusRetention = read.duration('telemetry.prometheus_retention_time') / NANOS_PER_MS
-  const otlpEndpoint = read.text('proconsul.otlp_endpoint') ?? ''
+  const otlpEndpoint = read.string('proconsul.otlp_endpoint') ?? ''
   const isSent = [statsdAddress, statsiteAddress, dogstatsdAddress].some((address) => address !== '')
   return {
     prefix,

@@ -3,22 +3,22 @@
  * certificates.ts reads the files. Source: agent/config/builder.go (buildTLSConfig), types/tls.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import type { TlsTerms, TlsVersion } from '../../host/tls/tls-terms.ts'
-import { type CertificateFiles, type CertificateReader, isFor, makeCertificateReader } from './certificates.ts'
+import type { TlsOptions, TlsVersion } from '../../host/tls/tls-terms.ts'
+import { type CertificateFiles, type CertificateReader, isValidFor, makeCertificateReader } from './certificates.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { ConfigDisk } from './files.ts'
 import type { Reader } from './reader.ts'
 
 /** TLS settings of one kind of connection. */
-export interface TlsUse {
-  terms: TlsTerms
+export interface TlsProtocolConfig {
+  options: TlsOptions
   /** Require a client certificate signed by a trusted CA. */
   verifyIncoming: boolean
 }
 
 export interface TlsConfig {
   /** RPC between agents. */
-  internalRpc: TlsUse & {
+  internalRpc: TlsProtocolConfig & {
     /** Use TLS for outgoing connections, and verify the server's certificate. */
     verifyOutgoing: boolean
     /** Require server certificates to have the name `server.DATACENTER.DOMAIN`. */
@@ -26,7 +26,7 @@ export interface TlsConfig {
     /** Advertise TLS support in this server's gossip tags. */
     advertised: boolean
   }
-  https: TlsUse
+  https: TlsProtocolConfig
   /** Time allowed until a client's first request. */
   httpsHandshakeMs: number
   /** If set, health checks use the agent's certificate and CAs, and expect this server name. */
@@ -107,7 +107,7 @@ function suitesOf(value: unknown): string[] {
     .filter((name) => name !== '')
 }
 
-export interface TlsParts {
+export interface TlsBuildInput {
   settings: Settings
   read: Reader
   disk: ConfigDisk
@@ -121,7 +121,7 @@ export interface TlsParts {
 }
 
 /** Adds errors to `problems`, with their file names. Issues that affect only peers go to `warnings`. */
-export function buildTls(input: TlsParts): TlsConfig {
+export function buildTls(input: TlsBuildInput): TlsConfig {
   const { settings, read, nodeName, server, serverName, handshakeMs, problems, warnings } = input
   const files = makeCertificateReader(input)
   const rpc = buildProtocol('internal_rpc', settings, files, problems)
@@ -131,12 +131,12 @@ export function buildTls(input: TlsParts): TlsConfig {
   const verifyServerHostname = tlsSetting(settings, 'internal_rpc', 'verify_server_hostname') === true
   // Verifying the host name implies verifying the certificate.
   const verifyOutgoing = verifyServerHostname || inherited(settings, 'internal_rpc', 'verify_outgoing') === true
-  if (verifyOutgoing && rpc.terms.ca.length === 0 && !rpc.faulty) {
+  if (verifyOutgoing && rpc.options.ca.length === 0 && !rpc.hasErrors) {
     problems.push(`${enabledKeys(settings, 'verify_outgoing', 'verify_server_hostname')} requires a CA: set ca_file`)
   }
   const { caFile, caPath, certFile } = rpc.files
-  const { cert } = rpc.terms
-  if (verifyServerHostname && server && cert !== '' && !isFor(cert, serverName)) {
+  const { cert } = rpc.options
+  if (verifyServerHostname && server && cert !== '' && !isValidFor(cert, serverName)) {
     const reason = `the certificate is not valid for ${serverName}, so agents with verify_server_hostname will reject this server`
     warnings.push(`${certFile}: ${reason}`)
   }
@@ -149,20 +149,23 @@ export function buildTls(input: TlsParts): TlsConfig {
     },
     https: protocolConfigOf(https),
     httpsHandshakeMs: handshakeMs,
-    forChecks: read.flag('enable_agent_tls_for_checks')
-      ? { serverName: read.text('server_name') || nodeName }
+    forChecks: read.boolean('enable_agent_tls_for_checks')
+      ? { serverName: read.string('server_name') || nodeName }
       : undefined,
     paths: files.paths(),
   }
 }
 
-type BuiltProtocol = TlsUse & {
+type BuiltProtocol = TlsProtocolConfig & {
   files: CertificateFiles
   /** A file was unusable, which has already been reported. */
-  faulty: boolean
+  hasErrors: boolean
 }
 
-const protocolConfigOf = ({ terms, verifyIncoming }: BuiltProtocol): TlsUse => ({ terms, verifyIncoming })
+const protocolConfigOf = ({ options, verifyIncoming }: BuiltProtocol): TlsProtocolConfig => ({
+  options,
+  verifyIncoming,
+})
 
 function buildProtocol(block: Block, settings: Settings, reader: CertificateReader, problems: string[]): BuiltProtocol {
   const text = (field: string) => String(inherited(settings, block, field) ?? '')
@@ -174,9 +177,9 @@ function buildProtocol(block: Block, settings: Settings, reader: CertificateRead
   }
   const before = problems.length
   const certificates = reader.read(files)
-  const faulty = problems.length > before || certificates.faulty
+  const hasErrors = problems.length > before || certificates.hasErrors
   const verifyIncoming = inherited(settings, block, 'verify_incoming') === true
-  if (verifyIncoming && !faulty) {
+  if (verifyIncoming && !hasErrors) {
     const key = tlsSetting(settings, block, 'verify_incoming') === undefined ? 'defaults' : block
     const missing = certificates.ca.length === 0 ? 'a CA: set ca_file' : 'a certificate: set cert_file and key_file'
     const problem = `tls.${key}.verify_incoming requires ${missing}`
@@ -188,7 +191,7 @@ function buildProtocol(block: Block, settings: Settings, reader: CertificateRead
   // Cipher suites are ignored if the minimum version is TLS 1.3.
   const ciphers = minVersion === 'TLSv1.3' ? [] : suitesOf(inherited(settings, block, 'tls_cipher_suites'))
   const { ca, cert, key } = certificates
-  return { terms: { ca, cert, key, minVersion, ciphers }, verifyIncoming, files, faulty }
+  return { options: { ca, cert, key, minVersion, ciphers }, verifyIncoming, files, hasErrors }
 }
 
 function inherited(settings: Settings, block: Block, field: string) {

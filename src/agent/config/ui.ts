@@ -11,11 +11,11 @@ const PATH = /^[A-Za-z0-9/_-]+$/
 const NAME = /^[a-z0-9_-]+$/
 
 export function buildUi(read: Reader, settings: Settings): UiConfig {
-  const folder = read.text('ui_config.dir') ?? ''
+  const folder = read.string('ui_config.dir') ?? ''
   return {
     enabled: read.isEnabled('ui_config.enabled') || folder !== '',
     folder,
-    contentPath: servedPath(read.text('ui_config.content_path') ?? ''),
+    contentPath: servedPath(read.string('ui_config.content_path') ?? ''),
     dashboards: read.map('ui_config.dashboard_url_templates'),
     metrics: buildMetrics(read, settings),
   }
@@ -25,15 +25,15 @@ export function buildUi(read: Reader, settings: Settings): UiConfig {
 const PROMETHEUS_PATHS = ['/api/v1/query', '/api/v1/query_range']
 
 function buildMetrics(read: Reader, settings: Settings): UiMetrics {
-  const provider = read.text('ui_config.metrics_provider') ?? ''
+  const provider = read.string('ui_config.metrics_provider') ?? ''
   const paths = read.list('ui_config.metrics_proxy.path_allowlist')
   const headers = (settingAt(settings, 'ui_config.metrics_proxy.add_headers') ?? []) as Record<string, string>[]
   return {
     provider,
     files: read.list('ui_config.metrics_provider_files'),
-    options: read.text('ui_config.metrics_provider_options_json') ?? '',
+    options: read.string('ui_config.metrics_provider_options_json') ?? '',
     proxy: {
-      baseUrl: read.text('ui_config.metrics_proxy.base_url') ?? '',
+      baseUrl: read.string('ui_config.metrics_proxy.base_url') ?? '',
       headers: headers.map(({ name = '', value = '' }) => [name, value]),
       paths: paths.length === 0 && provider === 'prometheus' ? PROMETHEUS_PATHS : paths,
     },
@@ -41,7 +41,7 @@ function buildMetrics(read: Reader, settings: Settings): UiMetrics {
 }
 
 /** @returns the first validation error */
-export function uiFault(settings: Settings, dev: boolean): string | undefined {
+export function uiError(settings: Settings, dev: boolean): string | undefined {
   const at = (key: string) => settingAt(settings, `ui_config.${key}`)
   const text = (key: string) => String(at(key) ?? '')
   const path = servedPath(text('content_path'))

@@ -6,12 +6,12 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { bytesFromText } from '../../base/text.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import { isAnyAddress } from './addresses.ts'
 import { type Settings, settingAt } from './decode.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { type ConfigDisk, reasonOf } from './files.ts'
-import { firstRefusal, lateRefusal, ruleWarnings } from './rules.ts'
+import { firstRuleError, lateRuleError, ruleWarnings } from './rules.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
 export interface Validation {
@@ -34,14 +34,14 @@ export function validateConfig(validation: Validation): void {
   checkNames(validation)
   checkSegments(validation.settings)
   checkMode(validation.config)
-  throwIfError(firstRefusal(validation))
+  throwIfError(firstRuleError(validation))
   checkNumbers(validation)
   checkNodeMeta(validation.config.nodeMeta)
   checkKeys(validation)
   checkLegacyData(validation)
   checkAddressConflicts(validation.config)
   if (validation.problems.length > 0) throw new ConfigError(listProblems([...new Set(validation.problems)]))
-  throwIfError(lateRefusal(validation))
+  throwIfError(lateRuleError(validation))
   checkNodeId(validation.config.nodeId)
   if (validation.certificateProblems.length > 0) throw new ConfigError(listProblems(validation.certificateProblems))
   warnBootstrap(validation)
@@ -219,7 +219,7 @@ function checkAddressConflicts(config: RuntimeConfig): void {
 }
 
 function checkNodeId(id: string): void {
-  const error = id === '' ? undefined : uuidFault(id)
+  const error = id === '' ? undefined : uuidError(id)
   if (error !== undefined) throw new ConfigError(`failed to setup node ID: specified NodeID is invalid: ${error}`)
 }
 

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import { load } from './build.testing.ts'
-import { FILES, WHOLE_FILES, withCertificates } from './whole-files.testing.ts'
+import { FILES, SAMPLE_FILES, withCertificates } from './whole-files.testing.ts'
 
 suite('sample configuration files', () => {
-  for (const { name, warned } of WHOLE_FILES) {
+  for (const { name, warned } of SAMPLE_FILES) {
     test(name, () => {
       const given = { args: [`-config-file=${name}`], files: withCertificates(name) }
       const warnings = load(given).warnings.filter((text) => /no effect|deprecated/.test(text))
@@ -20,6 +20,6 @@ suite('sample configuration files', () => {
   }
 
   test('every file in the folder is listed', () => {
-    assert.deepEqual(readdirSync(FILES).sort(), WHOLE_FILES.map(({ name }) => name).sort())
+    assert.deepEqual(readdirSync(FILES).sort(), SAMPLE_FILES.map(({ name }) => name).sort())
   })
 })

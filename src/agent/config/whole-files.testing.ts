@@ -7,18 +7,18 @@ import { join } from 'node:path'
 
 export const FILES = join(import.meta.dirname, 'testdata/files')
 /** Contains the certificates that the files refer to, valid until 2126. */
-export const BESIDE = join(import.meta.dirname, 'testdata')
+export const TESTDATA = join(import.meta.dirname, 'testdata')
 
-export interface WholeFile {
+export interface SampleFile {
   name: string
   /** Keys expected in a warning because they have no effect or are deprecated. */
   warned: readonly string[]
 }
 
 const words = (text: string) => text.split(' ').filter(Boolean)
-const file = (name: string, warned: string): WholeFile => ({ name, warned: words(warned) })
+const file = (name: string, warned: string): SampleFile => ({ name, warned: words(warned) })
 
-export const WHOLE_FILES: readonly WholeFile[] = [
+export const SAMPLE_FILES: readonly SampleFile[] = [
   file('first-steps.hcl', ''),
   file('with-nomad.hcl', 'ports.grpc'),
   file('addressed-server.hcl', 'addresses.grpc ports.grpc'),
@@ -39,13 +39,13 @@ export const WHOLE_FILES: readonly WholeFile[] = [
   file('older-tls.hcl', 'ui ca_file cert_file key_file verify_incoming verify_outgoing verify_server_hostname'),
 ]
 
-export function readWholeFile(name: string): string {
+export function readSampleFile(name: string): string {
   return readFileSync(join(FILES, name), 'utf8')
 }
 
 /** The file and its certificates, in the form that `load` takes. */
 export function withCertificates(name: string): Record<string, string> {
   const paths = ['tls/ca.pem', 'tls/server.pem', 'tls/server-key.pem']
-  const certificates = paths.map((path) => [path, readFileSync(join(BESIDE, path), 'utf8')] as const)
-  return { [name]: readWholeFile(name), ...Object.fromEntries(certificates) }
+  const certificates = paths.map((path) => [path, readFileSync(join(TESTDATA, path), 'utf8')] as const)
+  return { [name]: readSampleFile(name), ...Object.fromEntries(certificates) }
 }

@@ -16,34 +16,34 @@ import type { NodeCoordinate } from '../../model/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Session } from '../../model/session.ts'
-import type { AclActs } from '../acl/acts.ts'
+import type { AclHandlers } from '../acl/acts.ts'
 import type { Authorize } from '../acl/rights.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import { fireUserEvent } from '../gossip/user-events.ts'
-import type { LoginActs } from '../login/acts.ts'
+import type { LoginHandlers } from '../login/acts.ts'
 import type { Replica } from '../raft/replica.ts'
-import { authorityActs, type LeadersAuthority } from './authority-acts.ts'
-import type { FirstActs } from './first-acts.ts'
+import { caHandlers, type LeaderCa } from './authority-acts.ts'
+import type { BootstrapHandlers } from './first-acts.ts'
 import { keyringOperation } from './keyring-acts.ts'
-import type { OperatorActs } from './operator.ts'
-import type { Acts } from './places.ts'
+import type { OperatorHandlers } from './operator.ts'
+import type { Handlers } from './places.ts'
 
 function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
   if (role === 'leader') return '0'
   return lastContact === null ? 'never' : formatGoDuration(Math.round((now - lastContact) * NANOS_PER_MS))
 }
 
-export interface ActsParts {
+export interface HandlersDeps {
   /** Resets the session's TTL timer. */
-  renew(session: Session): void
+  renewSession(session: Session): void
   /** Queues a coordinate for the leader's next batch update. */
-  gather(coordinate: NodeCoordinate): void
-  operator: OperatorActs
-  acl: AclActs
-  login: LoginActs
-  first: FirstActs
-  authority(): LeadersAuthority
+  queueCoordinate(coordinate: NodeCoordinate): void
+  operator: OperatorHandlers
+  acl: AclHandlers
+  login: LoginHandlers
+  bootstrap: BootstrapHandlers
+  ca(): LeaderCa
   authorize: Authorize
   config: RuntimeConfig
   host: Host
@@ -56,19 +56,19 @@ export interface ActsParts {
   call: Caller['call']
 }
 
-export function serverActs(deps: ActsParts): Acts {
+export function serverHandlers(deps: HandlersDeps): Handlers {
   const {
     config,
     host,
     replica,
     store,
-    renew,
-    gather,
+    renewSession,
+    queueCoordinate,
     pools,
     operator,
     acl,
     login,
-    first,
+    bootstrap,
     authorize,
     datacenters,
     call,
@@ -78,8 +78,8 @@ export function serverActs(deps: ActsParts): Acts {
     ...operator,
     ...acl,
     ...login,
-    ...first,
-    ...authorityActs(deps),
+    ...bootstrap,
+    ...caHandlers(deps),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
@@ -107,7 +107,7 @@ export function serverActs(deps: ActsParts): Acts {
     },
     async 'Coordinate.Update'(args) {
       const authorizer = await authorize(args.Token)
-      gather(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
+      queueCoordinate(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
       return {}
     },
     'Catalog.ListDatacenters': () => datacentersByDistance(config.datacenter, gossipPools),
@@ -116,7 +116,7 @@ export function serverActs(deps: ActsParts): Acts {
     async 'Session.Renew'(args) {
       const authorizer = await authorize(args.Token)
       const found = store.read((txn) => renewal(txn, args, authorizer))
-      for (const session of found.Sessions ?? []) renew(session)
+      for (const session of found.Sessions ?? []) renewSession(session)
       // Consul leaves the leader metadata empty in this response.
       return { ...found, LastContact: 0, KnownLeader: false }
     },

@@ -13,7 +13,7 @@ import { forwarded, holdUntil, inDatacenter, mayRetry, RETRY_FRACTION } from './
 
 const LOCAL = 'here'
 
-export interface LeaderCallsParts {
+export interface LeaderCallsDeps {
   host: Pick<Host, 'now' | 'wake' | 'random'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'>
   replica: Pick<Replica, 'role' | 'onRole'>
@@ -33,12 +33,12 @@ export interface LeaderCalls {
     holdMs?: Millis,
   ): Promise<Reply<M>>
   /** Makes calls fail at once from now on instead of waiting for a leader. */
-  holdNobody(): void
+  stopHolding(): void
   /** Releases all waiting calls. */
   stop(): void
 }
 
-export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsParts): LeaderCalls {
+export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsDeps): LeaderCalls {
   let ready = false
   let stopped = false
   let holding = true
@@ -109,7 +109,7 @@ export function makeLeaderCalls({ host, config, replica, pool }: LeaderCallsPart
       ready = value
       wakeAll()
     },
-    holdNobody() {
+    stopHolding() {
       holding = false
       wakeAll()
     },

@@ -15,7 +15,7 @@ import type { SnapshotCaller } from '../../model/snapshot.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
-import { askSnapshot } from '../rpc/snapshot-stream.ts'
+import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import { rateReporter } from './rate-limit.ts'
 import { forwarded, holdUntil, inDatacenter, mayRetry, RETRY_FRACTION } from './remote.ts'
 import type { Router } from './router.ts'
@@ -25,7 +25,7 @@ const FAILED_PING_MS = 1_000
 
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
-export interface ClientDispatchParts {
+export interface ClientDispatchDeps {
   config: ClientTimeouts & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
@@ -43,7 +43,7 @@ export interface ClientDispatch {
   stop(): void
 }
 
-export function clientDispatch(deps: ClientDispatchParts): ClientDispatch {
+export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const { config, host, pool, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   let stopped = false
@@ -121,7 +121,7 @@ export function clientDispatch(deps: ClientDispatchParts): ClientDispatch {
       if (server === undefined) throw new ConsulError('no-servers')
       checkRateLimit()
       try {
-        return await askSnapshot(host, server.address, request, archive)
+        return await requestSnapshot(host, server.address, request, archive)
       } catch (error) {
         if (!(error instanceof ConsulError)) router.failed(server)
         throw error

@@ -9,13 +9,13 @@ import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { demand } from '../../core/acl/denied.ts'
 import type {
-  Elsewhere,
   Env,
   FoundOnce,
   MethodTable,
   Once,
+  QueryContext,
   Read,
-  Surroundings,
+  RemoteQuery,
   Write,
 } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -23,7 +23,7 @@ import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
-import { type FindRights, lasting, type Rights } from '../acl/rights.ts'
+import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/rights.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
@@ -32,19 +32,19 @@ import { makeLeaderCalls } from './at-leader.ts'
 import { makeFreshness } from './freshness.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import {
-  type ActMethod,
-  type Acts,
+  belongsToPrimary,
   datacenterOf,
-  isPrimarys,
-  LEADERS_ACTS,
-  LEADERS_READS,
-  type Place,
-  placed,
+  type HandlerMethod,
+  type Handlers,
+  LEADER_HANDLERS,
+  LEADER_READS,
+  type RoutingContext,
+  routeArgs,
 } from './places.ts'
 import { makeReads } from './reads.ts'
 import { callDatacenter } from './remote.ts'
 import type { Router } from './router.ts'
-import { isOfAll, usageOfAll } from './usage.ts'
+import { globalUsage, isGlobalUsage } from './usage.ts'
 
 /** Maximum jitter of a blocking query's wait time, as a fraction of it. Spreads out timeouts. */
 const WAIT_JITTER_FRACTION = 1 / 16
@@ -54,19 +54,19 @@ const WAIT_JITTER_STEPS = 64
 const STALE_HOLD_MS = 3_000
 const CONTENDED = 'write timed out: concurrent writes keep replacing the same entries, try again'
 
-export interface DispatchParts {
+export interface DispatchDeps {
   host: Host
   config: Pick<
     RuntimeConfig,
     'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'
   > & { acl: Pick<RuntimeConfig['acl'], 'enabled'> }
   methods: MethodTable
-  acts: Acts
+  handlers: Handlers
   store: Store
   replica: Replica
   /** Absent with ACLs disabled. */
   pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
-  rights: FindRights
+  resolveToken: ResolveToken
   /** Connections to other servers. */
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
@@ -82,15 +82,15 @@ export interface Dispatch extends Caller {
    * Called when this server leaves: calls that would wait for a leader fail at once, so that clients try another
    * server.
    */
-  holdNobody(): void
+  stopHolding(): void
   /** Runs in the queue of serialized writes, which are those whose command depends on the state that they read. */
-  inTurn<T>(run: () => Promise<T>): Promise<T>
+  serialize<T>(run: () => Promise<T>): Promise<T>
   /** Releases all waiting calls. */
   stop(): void
 }
 
-export function makeDispatch(deps: DispatchParts): Dispatch {
-  const { host, config, methods, acts, store, replica, rights, pool, router, env, log } = deps
+export function makeDispatch(deps: DispatchDeps): Dispatch {
+  const { host, config, methods, handlers, store, replica, resolveToken, pool, router, env, log } = deps
   const freshness = makeFreshness(host, replica)
   const leader = makeLeaderCalls({ host, config, replica, pool })
   const reads = makeReads(host, store)
@@ -102,8 +102,11 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     return wanted === undefined || wanted === '' || wanted === config.datacenter ? undefined : wanted
   }
 
-  const resolveRequestToken = (args: unknown, definition?: { skipToken?: true }): Rights | Promise<Rights> =>
-    definition?.skipToken ? DENY_ALL : rights((args as QueryOptions).Token ?? '')
+  const resolveRequestToken = (
+    args: unknown,
+    definition?: { skipToken?: true },
+  ): ResolvedToken | Promise<ResolvedToken> =>
+    definition?.skipToken ? DENY_ALL : resolveToken((args as QueryOptions).Token ?? '')
 
   function exceedsMinIndex(found: unknown, args: QueryOptions): boolean {
     const index = args.MinQueryIndex ?? 0
@@ -130,7 +133,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     const found = resolveRequestToken(args, definition)
     let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
-      const found = await reads.find(definition, args, requestToken.can, context.signal)
+      const found = await reads.find(definition, args, requestToken.authorizer, context.signal)
       countLookup?.(args, found)
       return freshness.withMeta<M>(found)
     }
@@ -139,7 +142,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     const waitMs = Math.ceil((maxWait / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
     const isNewer = (found: unknown) => exceedsMinIndex(found, options)
     const wait = { fresh: isNewer, until: host.now() + waitMs, signal: context.signal }
-    const unblock = meters.blocks()
+    const unblock = meters.startBlocking()
     const { replaced } = store
     try {
       for (;;) {
@@ -152,22 +155,23 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
         const before = requestToken
         requestToken = await resolveRequestToken(args, definition)
         // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
-        if (requestToken.can.rules !== before.can.rules || store.replaced !== replaced) wait.fresh = () => true
+        if (requestToken.authorizer.rules !== before.authorizer.rules || store.replaced !== replaced)
+          wait.fresh = () => true
       }
     } finally {
       unblock()
     }
   }
 
-  const queryContext: Surroundings = {
+  const queryContext: QueryContext = {
     datacenter: config.datacenter,
     random: host.random,
     lockDelayed: env.lockDelayed,
-    datacenters: () => acts['Catalog.ListDatacenters']({}) as string[],
+    datacenters: () => handlers['Catalog.ListDatacenters']({}) as string[],
     authorize(token) {
-      const found = rights(token)
+      const found = resolveToken(token)
       if (found instanceof Promise) throw new UnresolvedToken(token, found)
-      return found.can
+      return found.authorizer
     },
   }
 
@@ -176,7 +180,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
    * once that token is resolved.
    */
   async function runOnce<M extends Method>(definition: Once<M>, args: Args<M>): Promise<ReturnType<Once<M>['run']>> {
-    const { can: authorizer } = await resolveRequestToken(args, definition)
+    const { authorizer } = await resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
     const authorize = (token: string) => resolved.get(token) ?? queryContext.authorize(token)
     for (;;) {
@@ -184,7 +188,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
         return store.read((txn) => definition.run(txn, args, authorizer, { ...queryContext, authorize }))
       } catch (error) {
         if (!(error instanceof UnresolvedToken)) throw error
-        resolved.set(error.token, (await error.rights).can)
+        resolved.set(error.token, (await error.pending).authorizer)
       }
     }
   }
@@ -194,7 +198,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     const requestToken = resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     try {
-      return store.read((txn) => definition.run(txn, args, requestToken.can, queryContext))
+      return store.read((txn) => definition.run(txn, args, requestToken.authorizer, queryContext))
     } catch (error) {
       if (error instanceof UnresolvedToken) return undefined
       throw error
@@ -222,7 +226,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
   }
 
   function timedRead<T>(method: Method, run: () => Promise<T>): Promise<T> {
-    return timed(meters.tookRead(method), run)
+    return timed(meters.readTimer(method), run)
   }
 
   /** Records the duration of `run` if the method has a metric. */
@@ -245,7 +249,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
   /** Tail of the queue of serialized writes. */
   let writeQueue: Promise<unknown> = Promise.resolve()
 
-  function inTurn<T>(run: () => Promise<T>): Promise<T> {
+  function serialize<T>(run: () => Promise<T>): Promise<T> {
     const result = writeQueue.then(run)
     writeQueue = result.catch(() => {})
     return result
@@ -253,12 +257,12 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
 
   function write<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
     if (definition.before === undefined) return serializeWrite(definition, args)
-    const found = async () => definition.before!(store, args, (await resolveRequestToken(args)).can, env)
+    const found = async () => definition.before!(store, args, (await resolveRequestToken(args)).authorizer, env)
     return found().then(() => serializeWrite(definition, args))
   }
 
   function serializeWrite<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
-    return definition.inTurn === true ? inTurn(() => writeNow(definition, args)) : writeNow(definition, args)
+    return definition.serialized === true ? serialize(() => writeNow(definition, args)) : writeNow(definition, args)
   }
 
   async function writeNow<M extends Method>(
@@ -267,7 +271,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     waitingSince?: Instant,
   ): Promise<Reply<M>> {
     const found = resolveRequestToken(args)
-    const { can: authorizer } = found instanceof Promise ? await found : found
+    const { authorizer } = found instanceof Promise ? await found : found
     // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
     if (!leader.ready) throw new ConsulError('no-leader')
     const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
@@ -280,7 +284,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
       return writeNow(definition, args, since)
     }
     const { index, result } = await replica.propose(proposal.command)
-    if (result.kind === 'failed') throw new ConsulError('refused', (definition.refusal ?? '') + result.message)
+    if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)
     return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store)
   }
 
@@ -296,7 +300,7 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
     const { AllowStale } = args as QueryOptions
-    if (freshness.maySeeStale(args as QueryOptions)) return runLocal()
+    if (freshness.canServeStale(args as QueryOptions)) return runLocal()
     return AllowStale === true
       ? forwardStaleRead(method, args, context, runLocal)
       : leader.call(method, args, context, runLocal)
@@ -316,14 +320,14 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
       return await leader.call(method, args, context, runLocal, Math.min(config.rpcHoldTimeout, STALE_HOLD_MS))
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
-      freshness.standAlone()
+      freshness.serveWithoutLeader()
       return runLocal()
     }
   }
 
   const isSecondary = config.primaryDatacenter !== config.datacenter
-  const routing: Place = {
-    secured: config.acl.enabled,
+  const routing: RoutingContext = {
+    aclEnabled: config.acl.enabled,
     datacenter: config.datacenter,
     primaryDatacenter: config.primaryDatacenter,
     get tokens() {
@@ -348,21 +352,21 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     context: CallContext,
     runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
-    if (!isSecondary || !store.read((txn) => isPrimarys(txn, method, args))) return runLocal()
+    if (!isSecondary || !store.read((txn) => belongsToPrimary(txn, method, args))) return runLocal()
     return forwardToPrimary(method, args, context)
   }
 
   async function forwardToPrimary<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     const { primaryDatacenter: Datacenter } = config
-    demand((await resolveRequestToken(args)).can, 'acl', 'write', '')
+    demand((await resolveRequestToken(args)).authorizer, 'acl', 'write', '')
     return callRemote(Datacenter, method, { ...args, Datacenter }, context)
   }
 
   async function call<M extends Method>(method: M, rawArgs: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
-    const args = placed(method, rawArgs, routing)
-    if (method === 'Operator.Usage' && isOfAll(args as Args<'Operator.Usage'>)) {
+    const args = routeArgs(method, rawArgs, routing)
+    if (method === 'Operator.Usage' && isGlobalUsage(args as Args<'Operator.Usage'>)) {
       const fetchUsage = (of: Args<'Operator.Usage'>) => call('Operator.Usage', of, context)
-      const all = await usageOfAll(
+      const all = await globalUsage(
         args as Args<'Operator.Usage'>,
         config.datacenter,
         queryContext.datacenters(),
@@ -381,18 +385,18 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
         return routeRead(method, args, context, () => timedRead(method, () => once(definition, args, context)))
       case 'write':
         return leader.call(method, args, context, () =>
-          writeOnLeader(method, args, context, () => timed(meters.took(method), () => write(definition, args))),
+          writeOnLeader(method, args, context, () => timed(meters.writeTimer(method), () => write(definition, args))),
         )
       case 'handler': {
-        const handler = acts[method as ActMethod] as (
+        const handler = handlers[method as HandlerMethod] as (
           args: unknown,
           context: CallContext,
         ) => Reply<M> | Promise<Reply<M>>
         const run = () => handler(args, context)
-        const meter = meters.took(method)
+        const meter = meters.writeTimer(method)
         const runLocal = meter === undefined ? run : () => timed(meter, async () => run())
         const needsLeader =
-          LEADERS_ACTS.has(method) || (LEADERS_READS.has(method) && !freshness.maySeeStale(args as QueryOptions))
+          LEADER_HANDLERS.has(method) || (LEADER_READS.has(method) && !freshness.canServeStale(args as QueryOptions))
         return needsLeader ? leader.call(method, args, context, runLocal) : runLocal()
       }
     }
@@ -402,25 +406,25 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     call,
 
     peek(method, rawArgs) {
-      const args = placed(method, rawArgs, routing)
+      const args = routeArgs(method, rawArgs, routing)
       const definition = methods[method]
       if (definition.kind !== 'read' && definition.kind !== 'once') return undefined
       const options = args as QueryOptions
-      if (!(leader.ready || freshness.maySeeStale(args)) || freshness.needsQuorum(options)) return undefined
+      if (!(leader.ready || freshness.canServeStale(args)) || freshness.needsQuorum(options)) return undefined
       if (remoteDatacenter(args) !== undefined) return undefined
       if (definition.kind === 'once') {
         const start = host.now()
         const found = runOnceNow(definition, args)
         if (found === undefined || isRemoteQuery(found)) return undefined
-        meters.tookRead(method)?.add(host.now() - start)
+        meters.readTimer(method)?.add(host.now() - start)
         return freshness.withContact<typeof method>(found)
       }
       const requestToken = resolveRequestToken(args, definition)
       if (requestToken instanceof Promise) return undefined
       meters.query.add(1)
-      const timer = meters.tookRead(method)
+      const timer = meters.readTimer(method)
       const start = timer === undefined ? 0 : host.now()
-      const found = reads.peek(definition, args, requestToken.can)
+      const found = reads.peek(definition, args, requestToken.authorizer)
       if (found === undefined || !exceedsMinIndex(found, options)) return undefined
       meters.lookup(method)?.(args, found)
       timer?.add(host.now() - start)
@@ -428,8 +432,8 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
     },
 
     setReady: leader.setReady,
-    holdNobody: leader.holdNobody,
-    inTurn,
+    stopHolding: leader.stopHolding,
+    serialize,
 
     stop() {
       leader.stop()
@@ -439,21 +443,21 @@ export function makeDispatch(deps: DispatchParts): Dispatch {
 }
 
 /** Deny-all token for methods that skip token resolution. */
-const DENY_ALL = lasting({ allowed: () => false, all: false })
+const DENY_ALL = staticToken({ allowed: () => false, all: false })
 
 /** Thrown to abort a query until a token is resolved by RPC. Not an `Error`, because it is only control flow. */
 class UnresolvedToken {
   readonly token: string
-  readonly rights: Promise<Rights>
+  readonly pending: Promise<ResolvedToken>
 
-  constructor(token: string, rights: Promise<Rights>) {
+  constructor(token: string, rights: Promise<ResolvedToken>) {
     this.token = token
-    this.rights = rights
+    this.pending = rights
   }
 }
 
 function isRemoteQuery<M extends Method>(
   found: ReturnType<Once<M>['run']>,
-): found is Elsewhere<M, 'PreparedQuery.ExecuteRemote'> {
+): found is RemoteQuery<M, 'PreparedQuery.ExecuteRemote'> {
   return typeof found === 'object' && found !== null && Symbol.iterator in found
 }

@@ -12,13 +12,19 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { makeFilter } from '../../core/filter/filter.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { Identity } from '../../core/login/identity.ts'
-import { fillIn } from '../../core/login/template.ts'
+import { interpolate } from '../../core/login/template.ts'
 import { nodeTokenCommand } from '../../core/methods/acl-node-token.ts'
 import { writtenToken } from '../../core/methods/acl-token.ts'
-import { connectCaMethods, refuse } from '../../core/methods/connect-ca.ts'
+import { connectCaMethods, throwConnectDisabled } from '../../core/methods/connect-ca.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
-import type { AutoConfigMethods, AutoConfigRequest, GivenAcl, GivenGossip, GivenTls } from '../../model/auto-config.ts'
+import type {
+  AutoConfigAcl,
+  AutoConfigGossip,
+  AutoConfigMethods,
+  AutoConfigRequest,
+  AutoConfigTls,
+} from '../../model/auto-config.ts'
 import type { AutoEncryptMethods } from '../../model/auto-encrypt.ts'
 import type { IndexedCaRoots } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -27,31 +33,31 @@ import type { Authorize } from '../acl/rights.ts'
 import type { Authorization } from '../config/automatic.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
-import type { Vouchers } from '../login/vouchers.ts'
+import type { Validators } from '../login/vouchers.ts'
 import type { Replica } from '../raft/replica.ts'
-import type { LeadersAuthority } from './authority-acts.ts'
+import type { LeaderCa } from './authority-acts.ts'
 
 type BootstrapMethods = AutoEncryptMethods & AutoConfigMethods
-export type FirstActs = {
+export type BootstrapHandlers = {
   [M in keyof BootstrapMethods]: (args: BootstrapMethods[M]['args']) => Promise<BootstrapMethods[M]['reply']>
 }
 
-export interface FirstActsParts {
+export interface BootstrapHandlersDeps {
   config: RuntimeConfig
   store: Store
   replica: Pick<Replica, 'propose'>
   pools: Pick<Pools, 'lan' | 'lanMembers'>
-  vouchers: Vouchers
+  validators: Validators
   env: Env
   authorize: Authorize
-  authority(): LeadersAuthority
+  ca(): LeaderCa
   /** The servers' TLS settings: the manually configured CA certificates and hostname verification. */
-  told(): { authorities: readonly string[]; verifyServerHostname: boolean }
+  tlsSettings(): { caPems: readonly string[]; verifyServerHostname: boolean }
 }
 
 /** The handlers that run on the leader. `bootstrapCaller` has the checks that any server makes first. */
-export function firstActs(deps: FirstActsParts): FirstActs {
-  const { config, store, replica, pools, vouchers, env, authorize, authority, told } = deps
+export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandlers {
+  const { config, store, replica, pools, validators, env, authorize, ca, tlsSettings } = deps
   const { datacenter, primaryDatacenter, acl } = config
 
   function roots(): IndexedCaRoots {
@@ -69,7 +75,7 @@ export function firstActs(deps: FirstActsParts): FirstActs {
     throw refused(`Failed to generate an ACL token for node ${quoteGo(node)}: ${result.message}`)
   }
 
-  async function aclFor(node: string): Promise<GivenAcl> {
+  async function aclFor(node: string): Promise<AutoConfigAcl> {
     const goDuration = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
     const emptyTokens = { InitialManagement: '', Replication: '', AgentRecovery: '', Default: '' }
     return {
@@ -85,7 +91,7 @@ export function firstActs(deps: FirstActsParts): FirstActs {
     }
   }
 
-  function gossip(): GivenGossip {
+  function gossip(): AutoConfigGossip {
     const key = pools.lan.key()
     const { verifyIncoming: VerifyIncoming, verifyOutgoing: VerifyOutgoing } = config.gossip
     const servers = pools.lanMembers().filter(({ tags }) => isServer(tags))
@@ -96,39 +102,39 @@ export function firstActs(deps: FirstActsParts): FirstActs {
     }
   }
 
-  function tls(): GivenTls {
-    const { terms, verifyOutgoing } = config.tls.internalRpc
+  function tls(): AutoConfigTls {
+    const { options, verifyOutgoing } = config.tls.internalRpc
     return {
       VerifyOutgoing: verifyOutgoing,
-      VerifyServerHostname: told().verifyServerHostname,
-      CipherSuites: terms.ciphers.join(','),
-      MinVersion: terms.minVersion.replace(/^TLSv1(?:\.(\d))?$/, (_, minor = '0') => `tls1${minor}`),
+      VerifyServerHostname: tlsSettings().verifyServerHostname,
+      CipherSuites: options.ciphers.join(','),
+      MinVersion: options.minVersion.replace(/^TLSv1(?:\.(\d))?$/, (_, minor = '0') => `tls1${minor}`),
     }
   }
 
   return {
     async 'AutoEncrypt.Sign'({ CSR, Token }) {
-      const { authorities, verifyServerHostname: VerifyServerHostname } = told()
+      const { caPems, verifyServerHostname: VerifyServerHostname } = tlsSettings()
       const authorizer = await authorize(Token)
       const ConnectCARoots = roots()
-      const IssuedCert = await authority().sign(CSR, authorizer)
-      return { IssuedCert, ConnectCARoots, ManualCARoots: [...authorities], GossipKey: '', VerifyServerHostname }
+      const IssuedCert = await ca().sign(CSR, authorizer)
+      return { IssuedCert, ConnectCARoots, ManualCARoots: [...caPems], GossipKey: '', VerifyServerHostname }
     },
 
     async 'AutoConfig.InitialConfiguration'(args) {
-      const { authorization } = config.automatic
+      const { authorization } = config.autoConfig
       if (authorization === undefined) throw refused('Auto Config is disabled')
-      await checkClaims(vouchers, authorization, args)
+      await checkClaims(validators, authorization, args)
       const { Node, Segment, Partition, CSR } = args
       if (Node === '') throw refused('Cannot generate auto config response without a node name')
       const names = { Datacenter: datacenter, PrimaryDatacenter: primaryDatacenter, NodeName: Node }
       const connectEnabled = config.connect.enabled
-      const Certificate = connectEnabled && CSR !== '' ? await authority().sign(CSR, onlyNode(Node)) : null
+      const Certificate = connectEnabled && CSR !== '' ? await ca().sign(CSR, onlyNode(Node)) : null
       return {
         Config: { ...names, SegmentName: Segment, Partition, Gossip: gossip(), TLS: tls(), ACL: await aclFor(Node) },
         CARoots: connectEnabled ? roots() : null,
         Certificate,
-        ExtraCACertificates: connectEnabled ? [...told().authorities] : null,
+        ExtraCACertificates: connectEnabled ? [...tlsSettings().caPems] : null,
       }
     },
   }
@@ -146,7 +152,7 @@ function onlyNode(node: string): Authorizer {
 const QUOTES = /[`'"\s]/
 
 async function checkClaims(
-  validators: Vouchers,
+  validators: Validators,
   authorization: Authorization,
   request: AutoConfigRequest,
 ): Promise<void> {
@@ -154,7 +160,7 @@ async function checkClaims(
   const method = { ...METHOD_DEFAULTS, ...authorization.method }
   let identity: Identity
   try {
-    identity = await (await validators.of(method)).identify(JWT)
+    identity = await (await validators.get(method)).identify(JWT)
   } catch (error) {
     throw denied(`Failed JWT authorization: ${messageOf(error)}`, error)
   }
@@ -163,7 +169,7 @@ async function checkClaims(
   }
   const names = { node: Node, segment: Segment, partition: Partition || 'default' }
   for (const assertion of authorization.assertions) {
-    const matches = makeFilter(fillIn(assertion, names), identity.selectable)
+    const matches = makeFilter(interpolate(assertion, names), identity.selectable)
     if (matches?.(identity.row) === false) throw denied('Failed JWT claim assertion')
   }
 }
@@ -186,8 +192,8 @@ function refused(reason: string): ConsulError {
  * @returns the caller for connections without a certificate: it validates a request locally and then forwards it to the
  *   leader
  */
-export function firstCaller(caller: Pick<Caller, 'call'>, config: RuntimeConfig): Caller {
-  const { datacenter, connect, automatic } = config
+export function bootstrapCaller(caller: Pick<Caller, 'call'>, config: RuntimeConfig): Caller {
+  const { datacenter, connect, autoConfig } = config
 
   function check(method: Method, { Datacenter = '' }: { Datacenter?: string }): void {
     if (method === 'AutoConfig.InitialConfiguration') {
@@ -195,8 +201,8 @@ export function firstCaller(caller: Pick<Caller, 'call'>, config: RuntimeConfig)
       const reason = 'agent auto configuration cannot target a remote datacenter'
       throw refused(`invalid datacenter ${quoteGo(Datacenter)} - ${reason}`)
     }
-    if (!connect.enabled) refuse()
-    if (!automatic.signs) throw refused('AutoEncrypt.AllowTLS must be enabled in order to use this endpoint')
+    if (!connect.enabled) throwConnectDisabled()
+    if (!autoConfig.signs) throw refused('AutoEncrypt.AllowTLS must be enabled in order to use this endpoint')
     if (Datacenter === datacenter) return
     const detail = `client_dc='${Datacenter}' server_dc='${datacenter}'`
     throw refused(`mismatched datacenter (${detail}); check client has same datacenter set as servers`)

@@ -11,7 +11,7 @@ import type { Replica } from '../raft/replica.ts'
 
 export interface Freshness {
   /** The request allows a stale read and this server can serve one. */
-  maySeeStale(args: QueryOptions): boolean
+  canServeStale(args: QueryOptions): boolean
   /** Leadership must be confirmed by a quorum before the read. */
   needsQuorum(args: QueryOptions): boolean
   /** Sets the query metadata of a response. */
@@ -22,7 +22,7 @@ export interface Freshness {
    * Allows stale reads from the local state until a leader is known. That state may lack entries from before the
    * server's restart.
    */
-  standAlone(): void
+  serveWithoutLeader(): void
 }
 
 export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshness {
@@ -47,7 +47,7 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshn
   }
 
   /** A stale read must not go back in time, so a restarted server first has to catch up with its own log. */
-  function maySeeStale(args: QueryOptions): boolean {
+  function canServeStale(args: QueryOptions): boolean {
     return args.AllowStale === true && (leaderless || replica.isCaughtUp())
   }
 
@@ -58,16 +58,16 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: Replica): Freshn
 
   /** A leader serves reads locally while its lease is valid. Otherwise, and for consistent reads, it needs a quorum. */
   function needsQuorum(args: QueryOptions): boolean {
-    return args.RequireConsistent === true || !(maySeeStale(args) || replica.leaseHolds())
+    return args.RequireConsistent === true || !(canServeStale(args) || replica.leaseHolds())
   }
 
   return {
-    maySeeStale,
+    canServeStale,
     needsQuorum,
     withMeta,
     withContact: <M extends Method>(found: FoundOnce<M>) =>
       ({ ...(found as object), Index: 0, LastContact: lastContact(), KnownLeader: knowsLeader() }) as Reply<M>,
-    standAlone() {
+    serveWithoutLeader() {
       leaderless = true
     },
   }

@@ -15,7 +15,7 @@ import type { Pools } from '../gossip/pools.ts'
 const OPERATIONS: readonly string[] = ['list', 'install', 'use', 'remove']
 const NO_META = { Index: 0, LastContact: 0, KnownLeader: false }
 
-export interface KeyringParts {
+export interface KeyringDeps {
   datacenter: string
   pools: Pick<Pools, 'keys' | 'wan'>
   /** All known datacenters, possibly including the local one. */
@@ -24,7 +24,7 @@ export interface KeyringParts {
 }
 
 export async function keyringOperation(
-  deps: KeyringParts,
+  deps: KeyringDeps,
   args: KeyringRequest,
   authorizer: Authorizer,
 ): Promise<KeyringResponses> {

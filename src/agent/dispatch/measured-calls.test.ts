@@ -7,7 +7,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { measuredCaller } from './measured-calls.ts'
 
 test('records each call with its labels once the prefix filter allows the metric', async () => {
-  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const telemetry = (block: string[]) => ({ prefix: 'consul', block }) as unknown as RuntimeConfig['telemetry']
   const caller = {
     call: (method: string) => (method === 'KVS.Apply' ? Promise.reject(new Error('no')) : Promise.resolve({})),

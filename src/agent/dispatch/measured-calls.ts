@@ -12,7 +12,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 
 const NAME = 'rpc.server.call'
 
-export interface MeasuredParts {
+export interface MeasuredCallerDeps {
   host: Pick<Host, 'now' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'telemetry'>
   methods: MethodTable
@@ -27,7 +27,7 @@ interface LabeledArgs {
   Datacenter?: string
 }
 
-export function measuredCaller(caller: Caller, deps: MeasuredParts): Caller {
+export function measuredCaller(caller: Caller, deps: MeasuredCallerDeps): Caller {
   const { host, config, methods, onReload, leads } = deps
   const isEnabled = ({ prefix, block }: RuntimeConfig['telemetry']) => !block.includes(`${prefix}.${NAME}`)
   let enabled = isEnabled(config.telemetry)

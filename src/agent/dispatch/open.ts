@@ -2,67 +2,67 @@
  * Assembles a server's RPC dispatch: the method table, the handlers, token resolution, forwarding, rate limits and
  * snapshots.
  */
-import { type Ends, stop } from '../../base/ends.ts'
+import { type Disposables, stop } from '../../base/ends.ts'
 import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
-import { endsAtUnknown, olderServer } from '../../core/gossip/older-server.ts'
+import { olderServer, serverCrashingOnUnknown } from '../../core/gossip/older-server.ts'
 import { makeLockDelays } from '../../core/leader/lock-delay.ts'
-import { aclOff } from '../../core/methods/acl.ts'
-import { answeringTokens } from '../../core/methods/acl-token.ts'
-import { connectOff } from '../../core/methods/connect-ca.ts'
+import { aclDisabledMethods } from '../../core/methods/acl.ts'
+import { tokenReadMethods } from '../../core/methods/acl-token.ts'
+import { connectDisabledMethods } from '../../core/methods/connect-ca.ts'
 import { methods as allMethods } from '../../core/methods/index.ts'
-import { listingAsks } from '../../core/methods/kv.ts'
+import { keyListPolicyMethods } from '../../core/methods/kv.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { keyPairFault } from '../../host/tls/key-pair.ts'
+import { validateKeyPair } from '../../host/tls/key-pair.ts'
 import type { AclReplicationStatus } from '../../model/acl-methods.ts'
 import type { OperatorHealthReply } from '../../model/operator.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { SnapshotCaller } from '../../model/snapshot.ts'
-import { aclActs } from '../acl/acts.ts'
+import { aclHandlers } from '../acl/acts.ts'
 import { makeChangeFeed } from '../acl/change-feed.ts'
-import { serverRights } from '../acl/open.ts'
+import { serverResolver } from '../acl/open.ts'
 import type { WatchChanges } from '../acl/remote-rights.ts'
-import { authorizeBy, type FindRights } from '../acl/rights.ts'
+import { authorizeWith, type ResolveToken } from '../acl/rights.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
-import { loginActs } from '../login/acts.ts'
-import { makeVouchers, type Vouchers } from '../login/vouchers.ts'
+import { loginHandlers } from '../login/acts.ts'
+import { makeValidators, type Validators } from '../login/vouchers.ts'
 import type { RaftState } from '../raft/open.ts'
-import { alsoByGrpc } from '../rpc/grpc-calls.ts'
+import { withGrpcMethods } from '../rpc/grpc-calls.ts'
 import { makePool, type Pool } from '../rpc/pool.ts'
-import { withFirstCalls } from '../tls/first-call.ts'
+import { withBootstrapCalls } from '../tls/first-call.ts'
 import type { AgentTls } from '../tls/tls.ts'
 import { watchAclChanges } from './acl-watcher.ts'
-import { type ActsParts, serverActs } from './acts.ts'
-import type { LeadersAuthority } from './authority-acts.ts'
+import { type HandlersDeps, serverHandlers } from './acts.ts'
+import type { LeaderCa } from './authority-acts.ts'
 import { type Dispatch, makeDispatch } from './dispatch.ts'
-import { firstActs } from './first-acts.ts'
+import { bootstrapHandlers } from './first-acts.ts'
 import { measuredCaller } from './measured-calls.ts'
-import { operatorActs } from './operator.ts'
+import { operatorHandlers } from './operator.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { limitedServer } from './request-limits.ts'
 import { type Router, runRouter } from './router.ts'
 import { makeSnapshots } from './snapshots.ts'
 
 /** Services of the leader, called only while this server leads. */
-export interface Leader extends Pick<ActsParts, 'renew' | 'gather'> {
+export interface Leader extends Pick<HandlersDeps, 'renewSession' | 'queueCoordinate'> {
   health(): OperatorHealthReply
   aclReplication(): AclReplicationStatus
-  authority: LeadersAuthority
+  ca: LeaderCa
   /** Reruns the leader's initialization after a snapshot restore has replaced the state. */
   reassert(): Promise<void>
 }
 
-export interface DispatchParts {
+export interface OpenDispatchDeps {
   config: RuntimeConfig
   host: Host
   disk: Disk
   /** The agent's own tokens. */
   tokens: AgentTokens
-  tls: Pick<AgentTls, 'secureFirst' | 'told'>
+  tls: Pick<AgentTls, 'secureBootstrap' | 'clientSettings'>
   /** Dials plaintext connections, before any TLS upgrade. */
   plainHost: Pick<Host, 'now' | 'dial'>
   raft: RaftState
@@ -73,7 +73,7 @@ export interface DispatchParts {
   /** A function because the leader is created after the dispatch. Only called while this server leads. */
   leader(): Leader
   log: Log
-  ends: Ends
+  disposables: Disposables
 }
 
 export interface OpenDispatch {
@@ -85,22 +85,24 @@ export interface OpenDispatch {
   pool: Pool
   router: Router
   /** Resolves the tokens of callers. */
-  rights: FindRights
+  resolveToken: ResolveToken
   /** The secret that this server uses for its internal requests. */
-  own: string
+  serverSecret: string
 }
 
-export function openDispatch(deps: DispatchParts): OpenDispatch {
-  const { config, host, disk, tokens, tls, raft, pools, onReload, leader, log, ends: disposables } = deps
+export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
+  const { config, host, disk, tokens, tls, raft, pools, onReload, leader, log, disposables } = deps
   const { store, replica } = raft
   const { datacenter, nodeName } = config
   const methods = {
     ...allMethods,
-    ...(!config.connect.enabled && connectOff),
-    ...(config.acl.enabled ? answeringTokens({ ...config.acl, datacenter, nodeName, now: host.date }) : aclOff),
-    ...(config.acl.keyListPolicy && listingAsks),
+    ...(!config.connect.enabled && connectDisabledMethods),
+    ...(config.acl.enabled
+      ? tokenReadMethods({ ...config.acl, datacenter, nodeName, now: host.date })
+      : aclDisabledMethods),
+    ...(config.acl.keyListPolicy && keyListPolicyMethods),
   }
-  const pool = disposables.adopt(alsoByGrpc(makePool(host), host), stop)
+  const pool = disposables.adopt(withGrpcMethods(makePool(host), host), stop)
   const router = disposables.adopt(runRouter({ host, pools, area: 'wan', pool, log: log.named('manager') }), stop)
   const call: Dispatch['call'] = (method, args, context) => dispatch.call(method, args, context)
   const serverSecret = uuid(host.random)
@@ -116,8 +118,8 @@ export function openDispatch(deps: DispatchParts): OpenDispatch {
         feed.relay(changes)
       }),
     )
-  const resolveToken = serverRights({
-    own: serverSecret,
+  const resolveToken = serverResolver({
+    serverSecret,
     config,
     host,
     tokens,
@@ -126,54 +128,54 @@ export function openDispatch(deps: DispatchParts): OpenDispatch {
     watchChanges,
     log: aclLog,
   })
-  const authorize = authorizeBy(resolveToken)
-  const operator = operatorActs({
+  const authorize = authorizeWith(resolveToken)
+  const operator = operatorHandlers({
     datacenter: config.datacenter,
     ...{ store, replica, authorize },
     members: () => pools.lanMembers(),
     health: () => leader().health(),
     log: log.named('operator'),
   })
-  const validators = makeVouchers(host, log.named('authmethod'))
+  const validators = makeValidators(host, log.named('authmethod'))
   const env = environment(deps, validators)
-  const handlers = serverActs({
+  const handlers = serverHandlers({
     ...{ config, host, replica, store, pools, operator, authorize },
-    acl: aclActs({
+    acl: aclHandlers({
       config,
       host,
       disk,
       store,
       replica,
-      find: resolveToken,
+      resolveToken,
       feed,
       replication: () => leader().aclReplication(),
       log: aclLog,
     }),
-    login: loginActs({
+    login: loginHandlers({
       primaryDatacenter: config.primaryDatacenter,
-      ...{ host, store, replica, vouchers: validators, env, call, log: log.named('login') },
+      ...{ host, store, replica, validators, env, call, log: log.named('login') },
     }),
-    first: firstActs({
-      ...{ config, store, replica, pools, vouchers: validators, env, authorize, told: tls.told },
-      authority: () => leader().authority,
+    bootstrap: bootstrapHandlers({
+      ...{ config, store, replica, pools, validators, env, authorize, tlsSettings: tls.clientSettings },
+      ca: () => leader().ca,
     }),
-    authority: () => leader().authority,
-    renew: (session) => leader().renew(session),
-    gather: (coordinate) => leader().gather(coordinate),
+    ca: () => leader().ca,
+    renewSession: (session) => leader().renewSession(session),
+    queueCoordinate: (coordinate) => leader().queueCoordinate(coordinate),
     datacenters: () => router.datacenters(),
     call,
   })
   const dispatch: Dispatch = disposables.adopt(
     makeDispatch({
-      ...{ host, config, methods, acts: handlers, store, replica, rights: resolveToken, router, env, log },
+      ...{ host, config, methods, handlers, store, replica, resolveToken, router, env, log },
       pendingWrites: deps.pendingWrites,
-      pool: withFirstCalls(pool, { host: deps.plainHost, tls, datacenter }),
+      pool: withBootstrapCalls(pool, { host: deps.plainHost, tls, datacenter }),
     }),
     stop,
   )
   const snapshot = makeSnapshots({
     ...{ ...raft, config, host, router, authorize },
-    endsAtUnknown: () => endsAtUnknown(pools.lanMembers()),
+    incompatibleServer: () => serverCrashingOnUnknown(pools.lanMembers()),
     reassert: () => leader().reassert(),
     log: log.named('snapshot'),
   })
@@ -182,13 +184,13 @@ export function openDispatch(deps: DispatchParts): OpenDispatch {
   const limited = limitedServer(measured, {
     ...{ host, methods, onReload, leads, limits: config.requestLimits, log: log.named('limits') },
   })
-  return { dispatch, limited, snapshot, pool, router, rights: resolveToken, own: serverSecret }
+  return { dispatch, limited, snapshot, pool, router, resolveToken, serverSecret }
 }
 
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
-  { config, host, tokens, raft, pools, log, ends: disposables }: DispatchParts,
-  { fault: authMethodFault }: Vouchers,
+  { config, host, tokens, raft, pools, log, disposables }: OpenDispatchDeps,
+  { check: validateAuthMethod }: Validators,
 ): Env {
   const lockDelays = makeLockDelays()
   raft.replica.onReplaced(() => lockDelays.step(host.now(), { kind: 'restored' }))
@@ -208,8 +210,8 @@ function environment(
     },
     olderServer: () => olderServer(pools.lanMembers()),
     envoyOverridesUnrestricted: config.acl.envoyOverridesUnrestricted === true,
-    keyPairFault,
-    authMethodFault,
+    validateKeyPair,
+    validateAuthMethod,
     warn: (text) => log.warn(text),
   }
 }

@@ -16,11 +16,11 @@ import { ConsulError } from '../../model/errors.ts'
 import type { OperatorHealthReply } from '../../model/operator.ts'
 import type { Authorize } from '../acl/rights.ts'
 import type { Replica } from '../raft/replica.ts'
-import type { Acts } from './places.ts'
+import type { Handlers } from './places.ts'
 
-export type OperatorActs = Pick<Acts, Extract<keyof Acts, `Operator.${string}`>>
+export type OperatorHandlers = Pick<Handlers, Extract<keyof Handlers, `Operator.${string}`>>
 
-export interface OperatorParts {
+export interface OperatorDeps {
   datacenter: string
   store: Pick<Store, 'read'>
   replica: Pick<Replica, 'status' | 'role' | 'change' | 'transfer'>
@@ -30,7 +30,7 @@ export interface OperatorParts {
   log: Log
 }
 
-export function operatorActs(deps: OperatorParts): OperatorActs {
+export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
   const { datacenter, store, replica, members, health, authorize, log } = deps
   const servers = () => replica.status().configuration.servers
 

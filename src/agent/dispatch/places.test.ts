@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { AclToken } from '../../model/acl.ts'
 import type { Args, Method } from '../../model/rpc.ts'
-import { type Place, placed } from './places.ts'
+import { type RoutingContext, routeArgs } from './places.ts'
 
-const PRIMARY: Place = { secured: true, datacenter: 'first', primaryDatacenter: 'first', tokens: 'all' }
-const REPLICATING: Place = { ...PRIMARY, datacenter: 'second', tokens: 'local' }
-const NOT_REPLICATING: Place = { ...REPLICATING, tokens: 'none' }
+const PRIMARY: RoutingContext = { aclEnabled: true, datacenter: 'first', primaryDatacenter: 'first', tokens: 'all' }
+const REPLICATING: RoutingContext = { ...PRIMARY, datacenter: 'second', tokens: 'local' }
+const NOT_REPLICATING: RoutingContext = { ...REPLICATING, tokens: 'none' }
 
 const NO_LOGINS = 'Token replication is required for auth methods to function'
 
@@ -37,9 +37,9 @@ const TABLE: { methods: Method[]; args?: object; keeping: string; without: strin
   { methods: ['KVS.Get', 'Catalog.Register'], keeping: 'second', without: 'second' },
 ]
 
-function target(method: Method, args: object, context: Place): string {
+function target(method: Method, args: object, context: RoutingContext): string {
   try {
-    const { Datacenter } = placed(method, { Datacenter: 'second', ...args } as Args<Method>, context) as {
+    const { Datacenter } = routeArgs(method, { Datacenter: 'second', ...args } as Args<Method>, context) as {
       Datacenter: string
     }
     return Datacenter
@@ -65,18 +65,18 @@ suite('datacenter routing', () => {
   })
 
   test('ACL methods use the requested datacenter when ACLs are disabled', () => {
-    assert.equal(target('ACL.PolicySet', {}, { ...NOT_REPLICATING, secured: false }), 'second')
-    assert.equal(target('ConfigEntry.Apply', {}, { ...NOT_REPLICATING, secured: false }), 'first')
+    assert.equal(target('ACL.PolicySet', {}, { ...NOT_REPLICATING, aclEnabled: false }), 'second')
+    assert.equal(target('ConfigEntry.Apply', {}, { ...NOT_REPLICATING, aclEnabled: false }), 'first')
   })
 
   test('lists only global tokens without token replication', () => {
     const request = { IncludeLocal: true, IncludeGlobal: false }
-    assert.deepEqual(placed('ACL.TokenList', request, NOT_REPLICATING), {
+    assert.deepEqual(routeArgs('ACL.TokenList', request, NOT_REPLICATING), {
       IncludeLocal: false,
       IncludeGlobal: true,
       Datacenter: 'first',
     })
     const toPrimary = { ...request, Datacenter: 'first' }
-    assert.deepEqual(placed('ACL.TokenList', toPrimary, NOT_REPLICATING), toPrimary)
+    assert.deepEqual(routeArgs('ACL.TokenList', toPrimary, NOT_REPLICATING), toPrimary)
   })
 })

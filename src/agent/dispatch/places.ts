@@ -2,7 +2,7 @@
  * Routing rules of RPC methods: which have a handler, which run only on the leader, and which are forwarded to the
  * primary datacenter.
  */
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import type { Env } from '../../core/methods/table.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
@@ -12,8 +12,8 @@ import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 
 /** The methods that are implemented by handlers instead of by the method table. */
-export type Acts = { [M in ActMethod]: (args: Args<M>, context?: CallContext) => Reply<M> | Promise<Reply<M>> }
-export type ActMethod =
+export type Handlers = { [M in HandlerMethod]: (args: Args<M>, context?: CallContext) => Reply<M> | Promise<Reply<M>> }
+export type HandlerMethod =
   | 'ACL.BootstrapTokens'
   | 'ACL.PolicyResolve'
   | 'ACL.RoleResolve'
@@ -99,9 +99,9 @@ export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { 
   return TargetDatacenter ?? Datacenter
 }
 
-export interface Place {
+export interface RoutingContext {
   /** Whether ACLs are enabled. */
-  secured: boolean
+  aclEnabled: boolean
   datacenter: string
   primaryDatacenter: string
   /** Which tokens this datacenter may write (core/methods/table.ts). */
@@ -112,9 +112,9 @@ export interface Place {
  * @returns the arguments with the datacenter that must serve them
  * @throws ConsulError refused if this datacenter does not support the operation
  */
-export function placed<M extends Method>(method: M, args: Args<M>, context: Place): Args<M> {
+export function routeArgs<M extends Method>(method: M, args: Args<M>, context: RoutingContext): Args<M> {
   const rule = ROUTING_RULES[method]
-  if (rule === undefined || (!context.secured && method.startsWith('ACL.'))) return args
+  if (rule === undefined || (!context.aclEnabled && method.startsWith('ACL.'))) return args
   const { datacenter, primaryDatacenter: Datacenter, tokens } = context
   if (rule === 'token-set') {
     const { ACLToken } = args as Args<'ACL.TokenSet'>
@@ -138,7 +138,7 @@ export function placed<M extends Method>(method: M, args: Args<M>, context: Plac
  * Whether the leader of a secondary datacenter must forward a token write to the primary, because the token is global
  * or unknown here.
  */
-export function isPrimarys(txn: ReadTxn, method: Method, args: unknown): boolean {
+export function belongsToPrimary(txn: ReadTxn, method: Method, args: unknown): boolean {
   switch (method) {
     case 'ACL.TokenClone': {
       const { ACLToken } = args as Args<'ACL.TokenClone'>
@@ -146,7 +146,7 @@ export function isPrimarys(txn: ReadTxn, method: Method, args: unknown): boolean
     }
     case 'ACL.TokenDelete': {
       const { TokenID } = args as Args<'ACL.TokenDelete'>
-      if (uuidFault(TokenID) !== undefined || TokenID === ANONYMOUS_TOKEN_ID) return false
+      if (uuidError(TokenID) !== undefined || TokenID === ANONYMOUS_TOKEN_ID) return false
       return tokenByAccessor(txn, TokenID)?.Local !== true
     }
     default:
@@ -155,7 +155,7 @@ export function isPrimarys(txn: ReadTxn, method: Method, args: unknown): boolean
 }
 
 /** Handlers that run only on the leader, which owns session timers, coordinate batches, token creation and the CA. */
-export const LEADERS_ACTS: ReadonlySet<Method> = new Set<Method>([
+export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'ACL.BootstrapTokens',
   'ACL.Login',
   'ACL.Logout',
@@ -177,7 +177,7 @@ export const LEADERS_ACTS: ReadonlySet<Method> = new Set<Method>([
 ])
 
 /** Handlers that run on the leader unless the request allows a stale read. */
-export const LEADERS_READS: ReadonlySet<Method> = new Set<Method>([
+export const LEADER_READS: ReadonlySet<Method> = new Set<Method>([
   'ACL.PolicyResolve',
   'ACL.RoleResolve',
   'Operator.RaftGetConfiguration',

@@ -4,7 +4,7 @@ import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { limitedCaller, reloadedLimit } from './rate-limit.ts'
+import { limitedCaller, reloadableLimit } from './rate-limit.ts'
 
 const DUMMY = {} as never
 const LIMITED = { code: 'rate-limited' }
@@ -19,7 +19,7 @@ suite('RPC rate limit', () => {
 
   function limited(rpcRate: number, rpcMaxBurst: number) {
     let notifyReload: (fresh: RuntimeConfig) => void = () => {}
-    const limit = reloadedLimit({ rpcRate, rpcMaxBurst }, host, (listener) => {
+    const limit = reloadableLimit({ rpcRate, rpcMaxBurst }, host, (listener) => {
       notifyReload = listener
     })
     const caller = limitedCaller(inner, host, limit)

@@ -18,7 +18,7 @@ const RPC_RATE: Limit = {
 
 type Rates = Pick<RuntimeConfig, 'rpcRate' | 'rpcMaxBurst'>
 
-export function reloadedLimit(
+export function reloadableLimit(
   { rpcRate, rpcMaxBurst }: Rates,
   host: Pick<Host, 'now'>,
   onReload: OnReload,

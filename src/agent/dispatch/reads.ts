@@ -5,17 +5,17 @@
  */
 import type { Instant } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { Noting } from '../../core/acl/noting.ts'
+import { DenialTracker } from '../../core/acl/noting.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { firstSlice } from '../../core/store/engine/slices.ts'
-import type { Footprint, Store } from '../../core/store/store.ts'
+import type { Store, WatchSet } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { isAuthenticated } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../../model/query.ts'
-import type { Args, Gone, Method } from '../../model/rpc.ts'
-import type { Rights } from '../acl/rights.ts'
+import type { Args, CancelSignal, Method } from '../../model/rpc.ts'
+import type { ResolvedToken } from '../acl/rights.ts'
 
 /** Time slice after which a large read, or a batch of woken blocking queries, yields to the event loop. */
 const SLICE_MS = 4
@@ -29,12 +29,17 @@ export interface Reads {
   /** Runs the read synchronously; undefined if it needs more than one slice. */
   peek<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer): FoundOf<M> | undefined
   /** Reads the current state. @param signal aborts the read, which then rejects */
-  find<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer, signal?: Gone): Promise<FoundOf<M>>
+  find<M extends Method>(
+    definition: Read<M>,
+    args: Args<M>,
+    authorizer: Authorizer,
+    signal?: CancelSignal,
+  ): Promise<FoundOf<M>>
   /** Blocks until the result is `fresh` or the wait times out; undefined if the token was revoked. */
   findFresh<M extends Method>(
     definition: Read<M>,
     args: Args<M>,
-    resolved: Rights,
+    resolved: ResolvedToken,
     wait: Wait<FoundOf<M>>,
   ): Promise<FoundOf<M> | undefined>
   /** Fails all blocked queries. */
@@ -44,13 +49,13 @@ export interface Reads {
 export interface Wait<F> {
   fresh(found: F): boolean
   until: Instant
-  signal?: Gone | undefined
+  signal?: CancelSignal | undefined
 }
 
 /** One run of a query: its result (undefined if it needs more than one slice) and its watch set. */
 interface TracedResult<F> {
   value: F | undefined
-  footprint: Footprint
+  watchSet: WatchSet
 }
 
 export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Store): Reads {
@@ -59,19 +64,19 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   const replacedAtStart = store.replaced
   const blocked = new Set<() => void>()
   /** Woken queries that have not been rerun yet. */
-  let woken: { look(shares: boolean): void }[] = []
+  let woken: { run(shares: boolean): void }[] = []
   let rerunCount = 0
   /** The latest result, reused by identical queries within the same tick. */
   let shared: { meaning: unknown; args: object; can: Authorizer; seen: TracedResult<unknown> } | undefined
 
-  function scheduleRerun(waiting: { look(shares: boolean): void }): void {
+  function scheduleRerun(waiting: { run(shares: boolean): void }): void {
     if (woken.push(waiting) === 1) void Promise.resolve().then(rerunWoken)
   }
 
   function rerunWoken(): void {
     const until = host.now() + SLICE_MS
     const end = Math.min(woken.length, rerunCount + RERUNS_MAX)
-    do woken[rerunCount++]!.look(true)
+    do woken[rerunCount++]!.run(true)
     while (rerunCount < end && host.now() < until)
     shared = undefined
     if (rerunCount < woken.length) {
@@ -88,7 +93,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     args: Args<M>,
     authorizer: Authorizer,
   ): FoundOf<M> | undefined {
-    const tracker = authorizer.all ? undefined : new Noting(authorizer)
+    const tracker = authorizer.all ? undefined : new DenialTracker(authorizer)
     const params = tracker ?? authorizer
     const found =
       definition.slices === undefined
@@ -101,7 +106,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
    * Yields to the event loop. Also needed before the first slice: the caller may be inside a write batch, where no
    * snapshot can be taken.
    */
-  async function nextTick(signal: Gone | undefined): Promise<void> {
+  async function nextTick(signal: CancelSignal | undefined): Promise<void> {
     await new Promise<void>((done) => host.soon(done))
     if (stopped || signal?.aborted) throw new ConsulError('shutting-down')
   }
@@ -110,12 +115,12 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     { slices }: Read<M>,
     args: Args<M>,
     authorizer: Authorizer,
-    signal: Gone | undefined,
+    signal: CancelSignal | undefined,
   ): Promise<FoundOf<M>> {
     await nextTick(signal)
     const { rows } = store.snapshot()
     try {
-      const tracker = authorizer.all ? undefined : new Noting(authorizer)
+      const tracker = authorizer.all ? undefined : new DenialTracker(authorizer)
       const iterator = slices!(rows, args, tracker ?? authorizer)
       for (;;) {
         const until = host.now() + SLICE_MS
@@ -141,7 +146,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   class BlockingQuery<M extends Method> {
     readonly #definition: Read<M>
     readonly #args: Args<M>
-    readonly #resolved: Rights
+    readonly #resolved: ResolvedToken
     readonly #authorizer: Authorizer
     readonly #wait: Wait<FoundOf<M>>
     readonly #resolve: (found: FoundOf<M> | undefined) => void
@@ -166,7 +171,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
       this.#definition = definition
       this.#args = args
       this.#resolved = resolved
-      this.#authorizer = resolved.can
+      this.#authorizer = resolved.authorizer
       this.#wait = wait
       this.#resolve = resolve
       this.#reject = reject
@@ -176,12 +181,12 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
      * @param shares whether the result may be shared with identical queries, which requires that no write happens
      *   between them
      */
-    look(shares = false): void {
+    run(shares = false): void {
       if (this.#finished || this.#slicing) return
       // A restored state may have lower indexes, which might never reach the awaited one.
       if (store.replaced !== this.#replaced) this.#last = true
       try {
-        const { value, footprint: watchSet } = shares ? this.#share() : this.#trace()
+        const { value, watchSet } = shares ? this.#share() : this.#trace()
         if (value !== undefined && (this.#last || this.#wait.fresh(value))) return this.#end(value)
         // The watch set is complete after the first slice, so no change during the remaining slices is missed.
         if (!this.#last) this.#unwatch = store.watch(watchSet, () => this.#onChange())
@@ -209,7 +214,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
       if (this.#cancelTimer !== undefined) return
       const { until, signal } = this.#wait
       this.#cancelTimer = host.wake(until, () => this.#onTimeout())
-      this.#unsubscribeToken = this.#resolved.onEnd(() => this.#end(undefined))
+      this.#unsubscribeToken = this.#resolved.onRevoke(() => this.#end(undefined))
       blocked.add(this.#abort)
       signal?.addEventListener('abort', this.#abort)
       if (stopped || signal?.aborted) this.#abort()
@@ -236,7 +241,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
 
     #onTimeout(): void {
       this.#last = true
-      this.look()
+      this.run()
     }
 
     #runSliced(): void {
@@ -248,7 +253,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
           if (this.#wait.fresh(found) || (this.#last && !this.#changed)) this.#end(found)
           else if (this.#changed) {
             this.#changed = false
-            this.look()
+            this.run()
           } else this.#shortenIfOutdated(found)
         },
         (error: unknown) => this.#fail(error),
@@ -278,7 +283,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   }
 
   const findFresh: Reads['findFresh'] = (...params) =>
-    new Promise((resolve, reject) => new BlockingQuery(params, resolve, reject).look())
+    new Promise((resolve, reject) => new BlockingQuery(params, resolve, reject).run())
 
   return {
     peek: (definition, args, authorizer) => store.read((txn) => runNow(definition, txn, args, authorizer)),
@@ -298,8 +303,8 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
  * Sets `ResultsFilteredByACLs` if rows were filtered out. Not for anonymous requests, which could combine the flag with
  * a filter to probe whether a name exists.
  */
-function markFiltered<F>(found: F, tracker: Noting | undefined, { Token }: QueryOptions): F {
-  if (tracker?.refused === true && isAuthenticated(Token)) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
+function markFiltered<F>(found: F, tracker: DenialTracker | undefined, { Token }: QueryOptions): F {
+  if (tracker?.denied === true && isAuthenticated(Token)) (found as Partial<QueryMeta>).ResultsFilteredByACLs = true
   return found
 }
 

@@ -3,7 +3,7 @@
  * Consul's agent/consul/rpc.go (canRetry, forwardDC).
  */
 import type { Instant, Millis } from '../../base/units.ts'
-import { isSafe } from '../../core/methods/forward.ts'
+import { isIdempotent } from '../../core/methods/forward.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
@@ -26,10 +26,12 @@ const LEADERSHIP_LOST: ReadonlySet<ErrorCode> = new Set<ErrorCode>(['shutting-do
  * @param retryableCode the rate limit error that this caller retries
  */
 export function mayRetry(method: Method, error: unknown, retryableCode?: 'retry-elsewhere' | 'retry-later'): boolean {
-  if (error instanceof ConnectionLost) return !error.sent || isSafe(method)
+  if (error instanceof ConnectionLost) return !error.sent || isIdempotent(method)
   if (!(error instanceof ConsulError)) return false
   return (
-    error.code === 'no-leader' || error.code === retryableCode || (LEADERSHIP_LOST.has(error.code) && isSafe(method))
+    error.code === 'no-leader' ||
+    error.code === retryableCode ||
+    (LEADERSHIP_LOST.has(error.code) && isIdempotent(method))
   )
 }
 

@@ -33,13 +33,13 @@ suite('server request limits', () => {
     })
     return {
       /** Makes `count` calls and returns how many were allowed. */
-      async through(method: Method, count: number) {
+      async countAllowed(method: Method, count: number) {
         const results = await Promise.allSettled(Array.from({ length: count }, () => caller.call(method, DUMMY)))
         return results.filter(({ status }) => status === 'fulfilled').length
       },
       call: (method: Method) => caller.call(method, DUMMY),
       peek: () => caller.peek('KVS.Get', DUMMY),
-      pass(ms: number) {
+      advance(ms: number) {
         at += ms
       },
       reload: (requestLimits: RequestLimits) => notifyReload({ requestLimits } as RuntimeConfig),
@@ -47,12 +47,12 @@ suite('server request limits', () => {
   }
 
   test('allow a burst of ten seconds, then the configured rate', async () => {
-    const { through, pass } = server({ readRate: 2 })
-    assert.equal(await through('KVS.Get', 30), 20)
-    pass(1000)
-    assert.equal(await through('Catalog.ListNodes', 30), 2)
-    assert.equal(await through('KVS.Apply', 30), 30)
-    assert.equal(await through('Status.Leader', 30), 30)
+    const { countAllowed, advance } = server({ readRate: 2 })
+    assert.equal(await countAllowed('KVS.Get', 30), 20)
+    advance(1000)
+    assert.equal(await countAllowed('Catalog.ListNodes', 30), 2)
+    assert.equal(await countAllowed('KVS.Apply', 30), 30)
+    assert.equal(await countAllowed('Status.Leader', 30), 30)
   })
 
   test('the error says whether to retry on another server', async () => {
@@ -63,13 +63,13 @@ suite('server request limits', () => {
   })
 
   test('permissive mode rejects nothing, and a reload changes mode and rates', async () => {
-    const { through, reload, peek } = server({ mode: 'permissive', writeRate: 0 })
-    assert.equal(await through('KVS.Apply', 5), 5)
+    const { countAllowed, reload, peek } = server({ mode: 'permissive', writeRate: 0 })
+    assert.equal(await countAllowed('KVS.Apply', 5), 5)
     reload({ mode: 'enforcing', readRate: Infinity, writeRate: 0 })
-    assert.equal(await through('KVS.Apply', 5), 0)
+    assert.equal(await countAllowed('KVS.Apply', 5), 0)
     assert.equal(peek(), undefined)
     reload({ mode: 'disabled', readRate: 0, writeRate: 0 })
-    assert.equal(await through('KVS.Apply', 5), 5)
+    assert.equal(await countAllowed('KVS.Apply', 5), 5)
     assert.equal(peek(), DUMMY)
   })
 })

@@ -27,7 +27,7 @@ const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Internal.EventFire',
 ])
 
-export interface LimitParts {
+export interface RequestLimitsDeps {
   host: Pick<Host, 'now' | 'metrics'>
   methods: MethodTable
   limits: RequestLimits
@@ -38,7 +38,10 @@ export interface LimitParts {
 }
 
 /** Wraps a caller to reject calls over the limits in enforcing mode, and to only report them in permissive mode. */
-export function limitedServer(caller: Caller, { host, methods, onReload, leads, log, ...deps }: LimitParts): Caller {
+export function limitedServer(
+  caller: Caller,
+  { host, methods, onReload, leads, log, ...deps }: RequestLimitsDeps,
+): Caller {
   let limits = deps.limits
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const bucket = (perSecond: number) => new TokenBucket(perSecond, Math.trunc(perSecond) * BURST_SECONDS, host.now())

@@ -20,7 +20,7 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   stop(): void
 }
 
-export interface RouterParts {
+export interface RouterDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'random'>
   pools: Pick<Pools, 'onMember' | PoolName>
   /** The pool whose servers are listed: LAN on a client agent, WAN on a server. */
@@ -29,10 +29,10 @@ export interface RouterParts {
   log: Log
 }
 
-export function runRouter({ host, pools, area, pool, log }: RouterParts): Router {
+export function runRouter({ host, pools, area, pool, log }: RouterDeps): Router {
   const servers = makeServers({ random: host.random })
   const driven = drive<ServersInput, { server: ServerInfo }>(servers, host, ({ server }) => {
-    const pinged = (alive: boolean) => driven.tell({ kind: 'pinged', server, alive })
+    const pinged = (alive: boolean) => driven.send({ kind: 'pinged', server, alive })
     pool.call(server.address, 'Status.Ping', {}, { timeoutMs: PING_MS }).then(
       () => pinged(true),
       (error: unknown) => {
@@ -42,10 +42,10 @@ export function runRouter({ host, pools, area, pool, log }: RouterParts): Router
     )
   })
   const members = () => pools[area]?.serf.members() ?? []
-  for (const member of members()) driven.tell({ kind: 'member', event: 'join', member })
+  for (const member of members()) driven.send({ kind: 'member', event: 'join', member })
   pools.onMember(area, (event, member) => {
-    driven.tell({ kind: 'member', event, member })
-    driven.tell({ kind: 'cluster-size', nodes: members().length })
+    driven.send({ kind: 'member', event, member })
+    driven.send({ kind: 'cluster-size', nodes: members().length })
   })
   for (const each of ['lan', 'wan'] as const) {
     pools.onMember(each, (event, member) => {

@@ -11,7 +11,7 @@ import { demand } from '../../core/methods/refuse.ts'
 import type { StateReplacement, Store } from '../../core/store/store.ts'
 import type { Host, ReceivedState, SnapshotDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { noArchive, type SnapshotAnswer, type SnapshotCaller } from '../../model/snapshot.ts'
+import { noArchive, type SnapshotCaller, type SnapshotResponse } from '../../model/snapshot.ts'
 import { readArchive, writeArchive } from '../../wire/archive/archive.ts'
 import { encodeState, type SnapshotError, StateReader, type StateSummary } from '../../wire/archive/snapshot.ts'
 import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
@@ -19,36 +19,36 @@ import { describeUnknown, isField, type UnknownPart } from '../../wire/archive/u
 import type { ChunkAssembler, PendingChunk } from '../../wire/raft/chunking.ts'
 import type { Authorize } from '../acl/rights.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import type { KeptSnapshots } from '../raft/durable.ts'
-import { makePipe, slices } from '../raft/install.ts'
+import type { RetainedSnapshots } from '../raft/durable.ts'
+import { makePipe, yieldingBetween } from '../raft/install.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
-import { askSnapshot } from '../rpc/snapshot-stream.ts'
+import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import { releasing } from './releasing.ts'
 import type { Router } from './router.ts'
 
-export interface SnapshotsParts {
+export interface SnapshotsDeps {
   config: Pick<RuntimeConfig, 'datacenter'>
   host: Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'dial'>
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'verify' | 'barrier' | 'stateMeta' | 'restore'>
   snapshots: SnapshotDisk
-  retained: KeptSnapshots
+  retained: RetainedSnapshots
   chunks: ChunkAssembler
   router: Pick<Router, 'of' | 'failed'>
   authorize: Authorize
   /** The name of a server that would crash on unknown record types or config entry kinds, if there is one. */
-  endsAtUnknown(): string | undefined
+  incompatibleServer(): string | undefined
   /** Reruns the leader's initialization after a restore has replaced the state. */
   reassert(): Promise<void>
   log: Log
 }
 
-export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
+export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
   const { config, host, store, replica, snapshots, chunks, router, log } = deps
   let restoring = false
 
-  async function save(stale: boolean): Promise<SnapshotAnswer> {
+  async function save(stale: boolean): Promise<SnapshotResponse> {
     if (!stale) await replica.verify()
     const { leading, leader } = replica.role()
     const contact = leading ? null : replica.status().lastContact
@@ -56,7 +56,7 @@ export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
     if (meta.index === 0) throw new ConsulError('refused', 'Raft error when taking snapshot: nothing new to snapshot')
     const pending = chunks.pending()
     const { rows } = store.snapshot()
-    const state = () => slices(encodeState(rows, meta.index, pending), host)
+    const state = () => yieldingBetween(encodeState(rows, meta.index, pending), host)
     let size = 0
     try {
       // The archive needs the size before the data, so encode twice. The view is immutable, so both passes give the
@@ -73,7 +73,7 @@ export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
   }
 
-  async function restore(archive: AsyncIterable<Uint8Array>): Promise<SnapshotAnswer> {
+  async function restore(archive: AsyncIterable<Uint8Array>): Promise<SnapshotResponse> {
     if (restoring) throw new ConsulError('refused', 'another snapshot is being restored')
     restoring = true
     try {
@@ -105,7 +105,7 @@ export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
   /** The reason to reject the restore, if some server could not load it. Unknown fields alone are harmless. */
   function incompatibility(unknown: readonly UnknownPart[]): string | undefined {
     const unsupported = unknown.filter((part) => !isField(part))
-    const server = unsupported.length === 0 ? undefined : deps.endsAtUnknown()
+    const server = unsupported.length === 0 ? undefined : deps.incompatibleServer()
     if (server === undefined) return undefined
     const what = unsupported.map(describeUnknown).join(', ')
     return `the snapshot is from a newer version, and server "${server}" would crash on its contents (${what}): upgrade or remove that server, then restore again. Nothing was changed`
@@ -151,7 +151,7 @@ export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
     const [server] = servers
     if (server === undefined) throw new ConsulError('no-path-to-datacenter')
     try {
-      return await askSnapshot(host, server.address, ...args)
+      return await requestSnapshot(host, server.address, ...args)
     } catch (error) {
       router.failed(server)
       throw error
@@ -164,7 +164,7 @@ export function makeSnapshots(deps: SnapshotsParts): SnapshotCaller {
     const { leading, leader } = replica.role()
     if (!AllowStale && !leading) {
       if (leader === null) throw new ConsulError('no-leader')
-      return askSnapshot(host, leader.address, request, archive)
+      return requestSnapshot(host, leader.address, request, archive)
     }
     // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
     demand(await deps.authorize(request.Token), 'acl', 'write', '')
@@ -184,12 +184,12 @@ export interface ReadState {
 }
 
 export function userSnapshot(
-  { host, retained, chunks }: { host: Pick<Host, 'date'>; retained: KeptSnapshots; chunks: ChunkAssembler },
+  { host, retained, chunks }: { host: Pick<Host, 'date'>; retained: RetainedSnapshots; chunks: ChunkAssembler },
   { replacement, pending, stored, size }: ReadState,
 ): UserSnapshot {
   let settled = false
   return {
-    keep(meta) {
+    persist(meta) {
       const id = snapshotId(meta, host.date())
       return stored.keep(id, encodeMeta(meta, id, size))
     },
@@ -197,7 +197,7 @@ export function userSnapshot(
       settled = true
       replacement.commit(index)
       chunks.restore(pending)
-      retained.before = retained.newest
+      retained.previous = retained.newest
       retained.newest = index
     },
     async discard() {

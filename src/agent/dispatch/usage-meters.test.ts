@@ -7,7 +7,7 @@ import type { Caller } from '../../model/rpc.ts'
 import { measureUsage } from './usage-meters.ts'
 
 test('usage is recounted only after the catalog has changed', async () => {
-  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+  const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const store = makeStore(memoryRows())
   const requests: string[] = []
   const replies = {

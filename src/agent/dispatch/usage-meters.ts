@@ -14,7 +14,7 @@ import type { Caller } from '../../model/rpc.ts'
 
 const COUNT_MS = 10_000
 
-export interface UsageParts {
+export interface UsageDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   datacenter: string
   version: string
@@ -26,7 +26,7 @@ export interface UsageParts {
 }
 
 /** @returns a function that stops the collection */
-export function measureUsage(deps: UsageParts): () => void {
+export function measureUsage(deps: UsageDeps): () => void {
   const { host, datacenter, version, store, caller, members, token } = deps
   const gauge = (name: string, read: () => number, labels = {}) => {
     for (const prefix of ['', 'consul.']) host.metrics.gauge(prefix + name, read, { datacenter, ...labels })
@@ -73,7 +73,7 @@ export function measureUsage(deps: UsageParts): () => void {
   }
 
   async function count(): Promise<void> {
-    const indexes = store.read((txn) => `${txn.counter('services')} ${txn.counter('nodes')}`)
+    const indexes = store.read((txn) => `${txn.tableIndex('services')} ${txn.tableIndex('nodes')}`)
     if (indexes !== countedIndexes) {
       const reply = await caller.call('Operator.Usage', { Datacenter: datacenter, Token: token, AllowStale: true })
       usage = reply.Usage[datacenter]

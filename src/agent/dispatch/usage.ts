@@ -6,12 +6,12 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Usage, UsageRequest } from '../../model/operator.ts'
 
-export function isOfAll(args: UsageRequest): boolean {
+export function isGlobalUsage(args: UsageRequest): boolean {
   return args.Global === true
 }
 
 /** @param localDatacenter the call fails if this datacenter fails */
-export async function usageOfAll(
+export async function globalUsage(
   args: UsageRequest,
   localDatacenter: string,
   datacenters: readonly string[],

@@ -1,10 +1,10 @@
 /** Parses and resolves join addresses such as `10.0.0.1`, `[::1]:8301` and `name:8301`. */
 import { isIP } from 'node:net'
 import { quoteGo } from '../../base/go-quote.ts'
-import { systemWords } from '../../base/system-words.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
 import type { Host } from '../../host/host.ts'
-import { shownAddress } from '../config/secrets.ts'
+import { redactAddress } from '../config/secrets.ts'
 
 const PORT_MAX = 65_535n
 
@@ -16,7 +16,7 @@ export async function resolveJoin(
 ): Promise<{ at: GossipAddress[]; problem?: string }> {
   const problem = (reason: string) => ({
     at: [],
-    problem: `Failed to resolve ${shownAddress(text)}: ${shownAddress(reason)}`,
+    problem: `Failed to resolve ${redactAddress(text)}: ${redactAddress(reason)}`,
   })
   const { host: name, port } = parseJoin(text, defaultPort)
   const invalidPort = portError(text)
@@ -26,7 +26,7 @@ export async function resolveJoin(
   try {
     return { at: (await host.lookup(name)).map((address) => ({ host: address, port })) }
   } catch (error) {
-    return problem(`lookup ${name}: ${systemWords(error)}`)
+    return problem(`lookup ${name}: ${systemErrorMessage(error)}`)
   }
 }
 

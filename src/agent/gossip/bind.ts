@@ -3,7 +3,7 @@ import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
 import type { Conn, Host, Listener, UdpPort } from '../../host/host.ts'
-import { bound } from '../../host/net/bound.ts'
+import { withListenError } from '../../host/net/bound.ts'
 import type { PoolName } from './pool.ts'
 
 /**
@@ -18,7 +18,7 @@ const STREAMS: Limit = {
 /** Attempts to find an ephemeral port that is free for both protocols. */
 const PORT_TRIES = 20
 
-export interface BindParts {
+export interface BindDeps {
   host: Pick<Host, 'listen' | 'udp' | 'now' | 'log' | 'metrics'>
   role: 'server' | 'client'
   pool: PoolName
@@ -28,19 +28,19 @@ export interface BindParts {
 
 /** @throws an error with Consul's message, after closing anything that it opened */
 export async function bindBoth(
-  deps: BindParts,
+  deps: BindDeps,
   receive: (bytes: Uint8Array, from: GossipAddress) => void,
   accept: (conn: Conn) => void,
 ): Promise<{ udp: UdpPort; tcp: Listener }> {
   const { host, bind } = deps
   const limits = { connectionsMax: STREAMS_MAX, connectionsLimit: STREAMS, reportLimit: limitReporter(host) }
   for (let tries = 1; ; tries++) {
-    const tcp = await bound('tcp', bind, host.listen(bind, accept, limits)).catch((error: unknown) => {
+    const tcp = await withListenError('tcp', bind, host.listen(bind, accept, limits)).catch((error: unknown) => {
       throw startError(deps, 'TCP', error)
     })
     try {
       const at = { host: bind.host, port: tcp.address.port }
-      const udp = await bound('udp', at, host.udp(at, receive))
+      const udp = await withListenError('udp', at, host.udp(at, receive))
       return { udp, tcp }
     } catch (error) {
       await tcp.close()
@@ -49,7 +49,7 @@ export async function bindBoth(
   }
 }
 
-function startError({ role, pool, bind }: BindParts, protocol: 'TCP' | 'UDP', error: unknown): Error {
+function startError({ role, pool, bind }: BindDeps, protocol: 'TCP' | 'UDP', error: unknown): Error {
   const listener = `Failed to start ${protocol} listener on "${bind.host}" port ${bind.port}: ${messageOf(error)}`
   const transport = 'Failed to create memberlist: Could not set up network transport: failed to obtain an address: '
   const serf = role === 'server' ? `${pool.toUpperCase()} Serf` : `${pool} serf`

@@ -17,7 +17,7 @@ const UPDATES_PER_SECOND = 64
 /** First protocol version that supports coordinates. */
 const PROTOCOL = 3
 
-export interface CoordinatesParts {
+export interface CoordinatesDeps {
   host: Pick<Host, 'now' | 'wake' | 'random'>
   datacenter: string
   nodeName: string
@@ -34,7 +34,7 @@ export interface CoordinatesParts {
 }
 
 /** @returns a function that stops the updates */
-export function sendCoordinates(deps: CoordinatesParts): () => void {
+export function sendCoordinates(deps: CoordinatesDeps): () => void {
   const { host, datacenter, nodeName, members, coordinate, token, accessor, call, log } = deps
   let stopped = false
   let timer: Cancel | undefined

@@ -11,7 +11,7 @@ import type { GossipPool } from './pool.ts'
 /** Interval of the periodic flood join. */
 const FLOOD_MS = 60_000
 
-export interface FloodParts {
+export interface FloodDeps {
   host: Pick<Host, 'now' | 'wake'>
   /** This server's name in the LAN pool. */
   nodeName: string
@@ -22,15 +22,15 @@ export interface FloodParts {
 
 export interface Flood {
   /** Joins the servers that are missing from the WAN. Call when a server may have joined the LAN. */
-  look(): void
+  trigger(): void
   stop(): void
 }
 
-export function makeFlood({ host, nodeName, lan, wan, log }: FloodParts): Flood {
+export function makeFlood({ host, nodeName, lan, wan, log }: FloodDeps): Flood {
   let stopped = false
   let next: Cancel | undefined
 
-  function look(): void {
+  function trigger(): void {
     if (stopped) return
     next?.()
     const known = new Set(
@@ -50,11 +50,11 @@ export function makeFlood({ host, nodeName, lan, wan, log }: FloodParts): Flood 
         (error: Error) => log.debug('Failed to flood-join server at address', { server: name, error: error.message }),
       )
     }
-    next = others ? host.wake(host.now() + FLOOD_MS, look) : undefined
+    next = others ? host.wake(host.now() + FLOOD_MS, trigger) : undefined
   }
 
   return {
-    look,
+    trigger,
     stop() {
       stopped = true
       next?.()

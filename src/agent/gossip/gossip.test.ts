@@ -11,7 +11,7 @@ import { DEV, LAN } from '../../core/gossip/config.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { nodeHost } from '../../host/node.ts'
 import { parseJoin } from './addresses.ts'
-import { openPool, type PoolParts } from './gossip.ts'
+import { openPool, type PoolDeps } from './gossip.ts'
 import type { PoolKeys } from './keyring.ts'
 import type { GossipPool } from './pool.ts'
 
@@ -28,12 +28,12 @@ interface TestPool {
   address: string
   records: LogRecord[]
   /** Resolves once this event or log message has occurred. */
-  told(event: string): Promise<void>
+  waitFor(event: string): Promise<void>
 }
 
 async function start(
   name: string,
-  overrides: Partial<PoolParts> = {},
+  overrides: Partial<PoolDeps> = {},
   metrics: Metrics = NO_METRICS,
 ): Promise<TestPool> {
   const records: LogRecord[] = []
@@ -67,7 +67,7 @@ async function start(
     keyring: plain,
     verifyIncoming: true,
     verifyOutgoing: true,
-    refusal: () => undefined,
+    rejectionReason: () => undefined,
     onMember: (event: string, member: SerfMember) => emit(`${event} ${member.name}`),
     onUserEvent: (event, payload) => emit(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
     ...overrides,
@@ -77,7 +77,7 @@ async function start(
     pool,
     address: `127.0.0.1:${pool.port}`,
     records,
-    told: (event) =>
+    waitFor: (event) =>
       new Promise((done) => {
         if (events.includes(event)) done()
         else waiting.push({ event, done })
@@ -91,7 +91,7 @@ suite('gossip pools', () => {
       const [a, b, c] = [await start('a', { keyring }), await start('b', { keyring }), await start('c', { keyring })]
       assert.equal(await b.pool.join([a.address]), 1)
       assert.equal(await c.pool.join([a.address, '127.0.0.1:1']), 1)
-      await Promise.all([a.told('join c'), b.told('join c'), c.told('join b')])
+      await Promise.all([a.waitFor('join c'), b.waitFor('join c'), c.waitFor('join b')])
       assert.deepEqual(
         a.pool
           .members()
@@ -105,18 +105,18 @@ suite('gossip pools', () => {
         ['a', 'b', 'c'].map((name) => [name, 1, 'consul', 5, 4]),
       )
       await b.pool.fire('deploy', Buffer.from('v2'), false)
-      await Promise.all([a, b, c].map(({ told }) => told('event deploy v2')))
+      await Promise.all([a, b, c].map(({ waitFor }) => waitFor('event deploy v2')))
       await a.pool.setTags({ role: 'consul', mood: 'well' })
-      await c.told('update a')
+      await c.waitFor('update a')
       assert.equal(c.pool.serf.member('a')?.tags.mood, 'well')
 
       await c.pool.stop()
-      await Promise.all([a.told('failed c'), b.told('failed c')])
+      await Promise.all([a.waitFor('failed c'), b.waitFor('failed c')])
       await a.pool.forceLeave('c', true)
-      await b.told('reap c')
+      await b.waitFor('reap c')
 
       const leaving = b.pool.leave()
-      await a.told('leave b')
+      await a.waitFor('leave b')
       assert.equal(a.pool.serf.member('b')?.status, 'left')
       await b.pool.stop()
       // Stopping before the leave has propagated rejects the pending call.
@@ -151,7 +151,7 @@ suite('gossip pools', () => {
       await start('k-b', { keyring: persisted('k-b') }),
     ]
     await b.pool.join([a.address])
-    await a.told('join k-b')
+    await a.waitFor('join k-b')
     const change = (operation: 'install' | 'use' | 'remove', key: Uint8Array) =>
       a.pool.keys({ operation, key: text(key), relayFactor: 1 })
     for (const [operation, key] of [
@@ -182,10 +182,10 @@ suite('gossip pools', () => {
     // The stages are: decrypt only, also encrypt, and require encryption.
     const understands = await start('p-understands', { ...lenient, verifyOutgoing: false })
     assert.equal(await understands.pool.join([plain.address]), 1)
-    await plain.told('join p-understands')
+    await plain.waitFor('join p-understands')
     const seals = await start('p-seals', lenient)
     assert.equal(await seals.pool.join([understands.address]), 1)
-    await understands.told('join p-seals')
+    await understands.waitFor('join p-seals')
     const insists = await start('p-insists', { keyring: keyringOf(KEY) })
     assert.equal(await insists.pool.join([seals.address]), 1)
     await assert.rejects(insists.pool.join([plain.address]))
@@ -197,7 +197,7 @@ suite('gossip pools', () => {
     const friend = await start('friend')
     await stranger.pool.join([strict.address])
     await friend.pool.join([strict.address])
-    await strict.told('join friend')
+    await strict.waitFor('join friend')
     assert.deepEqual(
       strict.pool
         .members()
@@ -209,8 +209,8 @@ suite('gossip pools', () => {
   })
 
   test('malformed input is logged and counted, and has no other effect', async () => {
-    const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
-    const { pool, records, told } = await start('steady', {}, metrics)
+    const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
+    const { pool, records, waitFor } = await start('steady', {}, metrics)
     const socket = createSocket('udp4')
     const broken = [
       Buffer.from([99]),
@@ -237,7 +237,7 @@ suite('gossip pools', () => {
     assert.equal(counted?.total.sum, errorCount())
     assert.deepEqual(counted?.labels, { network: 'lan' })
     socket.close()
-    await told('join steady')
+    await waitFor('join steady')
   })
 
   test('a port in use fails with Consul’s message and leaves nothing open', async () => {

@@ -27,7 +27,7 @@ import { poolMeters } from '../telemetry/pool-meters.ts'
 import { parseJoin, resolveJoin } from './addresses.ts'
 import { bindBoth } from './bind.ts'
 import type { PoolKeys } from './keyring.ts'
-import type { GossipPool, MemberEvent, PoolName, QueryAnswers } from './pool.ts'
+import type { GossipPool, MemberEvent, PoolName, QueryResults } from './pool.ts'
 import type { SerfSnapshot } from './serf-snapshot.ts'
 import { makeStreams } from './streams.ts'
 
@@ -36,7 +36,7 @@ const QUEUES_MS: Millis = 30_000
 
 const NO_OUTCOME: KeyOutcome = { messages: {}, keys: {}, primaryKeys: {}, nodes: 0, error: '' }
 
-export interface PoolParts {
+export interface PoolDeps {
   host: Host
   /** The agent's role, which names the logger. */
   role: 'server' | 'client'
@@ -54,7 +54,7 @@ export interface PoolParts {
   allowed?: ((address: string) => boolean) | undefined
   verifyIncoming: boolean
   verifyOutgoing: boolean
-  refusal(candidates: readonly Candidate[]): string | undefined
+  rejectionReason(candidates: readonly Candidate[]): string | undefined
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
   /** Handles an incoming query. @param respond sends the response; call it once, before the query times out */
@@ -68,7 +68,7 @@ type Request = SerfInput extends infer Input
   : never
 
 /** @throws an error with Consul's message if the port cannot be bound; nothing is left open */
-export async function openPool(deps: PoolParts): Promise<GossipPool> {
+export async function openPool(deps: PoolDeps): Promise<GossipPool> {
   const { host, pool } = deps
   const log = host.log.named(deps.role)
   const logs = { serf: log.named('serf').named(pool), memberlist: log.named('memberlist').named(pool) }
@@ -77,7 +77,7 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
   const sealingKey = () => (deps.verifyOutgoing ? keyring.keys[0] : undefined)
   const waiting = new Map<number, { done(joined: number): void; refused(error: Error): void }>()
   const keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
-  const queries = new Map<number, QueryAnswers>()
+  const queries = new Map<number, QueryResults>()
   const metrics = labelled(host.metrics, { network: pool })
   const meters = poolMeters(metrics)
   let nextId = 1
@@ -86,8 +86,8 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
   const streams = makeStreams({
     ...{ host, options, sealingKey, meters, log: logs.memberlist },
     timeoutMs: deps.memberlist.tcpTimeoutMs,
-    tell: (input) => driven.tell(input),
-    tellNow: (input) => driven.tellNow(input),
+    dispatch: (input) => driven.send(input),
+    dispatchNow: (input) => driven.sendNow(input),
     nextId: () => nextId++,
   })
   const { udp, tcp } = await bindBoth(deps, receivePacket, streams.accept)
@@ -106,9 +106,9 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
     codec: gossipCodec,
     random: host.random,
     now: host.now(),
-    refusal: deps.refusal,
+    rejectionReason: deps.rejectionReason,
     keyring,
-    sealBytes: () => (sealingKey() === undefined ? 0 : SEAL_BYTES),
+    encryptionOverhead: () => (sealingKey() === undefined ? 0 : SEAL_BYTES),
     allowed: deps.allowed,
     clocks: deps.snapshot?.clocks,
     metrics,
@@ -126,11 +126,11 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
 
   function receivePacket(bytes: Uint8Array, from: GossipAddress): void {
     if (stopped) return
-    const { messages, faults } = decodePacket(bytes, options)
+    const { messages, errors } = decodePacket(bytes, options)
     meters.packetIn.add(bytes.length)
-    if (faults.length > 0) meters.fault.add(faults.length)
-    for (const error of faults) logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
-    if (messages.length > 0) driven.tell({ kind: 'packet', from, messages })
+    if (errors.length > 0) meters.decodeError.add(errors.length)
+    for (const error of errors) logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
+    if (messages.length > 0) driven.send({ kind: 'packet', from, messages })
   }
 
   function perform(effect: SerfEffect): void {
@@ -146,10 +146,10 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
         return
       }
       case 'open-stream':
-        streams.ask(effect)
+        streams.request(effect)
         return
       case 'answer-stream':
-        streams.answer(effect.id, effect.message)
+        streams.respond(effect.id, effect.message)
         return
       case 'log':
         logs[effect.part][effect.level](effect.message, effect.fields)
@@ -183,7 +183,7 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
         return
       case 'query':
         deps.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
-          driven.tell({ kind: 'respond', query: effect.query, payload })
+          driven.send({ kind: 'respond', query: effect.query, payload })
         })
         return
       case 'query-ack':
@@ -208,7 +208,7 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
       const ticket = nextId++
       waiting.set(ticket, { done, refused })
       onTicket?.(ticket)
-      driven.tell({ ...request, ticket } as SerfInput)
+      driven.send({ ...request, ticket } as SerfInput)
     })
   }
 
@@ -246,7 +246,7 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
     fire: (name, payload, coalesce) => submit({ kind: 'user-event', name, payload, coalesce }).then(() => {}),
     setTags: (tags) => submit({ kind: 'set-tags', tags }).then(() => {}),
     async query(params) {
-      const results: QueryAnswers = { acks: [], responses: new Map() }
+      const results: QueryResults = { acks: [], responses: new Map() }
       await submit({ kind: 'query', ...params }, (ticket) => queries.set(ticket, results))
       return results
     },
@@ -254,14 +254,14 @@ export async function openPool(deps: PoolParts): Promise<GossipPool> {
       return new Promise((done) => {
         const ticket = nextId++
         keyRequests.set(ticket, done)
-        driven.tell({ kind: 'keys', ticket, ...params })
+        driven.send({ kind: 'keys', ticket, ...params })
       })
     },
     rejoin() {
       const previous = deps.snapshot?.previous ?? []
       if (previous.length === 0) return
       const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, port) }))
-      driven.tell({ kind: 'rejoin', previous: shuffled(known, host.random) })
+      driven.send({ kind: 'rejoin', previous: shuffled(known, host.random) })
     },
     stop,
   }

@@ -13,8 +13,8 @@ const QUIET = makeLog(
 const NO_ADDRESSES: JoinConfig = { atStart: [], retry: [], retryIntervalMs: 10, attemptsMax: 0 }
 
 function joins(lan: Partial<JoinConfig>, log = QUIET) {
-  const told: string[] = []
-  const asked: (readonly string[])[] = []
+  const signals: string[] = []
+  const attempts: (readonly string[])[] = []
   let reachable = false
   let cutOff = false
   let timers: (() => void)[] = []
@@ -31,25 +31,25 @@ function joins(lan: Partial<JoinConfig>, log = QUIET) {
         return () => {}
       },
       log,
-      ready: () => told.push('ready'),
+      ready: () => signals.push('ready'),
     },
     lan: {
       async join(addresses) {
-        asked.push(addresses)
+        attempts.push(addresses)
         if (!reachable) throw new Error('nobody is there')
         return 1
       },
     },
     wan: { join: async () => 1 },
-    wishes: { lan: { ...NO_ADDRESSES, ...lan }, wan: { ...NO_ADDRESSES, atStart: ['w'] } },
+    configs: { lan: { ...NO_ADDRESSES, ...lan }, wan: { ...NO_ADDRESSES, atStart: ['w'] } },
     isCutOff: (pool) => pool === 'lan' && cutOff,
-    stopAgent: () => told.push('stopped'),
+    stopAgent: () => signals.push('stopped'),
   })
   const settle = () => new Promise((done) => setImmediate(done))
   return {
     ...instance,
-    told,
-    asked,
+    signals,
+    attempts,
     async lose() {
       reachable = false
       cutOff = true
@@ -68,27 +68,27 @@ function joins(lan: Partial<JoinConfig>, log = QUIET) {
 
 suite('an agent is ready', () => {
   test('immediately if it has no join addresses', async () => {
-    const { atStart, told } = joins({})
+    const { atStart, signals } = joins({})
     await atStart()
-    assert.deepEqual(told, ['ready'])
+    assert.deepEqual(signals, ['ready'])
   })
 
   test('once a retry_join succeeds', async () => {
-    const { atStart, told, settle, reach } = joins({ retry: ['a'] })
+    const { atStart, signals, settle, reach } = joins({ retry: ['a'] })
     await atStart()
     await settle()
-    assert.deepEqual(told, [])
+    assert.deepEqual(signals, [])
     await reach()
-    assert.deepEqual(told, ['ready'])
+    assert.deepEqual(signals, ['ready'])
   })
 
   test('once a start_join succeeds', async () => {
-    const { atStart, told, settle, reach } = joins({ atStart: ['a'] })
+    const { atStart, signals, settle, reach } = joins({ atStart: ['a'] })
     await atStart()
     await settle()
-    assert.deepEqual(told, [])
+    assert.deepEqual(signals, [])
     await reach()
-    assert.deepEqual(told, ['ready'])
+    assert.deepEqual(signals, ['ready'])
   })
 })
 
@@ -96,20 +96,20 @@ suite('an agent with join addresses', () => {
   const NAMES = ['server.consul.example']
 
   test('rejoins by the same names after losing all servers, without an attempt limit', async () => {
-    const { atStart, asked, told, settle, reach, lose } = joins({ retry: NAMES, attemptsMax: 1 })
+    const { atStart, attempts, signals, settle, reach, lose } = joins({ retry: NAMES, attemptsMax: 1 })
     await atStart()
     await settle()
     await reach()
-    assert.deepEqual(asked, [NAMES, NAMES])
+    assert.deepEqual(attempts, [NAMES, NAMES])
     await reach()
-    assert.equal(asked.length, 2)
+    assert.equal(attempts.length, 2)
     for (const times of [3, 4, 5]) {
       await lose()
-      assert.equal(asked.length, times)
+      assert.equal(attempts.length, times)
     }
     await reach()
-    assert.equal(asked.length, 6)
-    assert.deepEqual(told, ['ready', 'ready'])
+    assert.equal(attempts.length, 6)
+    assert.deepEqual(signals, ['ready', 'ready'])
   })
 
   test('does not log credentials', async () => {

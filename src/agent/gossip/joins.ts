@@ -8,15 +8,15 @@ import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { JoinConfig } from '../config/runtime.ts'
-import { isDiscovery, shownAddress } from '../config/secrets.ts'
+import { isDiscovery, redactAddress } from '../config/secrets.ts'
 import type { GossipPool, PoolName } from './pool.ts'
 
-export interface JoinsParts {
+export interface JoinsDeps {
   host: Pick<Host, 'now' | 'wake' | 'log' | 'ready'>
   lan: Pick<GossipPool, 'join'>
   /** Undefined on a client agent. */
   wan: Pick<GossipPool, 'join'> | undefined
-  wishes: Record<PoolName, JoinConfig>
+  configs: Record<PoolName, JoinConfig>
   /** Whether the agent has lost all other servers of the pool. */
   isCutOff(pool: PoolName): boolean
   /** Called when the join retries are exhausted. */
@@ -34,13 +34,13 @@ export interface Joins {
   stop(): void
 }
 
-export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: JoinsParts): Joins {
+export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: JoinsDeps): Joins {
   const retries = new Set<Cancel>()
   let stopped = false
 
   async function join(addresses: readonly string[], pool: PoolName): Promise<number> {
     const area = pool.toUpperCase()
-    host.log.info(`(${area}) joining`, { [`${pool}_addresses`]: `[${addresses.map(shownAddress).join(' ')}]` })
+    host.log.info(`(${area}) joining`, { [`${pool}_addresses`]: `[${addresses.map(redactAddress).join(' ')}]` })
     const target = pool === 'lan' ? lan : wan
     try {
       if (target === undefined) throw new Error('Must be a server to join WAN cluster')
@@ -61,7 +61,7 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
    */
   function retry(pool: PoolName, addresses: readonly string[], now: boolean): void {
     if (addresses.length === 0) return
-    const { retryIntervalMs, attemptsMax } = wishes[pool]
+    const { retryIntervalMs, attemptsMax } = configs[pool]
     const cluster = pool.toUpperCase()
     if (pool === 'wan' && wan === undefined) {
       host.log.warn("(WAN) couldn't join: Err: Must be a server to join WAN cluster")
@@ -120,7 +120,7 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
   function isAddress(address: string, cluster: string): boolean {
     if (!isDiscovery(address)) return true
     const error = 'cloud auto-join is not supported; use IP addresses or DNS names'
-    host.log.error('Cannot discover address', { cluster, address: shownAddress(address), error })
+    host.log.error('Cannot discover address', { cluster, address: redactAddress(address), error })
     return false
   }
 
@@ -128,14 +128,14 @@ export function makeJoins({ host, lan, wan, wishes, isCutOff, stopAgent }: Joins
     join,
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
-        const { atStart, retry: others } = wishes[pool]
+        const { atStart, retry: others } = configs[pool]
         const joined = atStart.length > 0 && (await join(atStart, pool).catch(() => 0)) > 0
         // After a successful start join, the `retry_join` addresses must still be joined.
         if (joined && others.length > 0) retry(pool, others, true)
         else retry(pool, [...atStart, ...others], !joined)
       }
       // An agent with join addresses is ready once it has joined. Without any, Consul never signals readiness.
-      if (wishes.lan.atStart.length + wishes.lan.retry.length === 0) host.ready?.()
+      if (configs.lan.atStart.length + configs.lan.retry.length === 0) host.ready?.()
     },
     stop() {
       stopped = true

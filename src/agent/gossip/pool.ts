@@ -5,7 +5,7 @@ import type { Member } from '../../serve/backend.ts'
 export type PoolName = 'lan' | 'wan'
 export type MemberEvent = Extract<SerfEffect, { kind: 'member' }>['event']
 
-export interface QueryAnswers {
+export interface QueryResults {
   /** Members that acknowledged the query, if acks were requested. */
   acks: string[]
   responses: Map<string, Uint8Array | null>
@@ -28,7 +28,7 @@ export interface GossipPool {
   fire(name: string, payload: Uint8Array | null, coalesce: boolean): Promise<void>
   setTags(tags: Record<string, string>): Promise<void>
   /** Queries all members that match the filters. Resolves when the query times out. */
-  query(params: QueryParams): Promise<QueryAnswers>
+  query(params: QueryParams): Promise<QueryResults>
   /** Changes or lists the keys of all members. */
   keys(params: KeyRequestParams): Promise<KeyOutcome>
   /** Tries the members known before a restart until one responds. */

@@ -2,11 +2,11 @@
  * An agent's gossip pools: the LAN, with all agents of its datacenter, and on servers the WAN, with the servers of all
  * datacenters. Opens them from the configuration, starts the flood join, and dispatches their events.
  */
-import { type Ends, stop } from '../../base/ends.ts'
+import { type Disposables, stop } from '../../base/ends.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'
-import { isCutOff, isServer, lanRefusal, wanRefusal } from '../../core/gossip/pools.ts'
+import { isCutOff, isServer, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -17,7 +17,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { CONSUL_API_VERSION } from '../version.ts'
 import { withinCidrs } from './cidrs.ts'
 import { type Flood, makeFlood } from './flood.ts'
-import { openPool, type PoolParts } from './gossip.ts'
+import { openPool, type PoolDeps } from './gossip.ts'
 import { makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
 import type { GossipPool, MemberEvent, PoolName } from './pool.ts'
@@ -50,7 +50,7 @@ export interface Pools {
   /** Announces this server as the new leader. */
   announceLeader(): void
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
-  showBuild(suffix: string | null): void
+  setBuildSuffix(suffix: string | null): void
   /** Makes one attempt at the `start_join` addresses and keeps retrying in the background. */
   joinAtStart(): Promise<void>
   /** Changes or lists the keys of all members of a pool. */
@@ -58,7 +58,7 @@ export interface Pools {
   leave(): Promise<void>
 }
 
-export interface PoolsParts {
+export interface PoolsDeps {
   /** The configuration, with the bound server RPC port. */
   config: RuntimeConfig
   nodeId: string
@@ -66,11 +66,11 @@ export interface PoolsParts {
   disk: Disk
   /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
-  ends: Ends
+  disposables: Disposables
 }
 
 /** @throws an error with Consul's message if a port cannot be bound */
-export async function openPools({ config, nodeId, host, disk, stopAgent, ends }: PoolsParts): Promise<Pools> {
+export async function openPools({ config, nodeId, host, disk, stopAgent, disposables }: PoolsDeps): Promise<Pools> {
   const { gossip } = config
   const log = host.log.named(config.server ? 'server' : 'client')
   const identity = (serfWan: number) => ({
@@ -91,7 +91,7 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
   /** Loads a pool's configured options, keyring and snapshot. */
   async function loadPoolOptions(
     pool: PoolName,
-  ): Promise<Pick<PoolParts, 'memberlist' | 'reconnectTimeoutMs' | 'allowed' | 'keyring' | 'snapshot'>> {
+  ): Promise<Pick<PoolDeps, 'memberlist' | 'reconnectTimeoutMs' | 'allowed' | 'keyring' | 'snapshot'>> {
     const { memberlist, reconnectTimeoutMs, allowedCidrs } = gossip[pool]
     const { rejoinAfterLeave } = gossip
     return {
@@ -117,11 +117,11 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
           advertise: config.advertiseAddrWan,
           tags: wanSelf.Tags,
           ...(await loadPoolOptions('wan')),
-          refusal: wanRefusal,
+          rejectionReason: wanAdmissionCheck,
           onMember: wanEvent,
           onUserEvent: () => {},
         })
-  if (wan !== undefined) ends.adopt(wan, stop)
+  if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
   const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs) }
   const lan: GossipPool = await openPool({
@@ -132,22 +132,27 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
     advertise: config.advertiseAddr,
     tags: lanTags,
     ...(await loadPoolOptions('lan')),
-    refusal: lanRefusal({ nodeName: config.nodeName, nodeId, datacenter: config.datacenter, segment: '' }),
+    rejectionReason: lanAdmissionCheck({
+      nodeName: config.nodeName,
+      nodeId,
+      datacenter: config.datacenter,
+      segment: '',
+    }),
     onMember: lanEvent,
     onUserEvent: userEvent,
   })
-  ends.adopt(lan, stop)
+  disposables.adopt(lan, stop)
   if (wan !== undefined) {
     // Log this server's own WAN join once both pools are open.
     logWanEvent('join', wanSelf.Name)
-    flood = ends.adopt(makeFlood({ host, nodeName: config.nodeName, lan, wan, log }), stop)
+    flood = disposables.adopt(makeFlood({ host, nodeName: config.nodeName, lan, wan, log }), stop)
   }
-  const joins = ends.adopt(
+  const joins = disposables.adopt(
     makeJoins({
       host,
       lan,
       wan,
-      wishes: { lan: gossip.lan.join, wan: gossip.wan.join },
+      configs: { lan: gossip.lan.join, wan: gossip.wan.join },
       isCutOff(pool) {
         const { server, nodeName: name, datacenter } = config
         if (pool === 'lan') return isCutOff(lan.serf.members(), { name, server })
@@ -173,7 +178,7 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
   function lanEvent(event: MemberEvent, member: SerfMember): void {
     if (isServer(member.tags) && member.tags.segment === '') logServerEvent(event, member)
     for (const run of listeners.lan) run(event, member)
-    if (event === 'join' && member.name !== config.nodeName) flood?.look()
+    if (event === 'join' && member.name !== config.nodeName) flood?.trigger()
   }
 
   function logServerEvent(event: MemberEvent, { name, addr, tags }: SerfMember): void {
@@ -232,7 +237,7 @@ export async function openPools({ config, nodeId, host, disk, stopAgent, ends }:
     onNewLeader(run) {
       onNewLeader = run
     },
-    showBuild(suffix) {
+    setBuildSuffix(suffix) {
       const build = suffix === null ? lanTags.build : `${lanTags.build}+${suffix}`
       lan.setTags({ ...lanTags, build: build! }).catch((error: unknown) => {
         log.warn('failed to update the build tag', { error: messageOf(error) })

@@ -29,7 +29,7 @@ export interface SerfSnapshot {
   stop(): Promise<void>
 }
 
-export interface SerfSnapshotParts {
+export interface SerfSnapshotDeps {
   pool: PoolName
   disk: Disk
   host: Pick<Host, 'now' | 'wake' | 'metrics'>
@@ -37,7 +37,7 @@ export interface SerfSnapshotParts {
   log: Log
 }
 
-export async function openSerfSnapshot(deps: SerfSnapshotParts): Promise<SerfSnapshot> {
+export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnapshot> {
   const { disk, host, log } = deps
   const name = FILES[deps.pool]
   const state = new SnapshotLog(deps.rejoinAfterLeave)
@@ -71,7 +71,7 @@ export async function openSerfSnapshot(deps: SerfSnapshotParts): Promise<SerfSna
     pending = ''
     length += lines.length
     if (length > state.bytesMax) needsRewrite = true
-    const content = needsRewrite ? state.whole() : undefined
+    const content = needsRewrite ? state.serialize() : undefined
     if (content !== undefined) length = content.length
     needsRewrite = false
     writing = writing
@@ -99,10 +99,10 @@ export async function openSerfSnapshot(deps: SerfSnapshotParts): Promise<SerfSna
     previous,
     onMember(event, member) {
       if (event === 'join') append(state.joined(member.name, joinHostPort(member.addr, member.port)))
-      else if (event === 'leave' || event === 'failed') append(state.gone(member.name))
+      else if (event === 'leave' || event === 'failed') append(state.removed(member.name))
     },
     onClocks(now) {
-      append(state.passed(now))
+      append(state.advanceClocks(now))
     },
     leave() {
       if (state.leave() !== '') {

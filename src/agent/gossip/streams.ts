@@ -9,21 +9,21 @@ import type { Millis } from '../../base/units.ts'
 import type { StreamMessage } from '../../core/gossip/messages.ts'
 import type { GossipAddress, SerfEffect, SerfInput } from '../../core/gossip/serf.ts'
 import type { Conn, Host } from '../../host/host.ts'
-import { dialWords } from '../../host/net/dial-words.ts'
+import { dialErrorMessage } from '../../host/net/dial-words.ts'
 import { encodeStream, type StreamOptions, StreamReader } from '../../wire/gossip/stream.ts'
 import { GossipError } from '../../wire/gossip/structs.ts'
 import type { PoolMeters } from '../telemetry/pool-meters.ts'
 
-export interface StreamsParts {
+export interface StreamsDeps {
   host: Pick<Host, 'now' | 'dial' | 'random'>
   options: StreamOptions
   /** The key for outgoing messages; undefined to send plaintext. */
   sealingKey(): Uint8Array | undefined
   /** Deadline of an inbound stream. */
   timeoutMs: Millis
-  tell(input: SerfInput): void
+  dispatch(input: SerfInput): void
   /** Like `dispatch`, but performs the resulting effects before returning. */
-  tellNow(input: SerfInput): void
+  dispatchNow(input: SerfInput): void
   /** Returns an ID that is unique among the core's inputs. */
   nextId(): number
   meters: PoolMeters
@@ -32,16 +32,16 @@ export interface StreamsParts {
 
 export interface Streams {
   /** Opens a stream to a member and reports the reply or the failure to the core. */
-  ask(effect: Extract<SerfEffect, { kind: 'open-stream' }>): void
+  request(effect: Extract<SerfEffect, { kind: 'open-stream' }>): void
   /** Handles an inbound connection. */
   accept(conn: Conn): void
   /** @param message null closes the stream without a reply */
-  answer(id: number, message: StreamMessage | null): void
+  respond(id: number, message: StreamMessage | null): void
   stop(): void
 }
 
-export function makeStreams(deps: StreamsParts): Streams {
-  const { host, options, tell, meters, log } = deps
+export function makeStreams(deps: StreamsDeps): Streams {
+  const { host, options, dispatch, meters, log } = deps
   const responders = new Map<number, (message: StreamMessage | null) => void>()
   const conns = new Set<Conn>()
   let stopped = false
@@ -54,7 +54,7 @@ export function makeStreams(deps: StreamsParts): Streams {
     return bytes
   }
 
-  function ask({ id, to, message, timeoutMs }: Extract<SerfEffect, { kind: 'open-stream' }>): void {
+  function request({ id, to, message, timeoutMs }: Extract<SerfEffect, { kind: 'open-stream' }>): void {
     const bytes = toBytes(message)
     const deadline = host.now() + timeoutMs
     let finished = false
@@ -62,10 +62,10 @@ export function makeStreams(deps: StreamsParts): Streams {
       conn?.destroy()
       if (finished) return
       finished = true
-      tell(input)
+      dispatch(input)
     }
     const fail = (error: unknown, conn?: Conn) =>
-      finish({ kind: 'stream-failed', id, error: dialWords(error, to) + protocolHint(error, message, to) }, conn)
+      finish({ kind: 'stream-failed', id, error: dialErrorMessage(error, to) + protocolHint(error, message, to) }, conn)
     host.dial(to, timeoutMs).then((conn) => {
       if (stopped) {
         conn.destroy()
@@ -119,10 +119,10 @@ export function makeStreams(deps: StreamsParts): Streams {
           if (message === undefined) return
           received = true
           responders.set(id, respond)
-          deps.tellNow({ kind: 'stream-request', id, from: remote, message })
+          deps.dispatchNow({ kind: 'stream-request', id, from: remote, message })
         } catch (error) {
           received = true
-          meters.fault.add(1)
+          meters.decodeError.add(1)
           log.error(`memberlist: failed to receive: ${messageOf(error)} from=${remote.host}:${remote.port}`)
           respond({ type: 'err', Error: messageOf(error) })
         }
@@ -138,9 +138,9 @@ export function makeStreams(deps: StreamsParts): Streams {
   }
 
   return {
-    ask,
+    request,
     accept,
-    answer(id, message) {
+    respond(id, message) {
       responders.get(id)?.(message)
       responders.delete(id)
     },

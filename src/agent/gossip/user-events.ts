@@ -22,7 +22,7 @@ const REMOTE_EXEC = '_rexec'
 
 type EventRequest = Pick<UserEvent, 'Name' | 'Payload' | 'NodeFilter' | 'ServiceFilter' | 'TagFilter'>
 
-export interface UserEventsParts {
+export interface UserEventsDeps {
   config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'disableRemoteExec'>
   host: Host
   /** Events are broadcast by the datacenter's servers. */
@@ -49,7 +49,7 @@ export async function fireUserEvent(pools: Pick<Pools, 'fire'>, name: string, pa
   })
 }
 
-export function keepUserEvents(deps: UserEventsParts): UserEvents {
+export function makeUserEvents(deps: UserEventsDeps): UserEvents {
   const { host, config, caller } = deps
   const { log } = host
   const recent: UserEvent[] = []

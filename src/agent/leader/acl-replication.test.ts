@@ -46,7 +46,7 @@ function setup() {
     },
     host: {
       ...{ now: () => 0, date: () => 5_000, wake: () => () => {} },
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     store,
     caller: {
@@ -69,12 +69,12 @@ function setup() {
   return {
     duty,
     primary,
-    asked: () => asked.splice(0).sort(),
-    give(value: string) {
+    calls: () => asked.splice(0).sort(),
+    setToken(value: string) {
       secret.replication = value
       changed('replication')
     },
-    async tell(Index: number) {
+    async publish(Index: number) {
       lists.get('ACL.PolicyList')?.({ Index, Policies: primary.policies })
       lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
       for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
@@ -89,45 +89,45 @@ const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
 suite('ACL replication', () => {
   test('starts once there is a token, and restarts when it changes', () => {
-    const { duty, asked, give } = setup()
+    const { duty, calls, setToken } = setup()
     duty.start()
-    assert.deepEqual(asked(), [])
+    assert.deepEqual(calls(), [])
     const { Enabled, Running, ReplicationType, SourceDatacenter } = duty.status()
     assert.deepEqual([Enabled, Running, ReplicationType, SourceDatacenter], [true, true, 'tokens', 'first'])
     for (const value of ['x', 'y']) {
-      give(value)
+      setToken(value)
       assert.deepEqual(
-        asked(),
+        calls(),
         LISTS.map((method) => `${method} ${value}`),
       )
     }
     duty.stop()
-    give('z')
-    assert.deepEqual(asked(), [])
+    setToken('z')
+    assert.deepEqual(calls(), [])
     assert.equal(duty.status().Running, false)
   })
 
   test('replicates creations, updates and deletions', async () => {
-    const { duty, primary, give, tell, policies, tokens } = setup()
+    const { duty, primary, setToken, publish, policies, tokens } = setup()
     duty.start()
-    give('x')
-    await tell(7)
+    setToken('x')
+    await publish(7)
     assert.deepEqual([policies(), tokens()], [['a1', 'b1'], ['secret-of-t']])
     assert.deepEqual([duty.status().ReplicatedIndex, duty.status().ReplicatedTokenIndex], [7, 7])
     assert.deepEqual(duty.status().LastSuccess, timeOf(5_000))
     primary.policies = [policy('b', '2'), policy('c', '1')]
     primary.tokens = []
-    await tell(9)
+    await publish(9)
     assert.deepEqual([policies(), tokens()], [['b2', 'c1'], []])
     duty.stop()
   })
 
   test('skips tokens whose secrets are redacted, and reports that in the status', async () => {
-    const { duty, primary, give, tell, policies, tokens } = setup()
+    const { duty, primary, setToken, publish, policies, tokens } = setup()
     primary.secrets = false
     duty.start()
-    give('x')
-    await tell(7)
+    setToken('x')
+    await publish(7)
     assert.deepEqual([policies(), tokens()], [['a1', 'b1'], []])
     const { LastErrorMessage, ReplicatedTokenIndex } = duty.status()
     assert.match(LastErrorMessage, /^failed to retrieve ACL token updates: .*does not grant acl:write/)

@@ -19,13 +19,13 @@ import { timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
-import { keepReading, type Reading } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
 import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
 const BATCH = 256
 
-export interface AclReplicationParts {
+export interface AclReplicationDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>
   host: Pick<Host, 'now' | 'wake' | 'date' | 'metrics'>
   store: Pick<Store, 'read'>
@@ -50,20 +50,20 @@ interface Kind<Row> {
   progress: { status: number; index: number }
   /** Singular and plural, for messages. */
   noun: string
-  nouns: string
+  plural: string
   index: 'ReplicatedIndex' | 'ReplicatedRoleIndex' | 'ReplicatedTokenIndex'
   list(options: QueryOptions, signal: AbortSignal): Promise<{ Index: number; rows: Listed[] }>
-  here(txn: ReadTxn): Iterable<Listed>
+  listLocal(txn: ReadTxn): Iterable<Listed>
   fetch(ids: string[]): Promise<Row[]>
   set(rows: Row[]): Command
   remove(ids: string[]): Command
 }
 
-export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDuty {
+export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty {
   const { config, host, store, caller, replica, tokens, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
-  let watches: Reading[] = []
+  let watches: BlockingWatch[] = []
   let status: AclReplicationStatus = {
     ...{ Enabled: enabled, Running: false, SourceDatacenter: enabled ? Datacenter : '', ReplicationType: '' },
     ...{ ReplicatedIndex: 0, ReplicatedRoleIndex: 0, ReplicatedTokenIndex: 0 },
@@ -84,13 +84,13 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
   const policies: Kind<AclPolicy> = {
     progress: progressGauges('acl-policies'),
     noun: 'policy',
-    nouns: 'policies',
+    plural: 'policies',
     index: 'ReplicatedIndex',
     async list(options, signal) {
       const { Index, Policies } = await caller.call('ACL.PolicyList', { ...baseRequest(), ...options }, { signal })
       return { Index, rows: (Policies ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
     },
-    *here(txn) {
+    *listLocal(txn) {
       for (const { ID, Hash } of txn.prefix('acl-policies', '')) yield { id: ID, hash: Hash }
     },
     fetch: async (PolicyIDs) =>
@@ -102,13 +102,13 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
   const roles: Kind<AclRole> = {
     progress: progressGauges('acl-roles'),
     noun: 'role',
-    nouns: 'roles',
+    plural: 'roles',
     index: 'ReplicatedRoleIndex',
     async list(options, signal) {
       const { Index, Roles } = await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal })
       return { Index, rows: (Roles ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
     },
-    *here(txn) {
+    *listLocal(txn) {
       for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
     },
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
@@ -119,14 +119,14 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
   const globalTokens: Kind<AclToken> = {
     progress: progressGauges('acl-tokens'),
     noun: 'token',
-    nouns: 'tokens',
+    plural: 'tokens',
     index: 'ReplicatedTokenIndex',
     async list(options, signal) {
       const wanted = { ...baseRequest(), ...options, IncludeLocal: false, IncludeGlobal: true }
       const { Index, Tokens } = await caller.call('ACL.TokenList', wanted, { signal })
       return { Index, rows: (Tokens ?? []).map(({ AccessorID, Hash }) => ({ id: AccessorID, hash: Hash })) }
     },
-    *here(txn) {
+    *listLocal(txn) {
       for (const { AccessorID, Hash, Local } of txn.prefix('acl-tokens', '')) {
         if (!Local && AccessorID !== '') yield { id: AccessorID, hash: Hash }
       }
@@ -151,7 +151,7 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
   }
 
   async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
-    const local = new Map(store.read((txn) => [...kind.here(txn)]).map(({ id, hash }) => [id, hash]))
+    const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map(({ id, hash }) => [id, hash]))
     const removed = new Set(local.keys())
     const changed: string[] = []
     for (const { id, hash } of remote) {
@@ -164,24 +164,24 @@ export function aclReplicationDuty(deps: AclReplicationParts): AclReplicationDut
       await write(kind.set(rows))
     }
     if (removed.size + changed.length > 0) {
-      log.debug(`replicated ACL ${kind.nouns}`, { updates: changed.length, deletions: removed.size })
+      log.debug(`replicated ACL ${kind.plural}`, { updates: changed.length, deletions: removed.size })
     }
   }
 
-  function watch<Row>(kind: Kind<Row>): Reading {
-    return keepReading({
+  function watch<Row>(kind: Kind<Row>): BlockingWatch {
+    return watchBlocking({
       host,
       read: (options, signal) =>
-        kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.nouns}`)),
-      async tell({ Index, rows }) {
+        kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`)),
+      async onReply({ Index, rows }) {
         await sync(kind, rows)
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
       },
-      failed(error) {
+      onError(error) {
         kind.progress.status = 0
         const text = messageOf(error)
-        log.warn('ACL replication error (will retry if still leader)', { type: kind.nouns, error: text })
+        log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
         status = { ...status, LastError: now(), LastErrorMessage: text }
       },
     })

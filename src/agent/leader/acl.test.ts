@@ -6,7 +6,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { MANAGEMENT_POLICY_ID } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
-import { aclFounding } from './acl.ts'
+import { aclInitDuty } from './acl.ts'
 
 const SECRET = '11111111-1111-1111-1111-111111111111'
 
@@ -15,7 +15,7 @@ function setup(datacenter = 'dc1') {
   const written: string[] = []
   const cluster = { older: undefined as string | undefined, newer: true }
   let index = 0
-  const founding = aclFounding({
+  const init = aclInitDuty({
     config: {
       acl: { enabled: true, initialManagement: SECRET } as never,
       ...{ datacenter, primaryDatacenter: 'dc1' },
@@ -38,48 +38,48 @@ function setup(datacenter = 'dc1') {
   })
   const rules = () => store.read((txn) => txn.get('acl-policies', MANAGEMENT_POLICY_ID))?.Rules ?? ''
   const settle = () => new Promise<void>((done) => setImmediate(done))
-  return { founding, written: () => written.splice(0), cluster, rules, settle }
+  return { init, written: () => written.splice(0), cluster, rules, settle }
 }
 
 suite('ACL initialization', () => {
   test('runs once, but replaces the server token at each election', async () => {
-    const { founding, written } = setup()
-    await founding.prepare()
+    const { init, written } = setup()
+    await init.prepare()
     assert.deepEqual(written(), ['ACLPolicySet', 'ACLPolicySet', 'ACLBootstrap', 'ACLTokenSet', 'SystemMetadata'])
-    await founding.prepare()
+    await init.prepare()
     assert.deepEqual(written(), ['SystemMetadata'])
   })
 
   test('writes no server token unless a Consul server needs it', async () => {
-    const { founding, written, cluster } = setup()
+    const { init, written, cluster } = setup()
     cluster.newer = false
-    await founding.prepare()
+    await init.prepare()
     assert.deepEqual(written(), ['ACLPolicySet', 'ACLPolicySet', 'ACLBootstrap', 'ACLTokenSet'])
   })
 
   test('writes only the server token in a secondary datacenter', async () => {
-    const { founding, written } = setup('dc2')
-    await founding.prepare()
+    const { init, written } = setup('dc2')
+    await init.prepare()
     assert.deepEqual(written(), ['SystemMetadata'])
   })
 
   test('writes only what the oldest server can read, while it is a member', async () => {
-    const { founding, written, cluster, rules, settle } = setup()
+    const { init, written, cluster, rules, settle } = setup()
     cluster.older = 'an-old-one'
-    await founding.prepare()
+    await init.prepare()
     assert.ok(!written().includes('SystemMetadata'))
     assert.doesNotMatch(rules(), /mesh/)
     cluster.older = undefined
-    founding.look()
+    init.recheck()
     await settle()
     assert.deepEqual(written(), [])
-    founding.start()
-    founding.look()
+    init.start()
+    init.recheck()
     await settle()
     assert.match(rules(), /mesh/)
     assert.deepEqual(written(), ['ACLPolicySet', 'SystemMetadata'])
     cluster.older = 'another'
-    founding.look()
+    init.recheck()
     await settle()
     assert.doesNotMatch(rules(), /mesh/)
   })

@@ -5,8 +5,8 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
-import { uuidFault } from '../../base/uuid.ts'
-import { BOOTSTRAP_COUNTER } from '../../core/store/acl/acl.ts'
+import { uuidError } from '../../base/uuid.ts'
+import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import { policyHash, tokenHash } from '../../core/store/acl/acl-hash.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
@@ -21,9 +21,9 @@ import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
-import { settleOlderTokens } from './older-tokens.ts'
+import { upgradeLegacyTokens } from './older-tokens.ts'
 
-export interface AclFoundingParts {
+export interface AclInitDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>
   host: Pick<Host, 'date' | 'random'>
   store: Store
@@ -34,14 +34,14 @@ export interface AclFoundingParts {
   log: Log
 }
 
-export interface AclFounding extends Duty {
+export interface AclInitDuty extends Duty {
   /** Call whenever this server becomes leader. @throws ConsulError if a write fails */
   prepare(): Promise<void>
   /** Call when a server joins or leaves: the rules to write depend on the oldest version. */
-  look(): void
+  recheck(): void
 }
 
-export function aclFounding(deps: AclFoundingParts): AclFounding {
+export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
   const { config, host, store, replica, olderServer, newerServer, log } = deps
   const { acl, datacenter, primaryDatacenter } = config
 
@@ -86,12 +86,12 @@ export function aclFounding(deps: AclFoundingParts): AclFounding {
 
   async function writeManagementToken(secret: string): Promise<void> {
     if (secret === '' || exists(secret)) return
-    if (uuidFault(secret) !== undefined) log.warn('Configuring a non-UUID management token is deprecated')
+    if (uuidError(secret) !== undefined) log.warn('Configuring a non-UUID management token is deprecated')
     const Token = token({
       ...{ AccessorID: uuid(host.random), SecretID: secret, Description: 'Initial Management Token' },
       Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
     })
-    const first = store.read((txn) => txn.counter(BOOTSTRAP_COUNTER)) === 0
+    const first = store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
     const command: Command = first
       ? { type: 'ACLBootstrap', body: { Token, ResetIndex: 0 } }
       : { type: 'ACLTokenSet', body: { ...options, Tokens: [Token] } }
@@ -131,11 +131,11 @@ export function aclFounding(deps: AclFoundingParts): AclFounding {
         await writePolicies()
         await writeManagementToken(acl.initialManagement)
         await writeAnonymousToken()
-        await settleOlderTokens({ random: host.random, store, replica, log })
+        await upgradeLegacyTokens({ random: host.random, store, replica, log })
       }
       if (acl.enabled) await writeServerToken()
     },
-    look() {
+    recheck() {
       if (!leading || !acl.enabled) return
       queue = queue.then(adapt).catch((error: unknown) => {
         log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })

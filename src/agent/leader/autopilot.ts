@@ -10,17 +10,17 @@ import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
+  bootstrapPeers,
   cleanup,
-  founders,
-  joining,
-  leaving,
   lowestRaftVersion,
   type PeerChange,
+  planJoin,
+  planLeave,
   promotions,
   type ServerIdentity,
   serverOf,
 } from '../../core/leader/autopilot.ts'
-import { assess, type ClusterHealth, type Examined } from '../../core/leader/health.ts'
+import { assess, type ClusterHealth, type ServerSample } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AutopilotConfig } from '../../model/autopilot.ts'
@@ -50,7 +50,7 @@ const RAFT_VERSION_FOR_HEALTH = 3
 const PEERS_TRIES = 6
 const PEERS_PAUSE_MS: Millis = 1_000
 
-export interface AutopilotParts {
+export interface AutopilotDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'bootstrapExpect'>
   nodeId: string
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
@@ -70,7 +70,7 @@ export interface Autopilot extends Duty {
   health(): OperatorHealthReply
 }
 
-export function makeAutopilot(deps: AutopilotParts): Autopilot {
+export function makeAutopilot(deps: AutopilotDeps): Autopilot {
   const { config, nodeId, host, store, replica, pool } = deps
   const log = deps.log.named('autopilot')
   let leading = false
@@ -117,10 +117,10 @@ export function makeAutopilot(deps: AutopilotParts): Autopilot {
     if (server === undefined) return
     enqueue(async () => {
       if (event === 'reap' || member.status === 'left') {
-        await applyChanges(leaving(server, peers(), nodeId), '', server.name)
+        await applyChanges(planLeave(server, peers(), nodeId), '', server.name)
       } else if (member.status === 'alive') {
-        const { changes, fault } = joining(server, servers(), peers(), nodeId)
-        if (fault !== undefined) log.error(fault)
+        const { changes, error } = planJoin(server, servers(), peers(), nodeId)
+        if (error !== undefined) log.error(error)
         await applyChanges(changes, 'adding server to the cluster', server.name)
         // The new server may replace a dead one.
         if (changes.length > 0) await prune()
@@ -148,7 +148,7 @@ export function makeAutopilot(deps: AutopilotParts): Autopilot {
     if (lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) return
     const { lastIndex, lastTerm } = replica.status()
     const samples = await Promise.all(
-      peers().map(async (peer): Promise<Examined> => {
+      peers().map(async (peer): Promise<ServerSample> => {
         const member = deps.members().find((each) => each.status !== 'left' && identify(each)?.id === peer.id)
         const identity = member && identify(member)
         const stats = identity?.alive ? await statsOf(peer.id, peer.address) : undefined
@@ -159,7 +159,7 @@ export function makeAutopilot(deps: AutopilotParts): Autopilot {
     lastHealth = assess({
       servers: samples,
       leader: replica.role().leader?.address ?? '',
-      standard: { lastIndex, lastTerm, config: autopilotConfig },
+      criteria: { lastIndex, lastTerm, config: autopilotConfig },
       before: lastHealth,
       now: host.now(),
       date: host.date(),
@@ -187,8 +187,8 @@ export function makeAutopilot(deps: AutopilotParts): Autopilot {
         .filter(({ status }) => status === 'failed')
         .map(({ name }) => name),
     )
-    const { forceLeave, changes, fault } = cleanup(servers(), failed, peers(), nodeId, autopilotConfig)
-    if (fault !== undefined) log.debug('failed to remove dead servers', { error: fault })
+    const { forceLeave, changes, error } = cleanup(servers(), failed, peers(), nodeId, autopilotConfig)
+    if (error !== undefined) log.debug('failed to remove dead servers', { error })
     for (const name of forceLeave) {
       log.info('attempting removal of failed server node', { name })
       await deps.forceLeave(name)
@@ -260,14 +260,14 @@ function describeMember(member: SerfMember | undefined): string {
   return `{${name} ${addr} ${port} map[${pairs.join(' ')}] ${status} ${vsn.join(' ')}}`
 }
 
-export interface Founding {
+export interface ExpectBootstrap {
   /** Attempts to bootstrap. Call whenever members join or change. */
-  look(): void
+  recheck(): void
   stop(): void
 }
 
-export interface FoundingParts extends Omit<AutopilotParts, 'forceLeave' | 'store' | 'replica'> {
-  replica: Pick<Replica, 'status' | 'change' | 'role' | 'begin'>
+export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica'> {
+  replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
 
 /**
@@ -275,7 +275,15 @@ export interface FoundingParts extends Omit<AutopilotParts, 'forceLeave' | 'stor
  * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
  * not respond after several retries is assumed to have no peers, since it may be gone for good.
  */
-export function makeFounding({ config, nodeId, host, replica, pool, members, log }: FoundingParts): Founding {
+export function makeExpectBootstrap({
+  config,
+  nodeId,
+  host,
+  replica,
+  pool,
+  members,
+  log,
+}: ExpectBootstrapDeps): ExpectBootstrap {
   let finished = config.bootstrapExpect < 2
   let attempting = false
   const pauses = new Set<() => void>()
@@ -325,10 +333,10 @@ export function makeFounding({ config, nodeId, host, replica, pool, members, log
       return
     }
     const all = members().flatMap((member) => serverOf(member, config.datacenter) ?? [])
-    const found = founders(all, config.bootstrapExpect)
+    const found = bootstrapPeers(all, config.bootstrapExpect)
     if (found === undefined) return
-    if ('fault' in found) {
-      log.error(found.fault, { member: describeMember(members().find(({ name }) => name === found.member)) })
+    if ('error' in found) {
+      log.error(found.error, { member: describeMember(members().find(({ name }) => name === found.member)) })
       return
     }
     const others = all.filter(({ id }) => id !== nodeId)
@@ -345,11 +353,11 @@ export function makeFounding({ config, nodeId, host, replica, pool, members, log
     log.info('Found expected number of peers, attempting bootstrap', {
       peers: found.map(({ address }) => address).join(','),
     })
-    replica.begin({ servers: found })
+    replica.start({ servers: found })
   }
 
   return {
-    look() {
+    recheck() {
       if (finished || attempting) return
       attempting = true
       attempt().finally(() => {

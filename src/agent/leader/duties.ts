@@ -19,7 +19,7 @@ export interface LeaderTimers extends Duty {
   /** Restarts a session's TTL. */
   renew(session: Session): void
   /** Queues a coordinate for the next batch, while this server leads. */
-  gather(coordinate: NodeCoordinate): void
+  queueCoordinate(coordinate: NodeCoordinate): void
 }
 
 export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, replica: Replica): LeaderTimers {
@@ -29,7 +29,7 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
     const startedAt = host.now()
     replica
       .propose(command)
-      .catch(() => sessions.tell({ kind: 'failed', id }))
+      .catch(() => sessions.send({ kind: 'failed', id }))
       .finally(() => meters.sessionEnded.add(host.now() - startedAt))
   })
   const tombstones = drive(makeTombstoneClock(config.datacenter), host, ({ command }) => {
@@ -50,20 +50,20 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
   )
   store.onCommit(({ index, changes }) => {
     if (changes.length === 0) return
-    sessions.tell({ kind: 'commit', changes })
-    tombstones.tell({ kind: 'commit', index, changes })
+    sessions.send({ kind: 'commit', changes })
+    tombstones.send({ kind: 'commit', index, changes })
   })
   return {
     start() {
-      sessions.tell({ kind: 'lead', sessions: store.read((txn) => [...txn.prefix('sessions', '')]) })
-      tombstones.tell({ kind: 'lead', lastIndex: store.applied })
+      sessions.send({ kind: 'lead', sessions: store.read((txn) => [...txn.prefix('sessions', '')]) })
+      tombstones.send({ kind: 'lead', lastIndex: store.applied })
     },
     stop() {
-      sessions.tell({ kind: 'follow' })
-      tombstones.tell({ kind: 'follow' })
-      coordinates.tell({ kind: 'follow' })
+      sessions.send({ kind: 'follow' })
+      tombstones.send({ kind: 'follow' })
+      coordinates.send({ kind: 'follow' })
     },
-    renew: (session) => sessions.tell({ kind: 'renew', session }),
-    gather: (coordinate) => coordinates.tell({ kind: 'update', coordinate }),
+    renew: (session) => sessions.send({ kind: 'renew', session }),
+    queueCoordinate: (coordinate) => coordinates.send({ kind: 'update', coordinate }),
   }
 }

@@ -14,7 +14,7 @@ import type { Duty } from './leadership.ts'
 const ROUND_MS: Millis = 1_000
 const BATCH = 4_096
 
-export interface ExpiredTokensParts {
+export interface ExpiredTokensDeps {
   host: Pick<Host, 'now' | 'wake' | 'date'>
   store: Store
   replica: Pick<Replica, 'propose'>
@@ -23,13 +23,7 @@ export interface ExpiredTokensParts {
   log: Log
 }
 
-export function expiredTokensDuty({
-  host,
-  store,
-  replica,
-  mayDelete,
-  log,
-}: ExpiredTokensParts): Duty & { end(): void } {
+export function expiredTokensDuty({ host, store, replica, mayDelete, log }: ExpiredTokensDeps): Duty & { end(): void } {
   /** Expiry times by accessor ID. */
   const deadlines = new Deadlines<string>()
   let leading = false

@@ -42,7 +42,7 @@ function setup(datacenter: string) {
         later.push(run)
         return () => {}
       },
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     store,
     caller: {
@@ -60,7 +60,7 @@ function setup(datacenter: string) {
       return store.apply(++index, command)
     },
     token: () => '',
-    own: '',
+    internalToken: '',
     log: makeLog(
       'agent',
       () => {},
@@ -71,7 +71,7 @@ function setup(datacenter: string) {
     ...{ duty, applied, proposed, later },
     write: (State: FederationState) => store.apply(++index, { type: 'FederationState', body: { Op: 'upsert', State } }),
     states: () => store.read((txn) => federationStates(txn).States),
-    async answer(method: string, reply: object) {
+    async respond(method: string, reply: object) {
       waiting.get(method)!.shift()!(Array.isArray(reply) ? reply : { Index: 5, ...reply })
       await new Promise((done) => setImmediate(done))
     },
@@ -80,51 +80,51 @@ function setup(datacenter: string) {
 
 suite('federation states', () => {
   test('the primary writes its gateways once, and again when they change', async () => {
-    const { duty, proposed, states, answer } = setup('dc1')
+    const { duty, proposed, states, respond } = setup('dc1')
     duty.start()
-    await answer('Internal.ServiceDump', { Nodes: null })
+    await respond('Internal.ServiceDump', { Nodes: null })
     assert.deepEqual(proposed, ['upsert dc1'])
-    await answer('FederationState.Get', { State: states()[0] })
-    await answer('Internal.ServiceDump', { Nodes: [] })
+    await respond('FederationState.Get', { State: states()[0] })
+    await respond('Internal.ServiceDump', { Nodes: [] })
     assert.equal(proposed.length, 1)
-    await answer('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1')] })
-    await answer('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1', 9)] })
+    await respond('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1')] })
+    await respond('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1', 9)] })
     assert.equal(proposed.length, 2)
-    await answer('Internal.ServiceDump', { Nodes: [gateway('10.0.0.2')] })
+    await respond('Internal.ServiceDump', { Nodes: [gateway('10.0.0.2')] })
     assert.equal(states()[0]!.MeshGateways![0]!.Node.Address, '10.0.0.2')
     duty.stop()
   })
 
   test("a secondary publishes its gateways once and replicates the primary's states", async () => {
-    const { duty, applied, proposed, states, answer } = setup('dc2')
+    const { duty, applied, proposed, states, respond } = setup('dc2')
     duty.start()
-    await answer('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1')] })
-    await answer('FederationState.Get', { State: null })
+    await respond('Internal.ServiceDump', { Nodes: [gateway('10.0.0.1')] })
+    await respond('FederationState.Get', { State: null })
     assert.equal(applied.length, 1)
     assert.deepEqual(proposed, [])
     const own = { ...stateOf('dc2', 8), MeshGateways: applied[0]!.MeshGateways }
     const all = [stateOf('dc1', 7), own, stateOf('dc3', 9)]
-    await answer('FederationState.List', { States: all })
+    await respond('FederationState.List', { States: all })
     assert.deepEqual(proposed.splice(0), ['upsert dc1', 'upsert dc2', 'upsert dc3'])
     assert.deepEqual(
       states().map(({ PrimaryModifyIndex }) => PrimaryModifyIndex),
       [7, 8, 9],
     )
-    await answer('FederationState.Get', { State: states()[1] })
-    await answer('FederationState.List', { States: all })
+    await respond('FederationState.Get', { State: states()[1] })
+    await respond('FederationState.List', { States: all })
     assert.deepEqual([applied.length, proposed], [1, []])
     // The primary was rebuilt: the same index now has different content.
-    await answer('FederationState.List', { States: [stateOf('dc1', 7, 2), own] })
+    await respond('FederationState.List', { States: [stateOf('dc1', 7, 2), own] })
     assert.deepEqual(proposed, ['delete dc3', 'upsert dc1'])
     duty.stop()
   })
 
   test('the primary prunes datacenters that have left', async () => {
-    const { duty, later, states, answer, write } = setup('dc1')
+    const { duty, later, states, respond, write } = setup('dc1')
     for (const datacenter of ['dc1', 'dc2', 'dc3']) write(stateOf(datacenter, 1))
     duty.start()
     later.shift()!()
-    await answer('Catalog.ListDatacenters', ['dc1', 'dc3'])
+    await respond('Catalog.ListDatacenters', ['dc1', 'dc3'])
     assert.deepEqual(
       states().map(({ Datacenter }) => Datacenter),
       ['dc1', 'dc3'],

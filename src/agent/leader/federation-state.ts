@@ -11,19 +11,19 @@ import { federationState, federationStates } from '../../core/store/mesh/federat
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
-import { ConsulError, isGoingDown } from '../../model/errors.ts'
+import { ConsulError, isShuttingDown } from '../../model/errors.ts'
 import type { FederationState } from '../../model/federation-state.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
-import { keepReading, type Reading } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
 import type { Duty } from './leadership.ts'
 
 /** Interval of pruning stale datacenters. */
 const PRUNE_MS: Millis = 3_600_000
 
-export interface FederationParts {
+export interface FederationDeps {
   config: { datacenter: string; primaryDatacenter: string }
   host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
@@ -32,21 +32,21 @@ export interface FederationParts {
   /** The token for requests to the primary. */
   token(): string
   /** The agent's internal token, which can read everything locally. */
-  own: string
+  internalToken: string
   log: Log
 }
 
 export interface FederationDuty extends Duty {
   /** Restarts replication after the token has changed. */
-  again(): void
+  restart(): void
 }
 
-export function federationDuty(deps: FederationParts): FederationDuty {
-  const { config, host, store, caller, token, own: Token, log } = deps
+export function federationDuty(deps: FederationDeps): FederationDuty {
+  const { config, host, store, caller, token, internalToken: Token, log } = deps
   const { datacenter, primaryDatacenter } = config
   const isPrimary = datacenter === primaryDatacenter
   const progress = { status: 0, index: 0 }
-  let watches: Reading[] = []
+  let watches: BlockingWatch[] = []
   let cancelPruning: Cancel = () => {}
   if (!isPrimary) {
     host.metrics.gauge('leader.replication.federation-state.status', () => progress.status)
@@ -94,7 +94,7 @@ export function federationDuty(deps: FederationParts): FederationDuty {
   /** Repeats of the last error, such as a denied token, are logged at debug level. */
   let lastError = ''
   function onPublishError(error: unknown): void {
-    if (isGoingDown(error)) return
+    if (isShuttingDown(error)) return
     const message = messageOf(error)
     const logAt = message === lastError ? log.debug : log.warn
     logAt('failed to publish the mesh gateways of this datacenter, will retry', { error: message })
@@ -102,7 +102,7 @@ export function federationDuty(deps: FederationParts): FederationDuty {
   }
 
   const watchGateways = () =>
-    keepReading({
+    watchBlocking({
       host,
       read: (blocking, signal) => {
         const ofKind = { UseServiceKind: true, ServiceKind: 'mesh-gateway' } as const
@@ -112,33 +112,33 @@ export function federationDuty(deps: FederationParts): FederationDuty {
           { signal },
         )
       },
-      async tell({ Nodes }) {
+      async onReply({ Nodes }) {
         gateways = Nodes ?? []
         await publishGateways()
       },
-      failed: onPublishError,
+      onError: onPublishError,
     })
 
   /** Watches this datacenter's own state, since others may change or delete it. */
   const watchOwnState = () =>
-    keepReading({
+    watchBlocking({
       host,
       read: (blocking, signal) =>
         caller.call('FederationState.Get', { ...blocking, Datacenter: datacenter, Token }, { signal }),
-      tell: publishGateways,
-      failed: onPublishError,
+      onReply: publishGateways,
+      onError: onPublishError,
     })
 
   const watchPrimary = () =>
-    keepReading({
+    watchBlocking({
       host,
       read: (blocking: QueryOptions, signal) =>
         caller.call('FederationState.List', { ...blocking, Datacenter: primaryDatacenter, Token: token() }, { signal }),
-      async tell({ Index, States }) {
+      async onReply({ Index, States }) {
         await write(store.read((txn) => federationReplication(federationStates(txn).States, States ?? [], datacenter)))
         Object.assign(progress, { status: 1, index: Index })
       },
-      failed(error) {
+      onError(error) {
         progress.status = 0
         log.warn('replication of federation states failed (will retry if still leader)', { error: messageOf(error) })
       },
@@ -171,7 +171,7 @@ export function federationDuty(deps: FederationParts): FederationDuty {
       sent = undefined
       cancelPruning()
     },
-    again() {
+    restart() {
       if (watches.length === 0) return
       duty.stop()
       duty.start()

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import type { Log } from '../../base/log.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import type { Configuration } from '../../core/raft/messages.ts'
-import { makeFounding } from './autopilot.ts'
+import { makeExpectBootstrap } from './autopilot.ts'
 
 const settled = () => new Promise<void>((done) => setImmediate(done))
 
@@ -18,13 +18,13 @@ class Harness {
   now = 0
   lastIndex = 0
   members = [memberOf(1), memberOf(2), memberOf(3)]
-  readonly begun: Configuration[] = []
+  readonly bootstrapped: Configuration[] = []
   readonly lines: string[] = []
   /** The `Status.Peers` reply of each address. Calls to other addresses fail. */
   readonly peers = new Map<string, string[]>()
-  readonly asked: string[] = []
+  readonly calls: string[] = []
   private timers: { at: number; run: () => void }[] = []
-  readonly founding = makeFounding({
+  readonly bootstrap = makeExpectBootstrap({
     config: { datacenter: 'dc1', bootstrapExpect: 3 },
     nodeId: 'id1',
     host: {
@@ -39,11 +39,11 @@ class Harness {
     },
     replica: {
       status: () => ({ lastIndex: this.lastIndex }),
-      begin: (first: Configuration) => void this.begun.push(first),
+      start: (first: Configuration) => void this.bootstrapped.push(first),
     },
     pool: {
       call: async (address: string) => {
-        this.asked.push(address)
+        this.calls.push(address)
         const peers = this.peers.get(address)
         if (peers === undefined) throw new Error('no answer')
         return peers
@@ -51,7 +51,7 @@ class Harness {
     },
     members: () => this.members,
     log: this.log(),
-  } as unknown as Parameters<typeof makeFounding>[0])
+  } as unknown as Parameters<typeof makeExpectBootstrap>[0])
 
   private log(): Log {
     const record = (message: string, fields?: Record<string, unknown>) =>
@@ -85,50 +85,50 @@ suite('bootstrap_expect', () => {
   test('bootstraps immediately if the other servers have no peers', async () => {
     const harness = new Harness()
     for (const address of ADDRESSES) harness.peers.set(address, [])
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(0)
-    assert.deepEqual(harness.asked, ADDRESSES.slice(1), 'a server must not query itself')
+    assert.deepEqual(harness.calls, ADDRESSES.slice(1), 'a server must not query itself')
     assert.deepEqual(
-      harness.begun.map(({ servers }) => servers.map(({ address }) => address)),
+      harness.bootstrapped.map(({ servers }) => servers.map(({ address }) => address)),
       [ADDRESSES],
     )
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(100_000)
-    assert.equal(harness.begun.length, 1)
+    assert.equal(harness.bootstrapped.length, 1)
   })
 
   test('waits until the expected number of servers has joined', async () => {
     const harness = new Harness()
     harness.members.pop()
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(100_000)
-    assert.deepEqual([harness.asked, harness.begun], [[], []])
+    assert.deepEqual([harness.calls, harness.bootstrapped], [[], []])
     harness.members.push(memberOf(3))
     for (const address of ADDRESSES) harness.peers.set(address, [])
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(0)
-    assert.equal(harness.begun.length, 1)
+    assert.equal(harness.bootstrapped.length, 1)
   })
 
   test('retries an unresponsive server six times with backoff, then bootstraps with it anyway', async () => {
     const harness = new Harness()
     harness.members[2] = memberOf(3, 'failed')
     harness.peers.set(ADDRESSES[1]!, [])
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(62_999)
     assert.deepEqual(
       harness.lines,
       [1, 2, 4, 8, 16, 32].map((s) => `Failed to confirm peer status for server (will retry). ${s}s`),
     )
-    assert.equal(harness.begun.length, 0)
+    assert.equal(harness.bootstrapped.length, 0)
     assert.equal(
-      harness.asked.filter((address) => address === ADDRESSES[1]).length,
+      harness.calls.filter((address) => address === ADDRESSES[1]).length,
       1,
       'a server that responded is not queried again',
     )
     await harness.wait(1)
     assert.deepEqual(
-      harness.begun[0]?.servers.map(({ address }) => address),
+      harness.bootstrapped[0]?.servers.map(({ address }) => address),
       ADDRESSES,
     )
   })
@@ -136,33 +136,33 @@ suite('bootstrap_expect', () => {
   test('does not bootstrap if a server reports peers, even on a retry', async () => {
     const harness = new Harness()
     harness.peers.set(ADDRESSES[1]!, [])
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(2_500)
     harness.peers.set(ADDRESSES[2]!, ['10.0.0.9:8300'])
     await harness.wait(200_000)
     assert.equal(harness.lines.at(-1), 'Existing Raft peers reported by server, disabling bootstrap mode s3')
-    assert.equal(harness.begun.length, 0)
+    assert.equal(harness.bootstrapped.length, 0)
     assert(harness.idle)
   })
 
   test("does not bootstrap if a leader's entries arrived while waiting", async () => {
     const harness = new Harness()
     harness.peers.set(ADDRESSES[1]!, [])
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(2_500)
     harness.lastIndex = 7
     await harness.wait(200_000)
-    assert.equal(harness.begun.length, 0)
+    assert.equal(harness.bootstrapped.length, 0)
   })
 
   test('stopping cancels all timers', async () => {
     const harness = new Harness()
-    harness.founding.look()
+    harness.bootstrap.recheck()
     await harness.wait(10)
     assert(!harness.idle)
-    harness.founding.stop()
+    harness.bootstrap.stop()
     await harness.wait(200_000)
     assert(harness.idle)
-    assert.equal(harness.begun.length, 0)
+    assert.equal(harness.bootstrapped.length, 0)
   })
 })

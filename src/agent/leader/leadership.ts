@@ -6,7 +6,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
-import { standingEntry } from '../../core/store/mesh/config-entry.ts'
+import { effectiveEntry } from '../../core/store/mesh/config-entry.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { type ConfigEntry, FIRST_KINDS } from '../../model/config-entries/config-entry.ts'
@@ -26,7 +26,7 @@ export interface Duty {
   stop(): void
 }
 
-export interface LeadershipParts {
+export interface LeadershipDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics'>
   config: Pick<RuntimeConfig, 'autopilot' | 'bootstrapEntries' | 'datacenter' | 'primaryDatacenter'>
   replica: Replica
@@ -48,10 +48,10 @@ export interface Leadership {
   /** Establishes leadership again after the state was restored from a snapshot. */
   reassert(): Promise<void>
   /** Sets the configured bootstrap entries. A leader writes those that do not exist yet. */
-  takeEntries(entries: readonly ConfigEntry[]): Promise<void>
+  setBootstrapEntries(entries: readonly ConfigEntry[]): Promise<void>
 }
 
-export function takeLeadership(deps: LeadershipParts): Leadership {
+export function takeLeadership(deps: LeadershipDeps): Leadership {
   const { host, config, replica, store, dispatch, duties, log } = deps
   const meters = leadershipMeters(host.metrics)
   let leadingTerm = 0
@@ -149,7 +149,7 @@ export function takeLeadership(deps: LeadershipParts): Leadership {
     const { datacenter: Datacenter, primaryDatacenter } = config
     if (primaryDatacenter !== '' && primaryDatacenter !== Datacenter) return
     for (const entry of entries) {
-      if (store.read((txn) => standingEntry(txn, entry.Kind, entry.Name)) !== undefined) continue
+      if (store.read((txn) => effectiveEntry(txn, entry.Kind, entry.Name)) !== undefined) continue
       const older = FIRST_KINDS.includes(entry.Kind) ? undefined : deps.olderServer()
       if (older !== undefined) {
         const fields = { kind: entry.Kind, name: entry.Name, server: older }
@@ -183,7 +183,7 @@ export function takeLeadership(deps: LeadershipParts): Leadership {
       revoke()
       await establish(term)
     },
-    async takeEntries(fresh) {
+    async setBootstrapEntries(fresh) {
       entries = fresh
       if (leadingTerm === 0) return
       await writeEntries().catch((error: unknown) => {

@@ -13,14 +13,14 @@ const BATCH = 128
 /** Maximum number of accessor IDs in the warning. */
 const NAMED_MAX = 5
 
-export interface OlderTokensParts {
+export interface LegacyTokensDeps {
   random: Random
   store: Pick<Store, 'read'>
   replica: Pick<Replica, 'propose'>
   log: Log
 }
 
-export async function settleOlderTokens({ random, store, replica, log }: OlderTokensParts): Promise<void> {
+export async function upgradeLegacyTokens({ random, store, replica, log }: LegacyTokensDeps): Promise<void> {
   const legacy = store.read((txn) => [...txn.prefix('acl-tokens', '')]).filter(({ Type }) => Type !== '')
   const withoutAccessor = legacy.filter(({ AccessorID }) => AccessorID === '')
   const upgraded = withoutAccessor.map((token) => ({ ...token, AccessorID: uuid(random) }))

@@ -1,12 +1,17 @@
 /** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
-import { type Ends, stop } from '../../base/ends.ts'
+import { type Disposables, stop } from '../../base/ends.ts'
 import type { Log } from '../../base/log.ts'
-import { hasNewerServer, knowIntentionEntries, olderServer, olderServerLately } from '../../core/gossip/older-server.ts'
+import {
+  hasNewerServer,
+  olderServer,
+  recentOlderServer,
+  supportsIntentionEntries,
+} from '../../core/gossip/older-server.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import type { Host } from '../../host/host.ts'
-import type { Certifier } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/certifier.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
-import { makeAuthority } from '../authority/authority.ts'
+import { makeCaManager } from '../authority/authority.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'
@@ -14,9 +19,9 @@ import type { Leader } from '../dispatch/open.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { Pool } from '../rpc/pool.ts'
-import { aclFounding } from './acl.ts'
+import { aclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
-import { makeAutopilot, makeFounding } from './autopilot.ts'
+import { makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
@@ -26,117 +31,126 @@ import { reconcileDuty } from './reconcile.ts'
 import { replicationDuty } from './replication.ts'
 import { makeUpgrade } from './upgrade.ts'
 
-export interface LeaderParts {
+export interface LeaderDeps {
   config: RuntimeConfig
   host: Host
   raft: Pick<RaftState, 'id' | 'store' | 'replica'>
   pools: Pools
   /** The agent's tokens. */
   tokens: AgentTokens
-  certifier: Certifier
+  signer: CertSigner
   dispatch: Dispatch
   /** The secret of the agent's internal management token. */
-  own: string
+  internalToken: string
   /** The RPC connection pool to other servers. */
   pool: Pool
   onReload: OnReload
   /** Called whenever this server becomes leader. */
   onLead(): void
   log: Log
-  ends: Ends
+  disposables: Disposables
 }
 
-export function openLeader(deps: LeaderParts): Leader {
-  const { config, host, raft, pools, tokens, certifier, dispatch, own, pool, onReload, onLead, log, ends } = deps
+export function openLeader(deps: LeaderDeps): Leader {
+  const {
+    config,
+    host,
+    raft,
+    pools,
+    tokens,
+    signer,
+    dispatch,
+    internalToken,
+    pool,
+    onReload,
+    onLead,
+    log,
+    disposables,
+  } = deps
   const { id, store, replica } = raft
   const members = () => pools.lanMembers()
   const common = { config, host, store, log, olderServer: () => olderServer(members()) }
-  const timers = ends.adopt(leaderDuties(config, host, store, replica), stop)
-  const catalog = ends.adopt(reconcileDuty({ ...common, members, propose: replica.propose }), stop)
+  const timers = disposables.adopt(leaderDuties(config, host, store, replica), stop)
+  const catalog = disposables.adopt(reconcileDuty({ ...common, members, propose: replica.propose }), stop)
   const fromPrimary = { ...common, caller: dispatch, propose: replica.propose, token: () => tokens.get('replication') }
-  const replication = ends.adopt(
-    replicationDuty({ ...fromPrimary, onAllInEntries: () => upgrade.look(), log: log.named('replication') }),
+  const replication = disposables.adopt(
+    replicationDuty({ ...fromPrimary, onAllInEntries: () => upgrade.recheck(), log: log.named('replication') }),
     stop,
   )
-  const federation = ends.adopt(federationDuty({ ...fromPrimary, own, log: log.named('replication') }), stop)
+  const federation = disposables.adopt(
+    federationDuty({ ...fromPrimary, internalToken, log: log.named('replication') }),
+    stop,
+  )
   tokens.onChange((kind) => {
     if (kind !== 'replication') return
-    replication.again()
-    federation.again()
+    replication.restart()
+    federation.restart()
   })
   const acl = { ...common, caller: dispatch, replica, tokens, log: log.named('acl') }
-  const aclReplication = ends.adopt(aclReplicationDuty(acl), stop)
-  const aclInit = aclFounding({ ...acl, newerServer: () => hasNewerServer(members()) })
+  const aclReplication = disposables.adopt(aclReplicationDuty(acl), stop)
+  const aclInit = aclInitDuty({ ...acl, newerServer: () => hasNewerServer(members()) })
   const isPrimary = config.datacenter === config.primaryDatacenter
   const wanMembers = () => pools.wan?.serf.members() ?? []
-  const upgrade = ends.adopt(
+  const upgrade = disposables.adopt(
     makeUpgrade({
-      ...{ ...common, propose: replica.propose, inTurn: dispatch.inTurn, log: log.named('connect') },
-      waitsFor() {
+      ...{ ...common, propose: replica.propose, serialize: dispatch.serialize, log: log.named('connect') },
+      blockingServer() {
         // With other datacenters, do not wait for servers that left: secondaries expect intentions in entries once the
         // gossip tags announce support.
         const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
-        return isAlone ? olderServerLately(members()) : olderServer(members())
+        return isAlone ? recentOlderServer(members()) : olderServer(members())
       },
-      primaryMigrated: () => replication.allInEntries() && knowIntentionEntries(wanMembers(), config.primaryDatacenter),
+      primaryMigrated: () =>
+        replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
     }),
     stop,
   )
-  const expired = ends.adopt(expiredTokensDuty({ ...acl, mayDelete: ({ Local }) => isPrimary || Local }), (duty) => {
+  const expired = disposables.adopt(
+    expiredTokensDuty({ ...acl, mayDelete: ({ Local }) => isPrimary || Local }),
+    (duty) => {
+      duty.stop()
+      duty.end()
+    },
+  )
+  const peerings = disposables.adopt(endedPeeringsDuty({ ...common, replica, log: log.named('peering') }), (duty) => {
     duty.stop()
     duty.end()
   })
-  const peerings = ends.adopt(endedPeeringsDuty({ ...common, replica, log: log.named('peering') }), (duty) => {
-    duty.stop()
-    duty.end()
-  })
-  const authority = ends.adopt(
-    makeAuthority({
+  const ca = disposables.adopt(
+    makeCaManager({
       ...{ ...common, caller: dispatch, tokens, propose: replica.propose, log: log.named('connect') },
-      certifier,
+      signer,
     }),
     stop,
   )
   const servers = { ...common, nodeId: id, replica, pool, members }
   const forceLeave = (name: string) => pools.self.forceLeave(name, false)
-  const autopilot = ends.adopt(makeAutopilot({ ...servers, forceLeave }), stop)
-  const expectBootstrap = ends.adopt(makeFounding(servers), stop)
+  const autopilot = disposables.adopt(makeAutopilot({ ...servers, forceLeave }), stop)
+  const expectBootstrap = disposables.adopt(makeExpectBootstrap(servers), stop)
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
     autopilot.onMember(event, member)
-    expectBootstrap.look()
-    aclInit.look()
-    upgrade.look()
+    expectBootstrap.recheck()
+    aclInit.recheck()
+    upgrade.recheck()
   })
-  expectBootstrap.look()
-  const { reassert, takeEntries } = takeLeadership({
+  expectBootstrap.recheck()
+  const { reassert, setBootstrapEntries } = takeLeadership({
     ...{ ...common, replica, dispatch, reconcile: catalog.all, prepare: [aclInit.prepare, upgrade.prepare] },
     duties: [
-      ...[
-        timers,
-        catalog,
-        autopilot,
-        replication,
-        federation,
-        aclInit,
-        aclReplication,
-        expired,
-        peerings,
-        authority,
-        upgrade,
-      ],
+      ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
       { start: onLead, stop: () => {} },
       { start: pools.announceLeader, stop: () => {} },
     ],
     nameOf: (leader) => members().find((member) => serverOf(member, config.datacenter)?.id === leader)?.name ?? leader,
   })
-  onReload((fresh) => takeEntries(fresh.bootstrapEntries))
+  onReload((fresh) => setBootstrapEntries(fresh.bootstrapEntries))
   return {
     aclReplication: aclReplication.status,
-    renew: timers.renew,
-    gather: timers.gather,
+    renewSession: timers.renew,
+    queueCoordinate: timers.queueCoordinate,
     health: autopilot.health,
-    authority,
+    ca,
     reassert,
   }
 }

@@ -23,14 +23,14 @@ const PAUSE_MS: Millis = 100
 const RETRY_MS: Millis = 5_000
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-export interface EndedPeeringsParts {
+export interface EndedPeeringsDeps {
   host: Pick<Host, 'now' | 'wake'>
   store: Store
   replica: Pick<Replica, 'propose'>
   log: Log
 }
 
-export function endedPeeringsDuty({ host, store, replica, log }: EndedPeeringsParts): Duty & { end(): void } {
+export function endedPeeringsDuty({ host, store, replica, log }: EndedPeeringsDeps): Duty & { end(): void } {
   let leading = false
   let next: Cancel | undefined
 

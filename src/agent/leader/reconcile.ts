@@ -8,10 +8,10 @@ import { messageOf } from '../../base/message-of.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import {
   type GossipMember,
+  lostCasRace,
   type Reconciliation,
   reconcileNode,
   unknownMembers,
-  wasOvertaken,
 } from '../../core/leader/reconcile.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { nodeKey } from '../../core/store/engine/tables.ts'
@@ -24,7 +24,7 @@ import type { Duty } from './leadership.ts'
 
 const EVERY_MS = 60_000
 
-export interface ReconcileParts {
+export interface ReconcileDeps {
   config: RuntimeConfig
   host: Host
   store: Store
@@ -42,7 +42,7 @@ export interface CatalogDuty extends Duty {
 /** Maximum attempts after lost CAS races. They rarely repeat, and the next round would catch up. */
 const TRIES = 3
 
-export function reconcileDuty({ config, host, store, members, propose, log }: ReconcileParts): CatalogDuty {
+export function reconcileDuty({ config, host, store, members, propose, log }: ReconcileDeps): CatalogDuty {
   const duration = host.metrics.sample('leader.reconcileMember')
   let leading = false
   let next: Cancel | undefined
@@ -55,7 +55,7 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
       log[found.level](found.message, found.fields)
       if (found.command === undefined) return
       const { result } = await propose(found.command)
-      if (!wasOvertaken(result)) return
+      if (!lostCasRace(result)) return
     }
   }
 

@@ -24,7 +24,7 @@ function setup() {
     host: {
       now: () => 0,
       wake: () => () => {},
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     store,
     caller: {
@@ -84,11 +84,11 @@ suite('config entry replication', () => {
 
   test('restarts with a new token', () => {
     const { duty, state, asked } = setup()
-    duty.again()
+    duty.restart()
     assert.equal(asked.length, 0)
     duty.start()
     state.token = 'second'
-    duty.again()
+    duty.restart()
     assert.deepEqual(
       asked.map(({ args }) => args.Token),
       ['first', 'second'],

@@ -15,10 +15,10 @@ import { CONFIG_KINDS, type ConfigEntry, FIRST_KINDS } from '../../model/config-
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller, Reply } from '../../model/rpc.ts'
-import { keepReading, type Reading } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
 import type { Duty } from './leadership.ts'
 
-export interface ReplicationParts {
+export interface ReplicationDeps {
   config: { datacenter: string; primaryDatacenter: string }
   host: Pick<Host, 'now' | 'wake' | 'metrics'>
   store: Pick<Store, 'read'>
@@ -38,7 +38,7 @@ const KINDS: readonly string[] = CONFIG_KINDS.filter((kind) => kind !== 'exporte
 
 export interface ReplicationDuty extends Duty {
   /** Restarts the blocking queries after the token has changed, since it may see more. */
-  again(): void
+  restart(): void
 }
 
 export interface ConfigReplicationDuty extends ReplicationDuty {
@@ -47,10 +47,10 @@ export interface ConfigReplicationDuty extends ReplicationDuty {
 }
 
 /** Does nothing in the primary datacenter. */
-export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
+export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   const { config, host, store, caller, propose, token, olderServer, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
-  let watches: Reading[] = []
+  let watches: BlockingWatch[] = []
   const entries = { status: 0, index: 0 }
   /** The primary's index up to which all entries are replicated; 0 if unknown. */
   let since = 0
@@ -103,10 +103,10 @@ export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
     start() {
       if (Datacenter === datacenter) return
       watches = [
-        keepReading({
+        watchBlocking({
           host,
           read: readEntries,
-          async tell(reply) {
+          async onReply(reply) {
             await writeEntries(reply)
             entries.status = 1
             entries.index = reply.Index
@@ -114,17 +114,17 @@ export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
             since = reply.ResultsFilteredByACLs || olderServer() !== undefined ? 0 : reply.Index
             replicated = new Set(reply.Entries.map(versionOf))
           },
-          failed(error) {
+          onError(error) {
             entries.status = 0
             since = 0
             failed('config entries')(error)
           },
         }),
-        keepReading({
+        watchBlocking({
           host,
           read: (blocking, signal) =>
             caller.call('Intention.List', { ...blocking, Datacenter, Token: token(), Legacy: true }, { signal }),
-          async tell({ Intentions, ResultsFilteredByACLs }) {
+          async onReply({ Intentions, ResultsFilteredByACLs }) {
             // Replicate entries first, so that an intention migrated into one is never missing.
             await writeEntries(await readEntries({}))
             await write('intentions', ResultsFilteredByACLs === true, (txn) =>
@@ -133,7 +133,7 @@ export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
             allInEntries = (Intentions ?? []).length === 0 && ResultsFilteredByACLs !== true
             if (allInEntries) deps.onAllInEntries()
           },
-          failed: failed('intentions'),
+          onError: failed('intentions'),
         }),
       ]
     },
@@ -144,7 +144,7 @@ export function replicationDuty(deps: ReplicationParts): ConfigReplicationDuty {
       allInEntries = false
     },
     allInEntries: () => allInEntries,
-    again() {
+    restart() {
       if (watches.length === 0) return
       duty.stop()
       duty.start()

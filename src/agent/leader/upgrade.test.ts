@@ -23,11 +23,11 @@ function setup({ primary = true, enabled = true } = {}) {
       written.push(command.type)
       return { result: apply(command).result }
     },
-    async inTurn(run) {
+    async serialize(run) {
       others.shift()?.()
       return run()
     },
-    waitsFor: () => world.older,
+    blockingServer: () => world.older,
     primaryMigrated: () => world.primaryMigrated,
     log: silentLog,
   })
@@ -99,7 +99,7 @@ suite('the state upgrade to Consul 1.16', () => {
     await settle()
     assert.deepEqual([all(), written()], [['api>db row'], []])
     world.older = undefined
-    upgrade.look()
+    upgrade.recheck()
     await settle()
     assert.deepEqual([all(), written()], [['api>db'], ['SystemMetadata', 'SystemMetadata', 'ConfigEntry', 'Intention']])
   })
@@ -127,7 +127,7 @@ suite('the state upgrade to Consul 1.16', () => {
     await settle()
     assert.deepEqual(written(), ['SystemMetadata', 'SystemMetadata'])
     world.primaryMigrated = true
-    upgrade.look()
+    upgrade.recheck()
     await settle()
     assert.deepEqual(written(), ['Intention'])
   })

@@ -6,13 +6,13 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import {
-  addressless,
-  addressSwitches,
-  intentionMoves,
+  backfillVirtualIpCommands,
+  enableVirtualIpCommands,
+  finishMigrationCommand,
   isMigrated,
   isMoved,
-  migrationEnd,
-  rowDestinations,
+  legacyDestinations,
+  migrateIntentionCommands,
 } from '../../core/leader/upgrade.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -25,7 +25,7 @@ const RETRY_MS: Millis = 5_000
 /** Number of commands proposed together, so that they share a disk write. */
 const BATCH = 64
 
-export interface UpgradeParts {
+export interface UpgradeDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter'> & {
     connect: Pick<RuntimeConfig['connect'], 'enabled'>
   }
@@ -33,9 +33,9 @@ export interface UpgradeParts {
   store: Pick<Store, 'read' | 'snapshot'>
   propose(command: Command): Promise<{ result: Result }>
   /** Runs a function serialized with intention writes (agent/dispatch/dispatch.ts). */
-  inTurn<T>(run: () => Promise<T>): Promise<T>
+  serialize<T>(run: () => Promise<T>): Promise<T>
   /** Returns the name of an older server that blocks the upgrade, if any. */
-  waitsFor(): string | undefined
+  blockingServer(): string | undefined
   /** In a secondary datacenter: whether the primary has migrated its intentions and they have been replicated. */
   primaryMigrated(): boolean
   log: Log
@@ -47,12 +47,12 @@ export interface Upgrade extends Duty {
    */
   prepare(): Promise<void>
   /** Call when a server joins or leaves, or when the primary may have migrated its intentions. */
-  look(): void
+  recheck(): void
 }
 
 /** Does nothing if Connect is disabled. */
-export function makeUpgrade(deps: UpgradeParts): Upgrade {
-  const { config, host, store, propose, inTurn, waitsFor, primaryMigrated, log } = deps
+export function makeUpgrade(deps: UpgradeDeps): Upgrade {
+  const { config, host, store, propose, serialize, blockingServer, primaryMigrated, log } = deps
   const { connect, datacenter, primaryDatacenter } = config
   const isPrimary = datacenter === primaryDatacenter
   let leading = false
@@ -75,7 +75,7 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
   }
 
   function mustWait(): boolean {
-    const server = waitsFor()
+    const server = blockingServer()
     if (server !== undefined && server !== loggedServer) {
       log.info(
         'postponing virtual IPs and the migration of intentions to config entries until an older server is upgraded',
@@ -89,8 +89,8 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
   async function prepare(): Promise<void> {
     if (!connect.enabled || mustWait()) return
     const commands = store.read((txn) => {
-      const isEmpty = isPrimary && !isMigrated(txn) && rowDestinations(txn).length === 0
-      return [...addressSwitches(txn, datacenter), ...(isEmpty ? [migrationEnd(datacenter)] : [])]
+      const isEmpty = isPrimary && !isMigrated(txn) && legacyDestinations(txn).length === 0
+      return [...enableVirtualIpCommands(txn, datacenter), ...(isEmpty ? [finishMigrationCommand(datacenter)] : [])]
     })
     await write(commands)
   }
@@ -98,14 +98,14 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
   /** Each batch is serialized with intention writes, so that none is lost or delayed for long. */
   async function migrateIntentions(): Promise<void> {
     while (!store.read(isMigrated)) {
-      const destinations = store.read(rowDestinations)
+      const destinations = store.read(legacyDestinations)
       for (let at = 0; at < destinations.length; at += BATCH) {
         const names = destinations.slice(at, at + BATCH)
-        await inTurn(() => write(store.read((txn) => intentionMoves(txn, names, datacenter))))
+        await serialize(() => write(store.read((txn) => migrateIntentionCommands(txn, names, datacenter))))
         if (!leading || mustWait()) return
       }
-      await inTurn(async () => {
-        if (store.read(isMoved)) await write([migrationEnd(datacenter)])
+      await serialize(async () => {
+        if (store.read(isMoved)) await write([finishMigrationCommand(datacenter)])
       })
     }
     log.info('migrated intentions to config entries')
@@ -115,7 +115,7 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
     const { rows } = store.snapshot()
     let found: Command[]
     try {
-      const slices = addressless(rows, datacenter)
+      const slices = backfillVirtualIpCommands(rows, datacenter)
       let step = slices.next()
       while (step.done !== true) {
         await new Promise<void>((done) => host.soon(done))
@@ -136,10 +136,10 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
     backfilled = true
     if (store.read(isMigrated)) return
     if (isPrimary) await migrateIntentions()
-    else if (primaryMigrated()) await write([migrationEnd(datacenter)])
+    else if (primaryMigrated()) await write([finishMigrationCommand(datacenter)])
   }
 
-  function look(): void {
+  function recheck(): void {
     if (!leading || !connect.enabled || queued) return
     if (backfilled && store.read(isMigrated)) return
     queued = true
@@ -147,17 +147,17 @@ export function makeUpgrade(deps: UpgradeParts): Upgrade {
       if (!leading) return
       log.error('failed to upgrade the state, will retry', { error: messageOf(error) })
       cancelRetry()
-      cancelRetry = host.wake(host.now() + RETRY_MS, look)
+      cancelRetry = host.wake(host.now() + RETRY_MS, recheck)
     })
   }
 
   return {
     prepare,
-    look,
+    recheck,
     start() {
       leading = true
       backfilled = false
-      look()
+      recheck()
     },
     stop() {
       leading = false

@@ -6,7 +6,7 @@ import { makeLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { identityOfAccount } from '../../core/login/identity.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { loginActs } from './acts.ts'
+import { loginHandlers } from './acts.ts'
 import type { CodeFlow } from './oidc.ts'
 import { pendingLogins } from './pending.ts'
 
@@ -36,7 +36,7 @@ function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = 
     asked.push([name, args])
     return true
   }) as Caller['call']
-  const handlers = loginActs({
+  const handlers = loginHandlers({
     ...{ primaryDatacenter: 'dc1', env, call, store: cluster.store },
     host: { now: () => 0, date: () => 0, random: seededRandom(1) },
     replica: {
@@ -46,9 +46,9 @@ function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = 
         return { index, result }
       },
     },
-    vouchers: {
-      fault: async () => undefined,
-      of: async () => ({ identify: async (name) => identityOfAccount({ namespace: 'n', name, uid: '' }) }),
+    validators: {
+      check: async () => undefined,
+      get: async () => ({ identify: async (name) => identityOfAccount({ namespace: 'n', name, uid: '' }) }),
     },
     log: makeLog(
       'test',

@@ -5,7 +5,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import type { Identity } from '../../core/login/identity.ts'
-import { refuseUnlessTokens } from '../../core/methods/acl-login.ts'
+import { requireLocalTokens } from '../../core/methods/acl-login.ts'
 import { loginCommand } from '../../core/methods/acl-login-token.ts'
 import { writtenToken } from '../../core/methods/acl-token.ts'
 import { refused } from '../../core/methods/refuse.ts'
@@ -22,36 +22,36 @@ import { jsonTextMap } from '../../wire/json/json.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { CodeFlow } from './oidc.ts'
 import { pendingLogins } from './pending.ts'
-import type { Vouchers } from './vouchers.ts'
+import type { Validators } from './vouchers.ts'
 
 type LoginMethod = 'ACL.Login' | 'ACL.Logout' | 'ACL.OIDCAuthURL' | 'ACL.OIDCCallback'
 
-export type LoginActs = {
+export type LoginHandlers = {
   [M in LoginMethod]: (args: AclMethods[M]['args']) => Promise<AclMethods[M]['reply']>
 }
 
-export interface LoginActsParts {
+export interface LoginHandlersDeps {
   primaryDatacenter: string
   host: Pick<Host, 'now' | 'date' | 'random'>
   store: Store
   replica: Pick<Replica, 'propose'>
-  vouchers: Vouchers
+  validators: Validators
   env: Env
   /** Forwards a call to another datacenter. */
   call: Caller['call']
   log: Log
 }
 
-export function loginActs({
+export function loginHandlers({
   primaryDatacenter,
   host,
   store,
   replica,
-  vouchers: validators,
+  validators,
   env,
   call,
   log,
-}: LoginActsParts): LoginActs {
+}: LoginHandlersDeps): LoginHandlers {
   const pending = pendingLogins(host)
 
   function methodNamed(name: string): AclAuthMethod {
@@ -69,23 +69,23 @@ export function loginActs({
   }
 
   async function flowOf(method: AclAuthMethod): Promise<CodeFlow> {
-    const { flow } = await validators.of(method)
+    const { flow } = await validators.get(method)
     if (flow !== undefined) return flow
     throw refused(`auth method ${quoteGo(method.Name)} is of type ${quoteGo(method.Type)}, not "oidc"`)
   }
 
   return {
     async 'ACL.Login'({ Auth, Token }) {
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       if (Auth === null) throw refused('Invalid Login request: Missing auth parameters')
       if (Token) throw refused('do not provide a token when logging in')
       const method = methodNamed(Auth.AuthMethod)
-      const identity = await (await validators.of(method)).identify(Auth.BearerToken)
+      const identity = await (await validators.get(method)).identify(Auth.BearerToken)
       return tokenFor(method, identity, describe('token created via login', Auth.Meta))
     },
 
     async 'ACL.Logout'(args) {
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       const { Token = '' } = args
       if (Token === '') throw new ConsulError('acl-not-found', 'no valid token ID provided: ACL not found')
       const token = store.read((txn) => tokenBySecret(txn, Token))
@@ -105,14 +105,14 @@ export function loginActs({
     },
 
     async 'ACL.OIDCAuthURL'({ Auth }) {
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       const { AuthMethod, RedirectURI, ClientNonce, Meta } = Auth
       const flow = await flowOf(methodNamed(AuthMethod))
       return pending.begin({ AuthMethod, redirect: RedirectURI, ClientNonce, Meta }, flow)
     },
 
     async 'ACL.OIDCCallback'({ Auth }) {
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       const { AuthMethod, State, Code, ClientNonce, Meta } = Auth
       const method = methodNamed(AuthMethod)
       const flow = await flowOf(method)

@@ -1,10 +1,10 @@
 /** Fetches and caches a JSON Web Key Set (RFC 7517). */
 import type { Instant, Millis } from '../../base/units.ts'
-import type { Errand, ErrandAnswer } from '../../host/host.ts'
+import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { JsonError } from '../../wire/json/decode.ts'
-import { headerOf, isSignedBy, type JWK, jsonOf, tokenFault } from './signatures.ts'
+import { headerOf, isSignedBy, type JWK, jsonOf, jwtFormatError } from './signatures.ts'
 
-export type Ask = (request: Errand) => Promise<ErrandAnswer>
+export type SendRequest = (request: OutboundRequest) => Promise<OutboundResponse>
 
 /** Request timeout, far above the response time of a healthy server. */
 const TIMEOUT_MS = 30_000
@@ -12,19 +12,19 @@ const TIMEOUT_MS = 30_000
 /** Maximum length of an error response body quoted in a message. */
 const ERROR_BODY_MAX = 500
 
-export interface Got {
+export interface JsonResponse {
   /** Status text and body of a response other than 200. */
-  refusal?: { reason: string; text: string }
+  failure?: { reason: string; text: string }
   json: Record<string, unknown>
-  headers: ErrandAnswer['headers']
+  headers: OutboundResponse['headers']
 }
 
 /** @throws Error if the request fails; JsonError if the response is not valid JSON */
-export async function getJson(send: Ask, url: string, ca: string): Promise<Got> {
+export async function getJson(send: SendRequest, url: string, ca: string): Promise<JsonResponse> {
   const request = { method: 'GET', url, headers: { Accept: 'application/json' }, body: '' } as const
   const { status, reason, headers, body } = await send({ ...request, timeoutMs: TIMEOUT_MS, ...(ca !== '' && { ca }) })
   if (status === 200) return { json: jsonOf(body), headers }
-  return { refusal: { reason, text: Buffer.from(body).toString().slice(0, ERROR_BODY_MAX) }, json: {}, headers }
+  return { failure: { reason, text: Buffer.from(body).toString().slice(0, ERROR_BODY_MAX) }, json: {}, headers }
 }
 
 export interface KeySet {
@@ -35,7 +35,7 @@ export interface KeySet {
 }
 
 export interface KeySetDeps {
-  ask: Ask
+  send: SendRequest
   now(): Instant
 }
 
@@ -52,7 +52,7 @@ const FRESH_MISS_INTERVAL_MS: Millis = 30_000
 
 const UNKNOWN_KEY = 'failed to verify id token signature'
 
-export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string): KeySet {
+export function remoteKeySet({ send, now }: KeySetDeps, url: string, ca: string): KeySet {
   let keys: JWK[] = []
   let expiresAt = Number.NEGATIVE_INFINITY
   let nextMissFetchAt = Number.NEGATIVE_INFINITY
@@ -60,12 +60,12 @@ export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string):
   let inFlight: Promise<void> | undefined
 
   async function fetchKeys(): Promise<void> {
-    const { refusal, json, headers } = await getJson(ask, url, ca).catch((error: Error) => {
+    const { failure, json, headers } = await getJson(send, url, ca).catch((error: Error) => {
       const what = error instanceof JsonError ? 'failed to decode keys:' : 'get keys failed'
       throw new Error(`fetching keys oidc: ${what} ${error.message}`, { cause: error })
     })
-    if (refusal !== undefined) {
-      throw new Error(`fetching keys oidc: get keys failed: ${refusal.reason} ${refusal.text}`)
+    if (failure !== undefined) {
+      throw new Error(`fetching keys oidc: get keys failed: ${failure.reason} ${failure.text}`)
     }
     const published: unknown[] = Array.isArray(json.keys) ? json.keys : []
     keys = published.filter((key): key is JWK => typeof key === 'object' && key !== null).map(normalized)
@@ -101,7 +101,7 @@ export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string):
     },
 
     async verify(token) {
-      const problem = tokenFault(token)
+      const problem = jwtFormatError(token)
       if (problem !== undefined) throw new Error(`oidc: malformed jwt: ${problem}`)
       const { kid = '' } = headerOf(token)
       const verifiesWith = (all: JWK[]) => isSignedBy(token, kid === '' ? all : all.filter((key) => key.kid === kid))
@@ -115,7 +115,7 @@ export function remoteKeySet({ ask, now }: KeySetDeps, url: string, ca: string):
 }
 
 /** The remaining freshness lifetime of a response (RFC 9111 section 4.2); undefined if it states none. */
-function freshnessOf(headers: ErrandAnswer['headers']): Millis | undefined {
+function freshnessOf(headers: OutboundResponse['headers']): Millis | undefined {
   const directives = headers?.['cache-control'] ?? ''
   if (/(?:^|,)\s*no-(?:store|cache)\s*(?:,|$)/i.test(directives)) return 0
   const maxAge = /(?:^|,)\s*max-age="?(\d{1,12})/i.exec(directives)?.[1]

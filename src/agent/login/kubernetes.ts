@@ -8,10 +8,10 @@ import type { Millis } from '../../base/units.ts'
 import { refused } from '../../core/login/claims.ts'
 import type { KubernetesConfig } from '../../core/login/config.ts'
 import type { ServiceAccount } from '../../core/login/identity.ts'
-import type { Errand, ErrandAnswer, Host } from '../../host/host.ts'
+import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { parseUrl } from '../../host/http-client/url.ts'
-import type { Ask } from './key-set.ts'
-import { jsonOf, tokenFault } from './signatures.ts'
+import type { SendRequest } from './key-set.ts'
+import { jsonOf, jwtFormatError } from './signatures.ts'
 
 const NAME_ANNOTATION = 'consul.hashicorp.com/service-name'
 const TIMEOUT_MS = 30_000
@@ -20,7 +20,7 @@ const RETRIES_MAX = 10
 const HAS_SCHEME = /^[a-z][a-z\d+.-]*:\/\//i
 
 export interface KubernetesDeps extends Pick<Host, 'now' | 'wake'> {
-  ask: Ask
+  send: SendRequest
 }
 
 /** The fields of a Kubernetes API response that are used here. */
@@ -36,7 +36,7 @@ export async function serviceAccount(
   config: KubernetesConfig,
   token: string,
 ): Promise<ServiceAccount> {
-  const malformed = tokenFault(token)
+  const malformed = jwtFormatError(token)
   if (malformed !== undefined) throw refused(`failed to parse and validate JWT: ${malformed}`)
   const review = { kind: 'TokenReview', apiVersion: 'authentication.k8s.io/v1', spec: { token } }
   const { status = {} } = await call(deps, config, '/apis/authentication.k8s.io/v1/tokenreviews', review)
@@ -77,10 +77,13 @@ async function call(deps: KubernetesDeps, config: KubernetesConfig, path: string
   )
 }
 
-async function sendWithRetries({ ask, now, wake }: KubernetesDeps, request: Errand): Promise<ErrandAnswer> {
+async function sendWithRetries(
+  { send, now, wake }: KubernetesDeps,
+  request: OutboundRequest,
+): Promise<OutboundResponse> {
   const deadline = now() + request.timeoutMs
   for (let retries = 0; ; retries++) {
-    const response = await ask(request)
+    const response = await send(request)
     const delay = retryDelay(response)
     if (delay === undefined || retries === RETRIES_MAX || now() + delay >= deadline) return response
     await new Promise<void>((resolve) => wake(now() + delay, resolve))
@@ -88,7 +91,7 @@ async function sendWithRetries({ ask, now, wake }: KubernetesDeps, request: Erra
 }
 
 /** Throttled requests are retried, and so are server errors that carry `Retry-After`. */
-function retryDelay({ status, headers }: ErrandAnswer): Millis | undefined {
+function retryDelay({ status, headers }: OutboundResponse): Millis | undefined {
   const seconds = /^\d+$/.exec(headers?.['retry-after'] ?? '')?.[0]
   if (status === 429) return Number(seconds ?? 1) * 1000
   return status >= 500 && seconds !== undefined ? Number(seconds) * 1000 : undefined
@@ -103,7 +106,7 @@ function parseReply(body: Uint8Array): Reply | undefined {
 }
 
 /** @returns an error message if the API server's address is invalid */
-export function hostFault(host: string): string | undefined {
+export function hostError(host: string): string | undefined {
   try {
     const { path } = parseUrl(withScheme(host))
     return HAS_SCHEME.test(host) || path === '' ? undefined : `host must be a URL or a host:port pair: ${quoteGo(host)}`

@@ -9,12 +9,12 @@ import { messageOf } from '../../base/message-of.ts'
 import { claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfClaims } from '../../core/login/identity.ts'
-import type { Ask } from './key-set.ts'
-import { issuerAlias, type Provider, providedClaims } from './provider.ts'
+import type { SendRequest } from './key-set.ts'
+import { issuerAlias, type Provider, verifyIdToken } from './provider.ts'
 import { isAllowedRedirect } from './redirects.ts'
 
 /** The state of an authorization request in progress. */
-export interface Begun {
+export interface AuthRequest {
   redirect: string
   state: string
   nonce: string
@@ -24,15 +24,15 @@ export interface Begun {
 
 export interface CodeFlow {
   /** @returns the authorization URL for the browser. Rejects with ConsulError refused */
-  begin(authRequest: Begun): Promise<string>
+  begin(authRequest: AuthRequest): Promise<string>
   /** @param now Unix time in seconds. Rejects with ConsulError refused */
-  finish(authRequest: Begun, code: string, now: number): Promise<Identity>
+  finish(authRequest: AuthRequest, code: string, now: number): Promise<Identity>
 }
 
 const TIMEOUT_MS = 30_000
 
 export function codeFlow(
-  sendRequest: Ask,
+  sendRequest: SendRequest,
   provider: Provider,
   config: TokenConfig,
   log: Pick<Log, 'debug' | 'warn'>,
@@ -62,7 +62,7 @@ export function codeFlow(
     return { oidc, client }
   }
 
-  async function exchangeCode({ redirect, state, nonce, verifier }: Begun, code: string) {
+  async function exchangeCode({ redirect, state, nonce, verifier }: AuthRequest, code: string) {
     const callback = new URL(redirect)
     callback.search = new URLSearchParams({ code, state }).toString()
     const checks = {
@@ -122,7 +122,7 @@ export function codeFlow(
     async finish(authRequest, code, now) {
       const tokens = await exchangeCode(authRequest, code)
       try {
-        const verified = await providedClaims(provider, config, tokens.id_token!, now, config.OIDCClientID)
+        const verified = await verifyIdToken(provider, config, tokens.id_token!, now, config.OIDCClientID)
         const { nonce: _, ...claims } = verified
         const info = await fetchUserInfo(await open(authRequest.redirect), tokens.access_token, String(claims.sub))
         const all = { ...claims, ...info }
@@ -155,7 +155,7 @@ interface Fetch {
 
 /** Sends the library's requests through the agent's own HTTP client. */
 async function fetchVia(
-  sendRequest: Ask,
+  sendRequest: SendRequest,
   config: TokenConfig,
   { url, method, headers, body }: Fetch,
 ): Promise<Response> {

@@ -4,9 +4,9 @@
  */
 import type { Instant } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
-import type { Begun, CodeFlow } from './oidc.ts'
+import type { AuthRequest, CodeFlow } from './oidc.ts'
 
-export interface Pending extends Begun {
+export interface PendingLogin extends AuthRequest {
   AuthMethod: string
   /** Must be repeated in the callback; "" if not used. */
   ClientNonce: string
@@ -15,9 +15,9 @@ export interface Pending extends Begun {
 
 export interface PendingLogins {
   /** @returns the authorization URL for the browser */
-  begin(login: Omit<Pending, 'state' | 'nonce' | 'verifier'>, flow: CodeFlow): Promise<string>
+  begin(login: Omit<PendingLogin, 'state' | 'nonce' | 'verifier'>, flow: CodeFlow): Promise<string>
   /** Removes and returns a login, so that each state is valid once. */
-  take(state: string): Pending | undefined
+  take(state: string): PendingLogin | undefined
 }
 
 const LOGIN_TTL_MS = 10 * 60_000
@@ -28,7 +28,7 @@ const SECRET_BYTES = 20
 
 export function pendingLogins(host: Pick<Host, 'now' | 'random'>): PendingLogins {
   /** By OAuth state, oldest first. */
-  const logins = new Map<string, { login: Pending; until: Instant }>()
+  const logins = new Map<string, { login: PendingLogin; until: Instant }>()
   const secret = () => Buffer.from(host.random.bytes(SECRET_BYTES)).toString('hex')
 
   return {

@@ -3,11 +3,11 @@
  * verify.go, whose error texts are used.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { audienceFault, type Payload, refused } from '../../core/login/claims.ts'
+import { audienceError, type Payload, refused } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { JsonError } from '../../wire/json/decode.ts'
 import { getJson, type KeySet, type KeySetDeps, remoteKeySet } from './key-set.ts'
-import { headerOf, readClaims, tokenFault } from './signatures.ts'
+import { headerOf, jwtFormatError, readClaims } from './signatures.ts'
 
 export interface Provider {
   /** Provider metadata (OpenID Connect Discovery 1.0 section 3). */
@@ -18,11 +18,11 @@ export interface Provider {
 /** @throws Error if discovery fails */
 export async function discover(deps: KeySetDeps, url: string, ca: string): Promise<Provider> {
   const discoveryUrl = `${url.replace(/\/$/, '')}/.well-known/openid-configuration`
-  const { refusal, json } = await getJson(deps.ask, discoveryUrl, ca).catch((error: Error) => {
+  const { failure, json } = await getJson(deps.send, discoveryUrl, ca).catch((error: Error) => {
     if (!(error instanceof JsonError)) throw error
     throw new Error(`oidc: failed to decode provider discovery object: ${error.message}`, { cause: error })
   })
-  if (refusal !== undefined) throw new Error(`${refusal.reason}: ${refusal.text}`)
+  if (failure !== undefined) throw new Error(`${failure.reason}: ${failure.text}`)
   if (json.issuer !== url) {
     const [expected, actual] = [quoteGo(url), quoteGo(String(json.issuer ?? ''))]
     throw new Error(`oidc: issuer did not match the issuer returned by provider, expected ${expected} got ${actual}`)
@@ -44,7 +44,7 @@ const NOT_BEFORE_LEEWAY_S = 60
  * @param client the required audience; if absent, only the method's bound audiences are checked
  * @throws ConsulError refused
  */
-export async function providedClaims(
+export async function verifyIdToken(
   { metadata, keys }: Provider,
   config: TokenConfig,
   token: string,
@@ -52,7 +52,7 @@ export async function providedClaims(
   client?: string,
 ): Promise<Payload> {
   const invalid = (reason: string) => refused(`error validating signature: ${reason}`)
-  const malformed = tokenFault(token)
+  const malformed = jwtFormatError(token)
   if (malformed !== undefined) throw invalid(`oidc: malformed jwt: ${malformed}`)
   const { payload, claims } = readClaims(token, (reason) => invalid(`oidc: failed to unmarshal claims: ${reason}`))
   const { issuer, audience, expires, notBefore } = claims
@@ -76,7 +76,7 @@ export async function providedClaims(
   await keys.verify(token).catch((error: Error) => {
     throw invalid(`failed to verify signature: ${error.message}`)
   })
-  const problem = audienceFault(audience, config)
+  const problem = audienceError(audience, config)
   if (problem !== undefined) throw refused(problem)
   return payload
 }

@@ -5,7 +5,7 @@
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { JWK } from 'jose'
 import { messageOf } from '../../base/message-of.ts'
-import { type Payload, type Registered, registeredOf } from '../../core/login/claims.ts'
+import { type Payload, type RegisteredClaims, registeredOf } from '../../core/login/claims.ts'
 import { decodeJson, untypedMap } from '../../wire/json/decode.ts'
 
 export type { JWK } from 'jose'
@@ -43,7 +43,7 @@ export function withoutWhitespace(token: string): string {
 }
 
 /** @returns an error message if the text is not a well-formed compact JWS */
-export function tokenFault(token: string): string | undefined {
+export function jwtFormatError(token: string): string | undefined {
   const parts = token.split('.')
   if (parts.length !== 3) return 'square/go-jose: compact JWS format must have three parts'
   for (const part of parts) {
@@ -65,13 +65,13 @@ export function headerOf(token: string): { alg?: unknown; kid?: unknown } {
 }
 
 /** The claims of a JWT, without signature verification. */
-export interface Read {
+export interface ParsedClaims {
   payload: Payload
-  claims: Registered
+  claims: RegisteredClaims
 }
 
 /** @param makeError builds the error to throw if parsing fails */
-export function readClaims(token: string, makeError: (reason: string) => Error): Read {
+export function readClaims(token: string, makeError: (reason: string) => Error): ParsedClaims {
   try {
     const payload = jsonOf(Buffer.from(token.split('.')[1] ?? '', 'base64url'))
     return { payload, claims: registeredOf(payload) }

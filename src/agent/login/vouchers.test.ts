@@ -4,19 +4,23 @@ import { suite, test } from 'node:test'
 import { selfSigned } from '../../../test/support/certificates.ts'
 import { newKey, publicJwk, type SigningKey, sign } from '../../../test/support/identity-providers.ts'
 import { makeLog } from '../../base/log.ts'
-import type { Errand, ErrandAnswer } from '../../host/host.ts'
-import { makeVouchers } from './vouchers.ts'
+import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
+import { makeValidators } from './vouchers.ts'
 
 interface Reply {
   status?: number
-  headers?: ErrandAnswer['headers']
+  headers?: OutboundResponse['headers']
   json: object
 }
 
 /** `serve` stands in for the network. Timers fire at once and advance the clock. */
-function setUp(Type: string, Config: Record<string, unknown>, serve: (request: Errand) => Reply | Promise<Reply>) {
+function setUp(
+  Type: string,
+  Config: Record<string, unknown>,
+  serve: (request: OutboundRequest) => Reply | Promise<Reply>,
+) {
   const clock = { now: 0 }
-  const requests: Errand[] = []
+  const requests: OutboundRequest[] = []
   const host = {
     now: () => clock.now,
     date: Date.now,
@@ -25,7 +29,7 @@ function setUp(Type: string, Config: Record<string, unknown>, serve: (request: E
       queueMicrotask(run)
       return () => {}
     },
-    async ask(request: Errand): Promise<ErrandAnswer> {
+    async fetch(request: OutboundRequest): Promise<OutboundResponse> {
       requests.push(request)
       const { status = 200, headers = {}, json } = await serve(request)
       const body = Buffer.from(JSON.stringify(json))
@@ -37,9 +41,9 @@ function setUp(Type: string, Config: Record<string, unknown>, serve: (request: E
     () => {},
     () => 'error',
   )
-  const validators = makeVouchers(host, log)
+  const validators = makeValidators(host, log)
   const method = { Name: 'm', Type, Config, DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' }
-  const validator = () => validators.of({ ...method, CreateIndex: 1, ModifyIndex: 1 })
+  const validator = () => validators.get({ ...method, CreateIndex: 1, ModifyIndex: 1 })
   return { clock, requests, validator, login: async (jwt: string) => (await validator()).identify(jwt) }
 }
 

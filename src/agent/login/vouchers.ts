@@ -6,47 +6,47 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant } from '../../base/units.ts'
-import { claimsFault, claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
+import { claimsError, claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import { configOf, type KubernetesConfig, type TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfAccount, identityOfClaims } from '../../core/login/identity.ts'
 import type { Host } from '../../host/host.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
 import { hasCertificate } from './certificates.ts'
-import { type Ask, type KeySet, remoteKeySet } from './key-set.ts'
-import { hostFault, serviceAccount } from './kubernetes.ts'
+import { type KeySet, remoteKeySet, type SendRequest } from './key-set.ts'
+import { hostError, serviceAccount } from './kubernetes.ts'
 import { type CodeFlow, codeFlow } from './oidc.ts'
-import { discover, type Provider, providedClaims } from './provider.ts'
-import { isSignedBy, type Read, readClaims, readKey, tokenFault, withoutWhitespace } from './signatures.ts'
+import { discover, type Provider, verifyIdToken } from './provider.ts'
+import { isSignedBy, jwtFormatError, type ParsedClaims, readClaims, readKey, withoutWhitespace } from './signatures.ts'
 
-export interface Voucher {
+export interface Validator {
   /** Rejects with ConsulError refused if the token is invalid. */
   identify(bearer: string): Promise<Identity>
   /** Only for OIDC methods. */
   flow?: CodeFlow
 }
 
-export interface Vouchers {
+export interface Validators {
   /** Creates a trial validator and returns the error message if that fails. */
-  fault(method: AclAuthMethod): Promise<string | undefined>
+  check(method: AclAuthMethod): Promise<string | undefined>
   /** Rejects with ConsulError refused if the validator cannot be initialized. */
-  of(method: AclAuthMethod): Promise<Voucher>
+  get(method: AclAuthMethod): Promise<Validator>
 }
 
 /** Maximum number of cached validators. Few clusters have more auth methods. */
 const CACHE_SIZE_MAX = 100
 
-export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, log: Log): Vouchers {
+export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake'>, log: Log): Validators {
   /** By revision of the auth method, in least-recently-used order. */
-  const cache = new Map<string, Promise<Voucher>>()
+  const cache = new Map<string, Promise<Validator>>()
   const now = () => host.date() / 1000
-  const send: Ask = (request) => {
-    if (host.ask === undefined) return Promise.reject(new Error('outbound HTTP requests are not available'))
-    return host.ask(request)
+  const send: SendRequest = (request) => {
+    if (host.fetch === undefined) return Promise.reject(new Error('outbound HTTP requests are not available'))
+    return host.fetch(request)
   }
-  const deps = { ask: send, now: () => host.now(), wake: (at: Instant, run: () => void) => host.wake(at, run) }
+  const deps = { send, now: () => host.now(), wake: (at: Instant, run: () => void) => host.wake(at, run) }
 
   /** Creates a validator. Rejects if the configuration is invalid or a server is unreachable. */
-  async function open(method: AclAuthMethod): Promise<Voucher> {
+  async function open(method: AclAuthMethod): Promise<Validator> {
     const config = configOf(method)
     if (typeof config === 'string') throw new Error(config)
     if (config.type === 'kubernetes') return kubernetesValidator(config)
@@ -67,29 +67,29 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, 
     return jwksValidator(config, keys)
   }
 
-  function kubernetesValidator(config: KubernetesConfig): Voucher {
+  function kubernetesValidator(config: KubernetesConfig): Validator {
     const { Host: host, CACert } = config
     const ServiceAccountJWT = withoutWhitespace(config.ServiceAccountJWT)
     if (!hasCertificate(CACert)) {
       throw new Error('error parsing kubernetes ca cert: data does not contain any valid RSA or ECDSA certificates')
     }
-    const problem = tokenFault(ServiceAccountJWT)
+    const problem = jwtFormatError(ServiceAccountJWT)
     if (problem !== undefined) throw new Error(`Config.ServiceAccountJWT is not a valid JWT: ${problem}`)
-    const hostProblem = hostFault(host)
+    const hostProblem = hostError(host)
     if (hostProblem !== undefined) throw new Error(hostProblem)
     const api = { ...config, ServiceAccountJWT }
     return { identify: async (bearer) => identityOfAccount(await serviceAccount(deps, api, withoutWhitespace(bearer))) }
   }
 
-  function providerValidator(config: TokenConfig, provider: Provider): Voucher {
+  function providerValidator(config: TokenConfig, provider: Provider): Validator {
     if (config.type === 'oidc') {
       const flow = codeFlow(send, provider, config, log)
       return { identify: () => Promise.reject(refused('ClaimsFromJWT is incompatible with type "oidc"')), flow }
     }
-    return jwtValidator(config, (bearer) => providedClaims(provider, config, bearer, now()))
+    return jwtValidator(config, (bearer) => verifyIdToken(provider, config, bearer, now()))
   }
 
-  function jwksValidator(config: TokenConfig, keys: KeySet): Voucher {
+  function jwksValidator(config: TokenConfig, keys: KeySet): Validator {
     return jwtValidator(config, async (bearer) => {
       await keys.verify(bearer).catch((error: Error) => {
         throw refused(`error verifying token: ${error.message}`)
@@ -101,14 +101,14 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, 
     })
   }
 
-  function staticKeysValidator(config: TokenConfig): Voucher {
+  function staticKeysValidator(config: TokenConfig): Validator {
     const keys = config.JWTValidationPubKeys.map((pem, i) => {
       const key = readKey(pem)
       if (typeof key !== 'string') return key
       throw new Error(`error parsing public key JWTValidationPubKeys[${i}]: ${key}`)
     })
     return jwtValidator(config, async (bearer) => {
-      const problem = tokenFault(bearer)
+      const problem = jwtFormatError(bearer)
       if (problem !== undefined) throw refused(`error parsing token: ${problem}`)
       const unknown = () => refused('no known key successfully validated the token signature')
       if (!(await isSignedBy(bearer, keys))) throw unknown()
@@ -116,20 +116,20 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, 
     })
   }
 
-  function validateClaims(config: TokenConfig, { payload, claims }: Read): Payload {
-    const problem = claimsFault(claims, config, now())
+  function validateClaims(config: TokenConfig, { payload, claims }: ParsedClaims): Payload {
+    const problem = claimsError(claims, config, now())
     if (problem !== undefined) throw refused(problem)
     return payload
   }
 
   return {
-    fault: (method) =>
+    check: (method) =>
       open(method).then(
         () => undefined,
         (error: Error) => error.message,
       ),
 
-    async of(method) {
+    async get(method) {
       const { Name, Type, Config, ModifyIndex } = method
       // Updating or recreating an auth method discards its cached keys, even if its configuration is the same.
       const cacheKey = JSON.stringify([Name, ModifyIndex, Type, Config])
@@ -149,7 +149,7 @@ export function makeVouchers(host: Pick<Host, 'ask' | 'date' | 'now' | 'wake'>, 
 }
 
 /** @param verify returns the claims of a valid token, and rejects otherwise */
-function jwtValidator(config: TokenConfig, verify: (bearer: string) => Promise<Payload>): Voucher {
+function jwtValidator(config: TokenConfig, verify: (bearer: string) => Promise<Payload>): Validator {
   return {
     async identify(bearer) {
       if (bearer === '') throw refused('missing jwt')

@@ -10,9 +10,9 @@ import type { RaftInput, RaftReply, RaftRequest, SnapshotMeta } from '../../core
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { encodeRefusal, encodeReply, type RaftIncoming, RequestReader } from '../../wire/raft/raft.ts'
-import { answerMeters } from '../telemetry/raft-meters.ts'
+import { rpcHandlerMeters } from '../telemetry/raft-meters.ts'
 import type { Restore, SnapshotSink } from './install.ts'
-import { asksForPreVote, PRE_VOTE_KNOWN } from './pre-vote.ts'
+import { isPreVoteProbe, PRE_VOTE_SUPPORTED } from './pre-vote.ts'
 
 /** A connection is paused at this many pending requests. Consul leaders pipeline at most 128. */
 const PENDING_REQUESTS_MAX = 512
@@ -21,7 +21,7 @@ const PENDING_REQUESTS_MAX = 512
 interface ResponseSlot {
   bytes?: Uint8Array
   /** The request has been fully received. For a snapshot, that is long after the core has seen the request. */
-  whole: boolean
+  received: boolean
   flush(): void
   /** When the request arrived, for metrics. */
   at?: Instant
@@ -35,25 +35,25 @@ interface ResponseSlot {
 }
 
 /** The transport's interface to the Raft core. */
-export interface RaftEnd {
-  tell(input: RaftInput): void
+export interface RaftHandle {
+  step(input: RaftInput): void
   /** Like `step`, but performs the effects before returning. */
-  tellNow(input: RaftInput): void
+  stepNow(input: RaftInput): void
   /** A snapshot has been received and stored. `commit` replaces the state with it. */
   installed(id: number, meta: SnapshotMeta, commit: () => void): void
 }
 
-export interface AnswersParts {
+export interface InboundDeps {
   host: Pick<Host, 'now' | 'metrics'>
   /** Creates the sink for a snapshot that the core has accepted. */
   sink(restore: Restore, size: number, drained: () => void): SnapshotSink
   log: Log
 }
 
-export interface Answers {
+export interface Inbound {
   /** Takes over an inbound connection. */
   accept(conn: Conn): ConnHandler
-  answer(id: number, body: RaftReply): void
+  respond(id: number, body: RaftReply): void
   /**
    * Starts receiving a snapshot that the core has accepted.
    * @returns false if its data is no longer available
@@ -63,10 +63,10 @@ export interface Answers {
 }
 
 /** @param core returns the core, which exists before the first connection */
-export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftEnd): Answers {
+export function makeInbound({ host, sink, log }: InboundDeps, core: () => RaftHandle): Inbound {
   let stopped = false
   let lastRequestId = 0
-  const recordResponse = answerMeters(host.metrics)
+  const recordResponse = rpcHandlerMeters(host.metrics)
   const conns = new Set<Conn>()
   const pending = new Map<number, ResponseSlot>()
 
@@ -76,7 +76,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
       return serve(conn)
     },
 
-    answer(id, body) {
+    respond(id, body) {
       const slot = pending.get(id)
       if (slot === undefined) return
       pending.delete(id)
@@ -107,7 +107,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
     let receiving: ResponseSlot | undefined
 
     function flush(): void {
-      while (slots[0]?.bytes !== undefined && slots[0].whole) conn.write(slots.shift()!.bytes!)
+      while (slots[0]?.bytes !== undefined && slots[0].received) conn.write(slots.shift()!.bytes!)
       if (paused && slots.length < PENDING_REQUESTS_MAX && !receiving?.full) {
         paused = false
         conn.resume()
@@ -123,7 +123,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
     function dispatch(incoming: RaftIncoming): void {
       switch (incoming.kind) {
         case 'refused':
-          push({ bytes: encodeRefusal(incoming.error), whole: true, flush })
+          push({ bytes: encodeRefusal(incoming.error), received: true, flush })
           return
         case 'request':
           request(incoming.body)
@@ -140,22 +140,22 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
     }
 
     function request(body: RaftRequest): void {
-      if (asksForPreVote(body)) {
-        push({ bytes: encodeReply(PRE_VOTE_KNOWN), whole: true, flush })
+      if (isPreVoteProbe(body)) {
+        push({ bytes: encodeReply(PRE_VOTE_SUPPORTED), received: true, flush })
         return
       }
       const id = ++lastRequestId
       const heartbeat = body.type === 'append' && body.entries === null
-      const slot: ResponseSlot = { whole: body.type !== 'install', flush, at: host.now(), heartbeat }
+      const slot: ResponseSlot = { received: body.type !== 'install', flush, at: host.now(), heartbeat }
       push(slot)
       pending.set(id, slot)
       if (body.type === 'timeout-now') {
-        core().tell({ kind: 'request', id, body: { ...body, term: body.term ?? peerTerm } })
+        core().step({ kind: 'request', id, body: { ...body, term: body.term ?? peerTerm } })
         return
       }
       if (body.type !== 'pre-vote' && body.term > (peerTerm ?? 0)) peerTerm = body.term
       if (body.type !== 'install') {
-        core().tell({ kind: 'request', id, body })
+        core().step({ kind: 'request', id, body })
         return
       }
       receiving = slot
@@ -169,7 +169,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
         })
       }
       // Step synchronously, so that the core decides before the first snapshot byte is handled.
-      core().tellNow({ kind: 'request', id, body })
+      core().stepNow({ kind: 'request', id, body })
       slot.begin = undefined
     }
 
@@ -187,7 +187,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
       }
       if (!last) return
       receiving = undefined
-      slot.whole = true
+      slot.received = true
       if (slot.sink === undefined || slot.failed) return
       slot.sink.finish().then(
         (commit) => core().installed(slot.id!, slot.meta!, commit),
@@ -200,7 +200,7 @@ export function makeAnswers({ host, sink, log }: AnswersParts, core: () => RaftE
       slot.failed = true
       log.error('failed to receive a snapshot', { error: messageOf(error) })
       slot.sink?.abort(error)
-      core().tell({ kind: 'restored', id: slot.id!, ok: false })
+      core().step({ kind: 'restored', id: slot.id!, ok: false })
     }
 
     return {

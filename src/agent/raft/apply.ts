@@ -6,7 +6,7 @@ import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import type { Store } from '../../core/store/store.ts'
 import { type Command, IGNORABLE, type Result } from '../../model/command.ts'
-import { type ChunkAssembler, decodeNote } from '../../wire/raft/chunking.ts'
+import { type ChunkAssembler, decodeChunkInfo } from '../../wire/raft/chunking.ts'
 import { decodeCommand, isKnownCommand } from '../../wire/raft/command.ts'
 
 /** Records how long each command took to apply. */
@@ -27,13 +27,13 @@ export class UnreadableEntry extends Error {
 }
 
 /** The commands that this version understands. Tests replace it to simulate an older version. */
-export interface Reading {
+export interface CommandDecoder {
   decode: typeof decodeCommand
   /** @param type the type byte without the ignorable bit */
   knows(type: number): boolean
 }
 
-export const READING: Reading = { decode: decodeCommand, knows: isKnownCommand }
+export const DEFAULT_DECODER: CommandDecoder = { decode: decodeCommand, knows: isKnownCommand }
 
 /**
  * @returns undefined for an entry that is not a command or does not complete one
@@ -44,7 +44,7 @@ export function applyEntry(
   chunks: ChunkAssembler,
   entry: Entry,
   meter?: ApplyMeter,
-  decoder: Reading = READING,
+  decoder: CommandDecoder = DEFAULT_DECODER,
 ): Result | undefined {
   const result = entry.type === 'command' ? applyCommand(store, chunks, entry, meter, decoder) : undefined
   if (result === undefined && entry.index > store.applied) store.advance(entry.index)
@@ -56,11 +56,11 @@ function applyCommand(
   chunks: ChunkAssembler,
   entry: Entry,
   meter: ApplyMeter | undefined,
-  decoder: Reading,
+  decoder: CommandDecoder,
 ): Result | undefined {
   let data: Uint8Array | undefined = entry.data
   if (entry.extensions !== null) {
-    const info = decodeNote(entry.extensions)
+    const info = decodeChunkInfo(entry.extensions)
     if (info !== undefined) data = chunks.add(entry.term, info, entry.data)
   }
   if (data === undefined || entry.index <= store.applied) return undefined
@@ -74,7 +74,7 @@ function applyCommand(
 }
 
 /** @returns undefined for an unknown ignorable command, which Consul skips too */
-function decodeOrSkip(data: Uint8Array, index: Index, { decode }: Reading): Command | undefined {
+function decodeOrSkip(data: Uint8Array, index: Index, { decode }: CommandDecoder): Command | undefined {
   let command: ReturnType<typeof decodeCommand>
   try {
     command = decode(data)
@@ -87,11 +87,14 @@ function decodeOrSkip(data: Uint8Array, index: Index, { decode }: Reading): Comm
 }
 
 /** Returns the index of the first entry that would stall this version if committed. */
-export function unreadableAmong(entries: readonly Entry[], { knows }: Reading = READING): Index | undefined {
+export function findUnreadableEntry(
+  entries: readonly Entry[],
+  { knows }: CommandDecoder = DEFAULT_DECODER,
+): Index | undefined {
   return entries.find(({ type, data, extensions }) => {
     if (type !== 'command' || data.length === 0) return false
     // Only the first chunk has the type byte.
-    if (extensions !== null && (decodeNote(extensions)?.sequence ?? 0) > 0) return false
+    if (extensions !== null && (decodeChunkInfo(extensions)?.sequence ?? 0) > 0) return false
     return (data[0]! & IGNORABLE) === 0 && !knows(data[0]!)
   })?.index
 }

@@ -7,14 +7,14 @@ import type { Instant, Millis } from '../../base/units.ts'
 import type { PreVoteRequest, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import type { Cancel, Conn, Host } from '../../host/host.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
-import { encodeRequest, type RaftAnswer, ReplyReader } from '../../wire/raft/raft.ts'
+import { encodeRequest, type RaftResponse, ReplyReader } from '../../wire/raft/raft.ts'
 import { parseHostPort } from '../rpc/pool.ts'
-import { knowsPreVote, PRE_VOTE_QUESTION } from './pre-vote.ts'
+import { confirmsPreVote, PRE_VOTE_PROBE } from './pre-vote.ts'
 
 /** The first byte of a Raft connection. */
-export const RAFT = new Uint8Array([1])
+export const RAFT_CONN_TYPE = new Uint8Array([1])
 /** The same timeout as Consul's. */
-export const ANSWER_MS: Millis = 10_000
+export const RESPONSE_TIMEOUT_MS: Millis = 10_000
 const IDLE_TIMEOUT_MS: Millis = 60_000
 
 export interface Channel {
@@ -24,10 +24,10 @@ export interface Channel {
 }
 
 export interface ChannelOwner {
-  answered(id: number, body: RaftReply, tookMs: Millis): void
+  onResponse(id: number, body: RaftReply, tookMs: Millis): void
   /** @param unknownType the peer is alive but does not support the message */
   lost(id: number, unknownType?: boolean): void
-  over(): void
+  onClose(): void
 }
 
 /** Dials immediately. Requests are buffered until the connection is established. */
@@ -37,7 +37,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
   /** Tracked per connection, because a different server at the same address means a new connection. */
   let supportsPreVote = false
   const reader = new ReplyReader()
-  let unsent: Uint8Array[] = [RAFT]
+  let unsent: Uint8Array[] = [RAFT_CONN_TYPE]
   let conn: Conn | undefined
   let closed = false
   let usedAt = host.now()
@@ -48,23 +48,23 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
     closed = true
     cancel?.()
     conn?.destroy()
-    owner.over()
+    owner.onClose()
     for (const { id } of waiting.splice(0)) owner.lost(id)
   }
 
   /** Uses one timer for the oldest request instead of one per request. */
   function checkTimeout(): void {
     const oldest = waiting[0]
-    const until = oldest === undefined ? usedAt + IDLE_TIMEOUT_MS : oldest.sentAt + ANSWER_MS
+    const until = oldest === undefined ? usedAt + IDLE_TIMEOUT_MS : oldest.sentAt + RESPONSE_TIMEOUT_MS
     if (host.now() >= until) close()
     else cancel = host.wake(until, checkTimeout)
   }
 
-  function onResponse(response: RaftAnswer): void {
+  function onResponse(response: RaftResponse): void {
     const { id, after, sentAt } = waiting.shift()!
     if (!response.ok) owner.lost(id)
-    else if (after === undefined) owner.answered(id, response.body, host.now() - sentAt)
-    else if (knowsPreVote(response.body)) {
+    else if (after === undefined) owner.onResponse(id, response.body, host.now() - sentAt)
+    else if (confirmsPreVote(response.body)) {
       supportsPreVote = true
       send(id, after)
     } else owner.lost(id, true)
@@ -78,7 +78,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
     usedAt = host.now()
     let outgoing = body
     if (body.type === 'pre-vote' && !supportsPreVote) {
-      outgoing = PRE_VOTE_QUESTION
+      outgoing = PRE_VOTE_PROBE
       waiting.push({ id, type: outgoing.type, sentAt: usedAt, after: body })
     } else waiting.push({ id, type: body.type, sentAt: usedAt })
     const bytes = encoded ?? encodeRequest(outgoing)
@@ -87,7 +87,7 @@ export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: 
   }
 
   host
-    .dial(parseHostPort(address), ANSWER_MS)
+    .dial(parseHostPort(address), RESPONSE_TIMEOUT_MS)
     .then((opened) => {
       if (closed) {
         opened.destroy()

@@ -3,7 +3,7 @@ import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
 import type { Index, Instant } from '../../base/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
-import type { Saved } from '../../core/raft/raft.ts'
+import type { PersistedState } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
 import { REPLACE_DATA_DIR } from '../../host/disk/error.ts'
 import type { Disk, LogDisk, SnapshotDisk } from '../../host/host.ts'
@@ -11,22 +11,22 @@ import { ConsulError } from '../../model/errors.ts'
 import { readState } from '../../wire/archive/snapshot.ts'
 import { decodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import { type LocalServer, withoutLost } from './lost-log.ts'
+import { type LocalServer, recoverLostEntries } from './lost-log.ts'
 
 export interface OpenedState {
   store: Store
-  saved: Saved
+  saved: PersistedState
   logDisk: LogDisk
   snapshots: SnapshotDisk
-  retained: KeptSnapshots
+  retained: RetainedSnapshots
   /** Holds the chunks of commands that were incomplete when the snapshot was taken. */
   chunks: ChunkAssembler
 }
 
 /** The last indexes of the newest and the previous snapshot; 0 for none. */
-export interface KeptSnapshots {
+export interface RetainedSnapshots {
   newest: Index
-  before: Index
+  previous: Index
 }
 
 /** Records how long a snapshot restore takes. */
@@ -53,11 +53,18 @@ export async function openState(
   const snapshots = await disk.openSnapshots()
   const found = await snapshots.open()
   const snapshot = found && metaOf(found)
-  const retained = { newest: snapshot?.index ?? 0, before: 0 }
+  const retained = { newest: snapshot?.index ?? 0, previous: 0 }
   const openedLog = await disk.openLog()
   // Include the snapshot's last entry, whose term shows whether the log matches the snapshot.
   const loaded = await openedLog.load(Math.max(1, retained.newest))
-  const { hardState, entries, last } = await withoutLost({ disk: openedLog, loaded, snapshot, accepted, self, log })
+  const { hardState, entries, last } = await recoverLostEntries({
+    disk: openedLog,
+    loaded,
+    snapshot,
+    accepted,
+    self,
+    log,
+  })
   const saved = { hardState, snapshot, entries }
   const logDisk = retainingFallbackEntries(openedLog, last, retained)
   if (hasGap(saved, last)) {
@@ -77,19 +84,19 @@ export async function openState(
  * Whether entries are missing between the snapshot and the log. Starting without them would lose acknowledged writes.
  * @param last the log's last index, even if all entries are compacted
  */
-function hasGap({ snapshot, entries }: Saved, last: Index): boolean {
+function hasGap({ snapshot, entries }: PersistedState, last: Index): boolean {
   const next = (snapshot?.index ?? 0) + 1
   const first = entries[0]?.index
   return first === undefined ? last >= next : first > next
 }
 
 /** Whether we crashed after a leader's snapshot replaced our diverged state, but before the old log was dropped. */
-function isDiscardedLog({ hardState: { floor }, snapshot, entries }: Saved, last: Index): boolean {
+function isDiscardedLog({ hardState: { floor }, snapshot, entries }: PersistedState, last: Index): boolean {
   if (floor === null || snapshot === null) return false
   return last <= floor.index && (entries.at(-1)?.term ?? 0) <= floor.term
 }
 
-function gapMessage({ snapshot, entries }: Saved): string {
+function gapMessage({ snapshot, entries }: PersistedState): string {
   const first = entries[0]?.index
   const state =
     snapshot === null ? 'no snapshot can be used' : `the newest usable snapshot ends with entry ${snapshot.index}`
@@ -98,7 +105,7 @@ function gapMessage({ snapshot, entries }: Saved): string {
 }
 
 /** Limits compaction to the previous snapshot, so that it remains a usable fallback if the newest is corrupt. */
-function retainingFallbackEntries(disk: LogDisk, last: Index, retained: KeptSnapshots): LogDisk {
+function retainingFallbackEntries(disk: LogDisk, last: Index, retained: RetainedSnapshots): LogDisk {
   return {
     ...disk,
     write(change) {
@@ -107,7 +114,7 @@ function retainingFallbackEntries(disk: LogDisk, last: Index, retained: KeptSnap
       last = entries.at(-1)?.index ?? last
       // A snapshot beyond the end of the log replaces the whole log.
       if (compactTo === null || compactTo > last) return disk.write(change)
-      return disk.write({ ...change, compactTo: Math.min(compactTo, retained.before) })
+      return disk.write({ ...change, compactTo: Math.min(compactTo, retained.previous) })
     },
   }
 }

@@ -14,7 +14,7 @@ import type { DirEntry } from '../../model/kv.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { MemoryWatch, Pressure } from '../telemetry/memory.ts'
 import type { Replica } from './replica.ts'
-import { makesRoom } from './room.ts'
+import { freesSpace } from './room.ts'
 
 /** Their rows are few, and a leader needs them to take office and to sign certificates. */
 const BOOKKEEPING = new Set<CommandType>([
@@ -55,7 +55,7 @@ export function limitGrowth(
 
 export function isAllowed(txn: ReadTxn, command: Command, pressure: Pressure): boolean {
   if (pressure === 'normal' || pressure === 'high') return true
-  if (makesRoom(command) || BOOKKEEPING.has(command.type)) return true
+  if (freesSpace(command) || BOOKKEEPING.has(command.type)) return true
   return pressure === 'full' && onlyUpdates(txn, command)
 }
 

@@ -10,7 +10,7 @@ import type { Cancel, Host, SnapshotDisk } from '../../host/host.ts'
 import { encodeState, StateReader } from '../../wire/archive/snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import type { KeptSnapshots } from './durable.ts'
+import type { RetainedSnapshots } from './durable.ts'
 
 /** Maximum bytes received but not yet written to disk before the sender is paused. */
 const BUFFERED_BYTES_MAX = 4 << 20
@@ -33,11 +33,11 @@ export interface SnapshotSource {
   stop(): void
 }
 
-export interface InstallParts {
+export interface InstallDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'soon'>
   store: Store
   snapshots: SnapshotDisk
-  retained: KeptSnapshots
+  retained: RetainedSnapshots
   chunks: ChunkAssembler
   /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
@@ -45,7 +45,7 @@ export interface InstallParts {
   replica(): { snapshotMeta(): SnapshotMeta; snapshotTaken(meta: SnapshotMeta): void }
 }
 
-export function makeSource(deps: InstallParts): SnapshotSource {
+export function makeSource(deps: InstallDeps): SnapshotSource {
   const { host, store, snapshots, chunks, replica } = deps
   let view: { index: Index; snapshot: OutgoingSnapshot; cancel: Cancel } | undefined
   let taking: Promise<void> | undefined
@@ -68,7 +68,7 @@ export function makeSource(deps: InstallParts): SnapshotSource {
     const meta = replica().snapshotMeta()
     const pending = chunks.pending()
     const { rows } = store.snapshot()
-    const encoded = () => slices(encodeState(rows, meta.index, pending), host)
+    const encoded = () => yieldingBetween(encodeState(rows, meta.index, pending), host)
     let size = 0
     for await (const chunk of encoded()) size += chunk.length
     if (stopped) {
@@ -126,7 +126,7 @@ export interface SnapshotSink {
 }
 
 export function makeSink(
-  { host, store, snapshots, retained, chunks, restored }: InstallParts,
+  { host, store, snapshots, retained, chunks, restored }: InstallDeps,
   { meta, alone }: Pick<Restore, 'meta' | 'alone'>,
   size: number,
   drained: () => void,
@@ -155,7 +155,7 @@ export function makeSink(
         replacement.commit(meta.index)
         restored?.add(host.now() - startedAt)
         chunks.restore(pending)
-        retained.before = alone ? 0 : retained.newest
+        retained.previous = alone ? 0 : retained.newest
         retained.newest = meta.index
       }
     },
@@ -230,7 +230,10 @@ export function makePipe(drained: () => void) {
 }
 
 /** Yields to the event loop between chunks, so that encoding a large state does not block it. */
-export async function* slices(chunks: Iterable<Uint8Array>, host: Pick<Host, 'soon'>): AsyncGenerator<Uint8Array> {
+export async function* yieldingBetween(
+  chunks: Iterable<Uint8Array>,
+  host: Pick<Host, 'soon'>,
+): AsyncGenerator<Uint8Array> {
   for (const chunk of chunks) {
     yield chunk
     await new Promise<void>((done) => host.soon(done))

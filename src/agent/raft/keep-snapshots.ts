@@ -8,8 +8,8 @@ import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type SnapshotMeters, snapshotMeters } from '../telemetry/raft-meters.ts'
-import type { KeptSnapshots } from './durable.ts'
-import { slices } from './install.ts'
+import type { RetainedSnapshots } from './durable.ts'
+import { yieldingBetween } from './install.ts'
 import type { Replica } from './replica.ts'
 
 /** A snapshot is due after this much log however few the entries, because the log is held in memory. */
@@ -26,7 +26,7 @@ const PAUSE_FACTOR = 2
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
 
-export interface SnapshotParts {
+export interface SnapshotterDeps {
   /** Updated in place on reload. */
   config: SnapshotSettings
   host: Host
@@ -34,14 +34,14 @@ export interface SnapshotParts {
   replica: Replica
   logDisk: Pick<LogDisk, 'withReserve'>
   snapshots: SnapshotDisk
-  retained: KeptSnapshots
+  retained: RetainedSnapshots
   chunks: ChunkAssembler
   isMemoryFull?(): boolean
   log: Log
 }
 
 /** @returns a stop function, which resolves when any snapshot in progress has finished */
-export function keepSnapshots(deps: SnapshotParts): () => Promise<void> {
+export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   const { config, host, replica, logDisk, log, isMemoryFull = () => false } = deps
   const meters = snapshotMeters(host.metrics)
   let running: Promise<void> = Promise.resolve()
@@ -103,7 +103,7 @@ export function keepSnapshots(deps: SnapshotParts): () => Promise<void> {
   }
 }
 
-interface TakeSnapshotDeps extends SnapshotParts {
+interface TakeSnapshotDeps extends SnapshotterDeps {
   meters: SnapshotMeters
   /** Entries to keep for lagging followers, in memory and on disk. Called once the snapshot is saved. */
   trailingLogs(): number | undefined
@@ -118,16 +118,16 @@ async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<vo
   const pending = chunks.pending()
   const { rows } = store.snapshot()
   const viewTakenAt = host.now()
-  meters.shown.add(viewTakenAt - startedAt)
+  meters.captured.add(viewTakenAt - startedAt)
   log.info('starting snapshot up to', { index: meta.index })
   try {
-    await snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, meta.index, pending), host))
+    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(encodeState(rows, meta.index, pending), host))
   } finally {
     rows.release()
   }
   // A newer snapshot may have been installed meanwhile.
   if (meta.index > retained.newest) {
-    retained.before = isFull ? meta.index : retained.newest
+    retained.previous = isFull ? meta.index : retained.newest
     retained.newest = meta.index
   }
   replica.snapshotTaken(meta, deps.trailingLogs())

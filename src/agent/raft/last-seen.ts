@@ -13,7 +13,7 @@ import { ConsulError } from '../../model/errors.ts'
 const FILE = 'server_metadata.json'
 const WRITE_INTERVAL_MS = 3_600_000
 
-export interface LastSeenParts {
+export interface LastSeenDeps {
   host: Pick<Host, 'date' | 'now' | 'wake'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
   dataDir: string
@@ -24,7 +24,7 @@ export interface LastSeenParts {
 }
 
 /** @throws ConsulError if the server has been down for too long */
-export async function refuseLongAway({ host, disk, dataDir, servers, ageMaxMs }: LastSeenParts): Promise<void> {
+export async function checkRejoinAge({ host, disk, dataDir, servers, ageMaxMs }: LastSeenDeps): Promise<void> {
   const lastSeen = parseLastSeen(await disk.readFile(FILE))
   if (servers < 2 || lastSeen === undefined || host.date() - lastSeen <= ageMaxMs) return
   const age = formatGoDuration(ageMaxMs * NANOS_PER_MS)
@@ -35,7 +35,7 @@ export async function refuseLongAway({ host, disk, dataDir, servers, ageMaxMs }:
 }
 
 /** @returns a stop function */
-export function keepLastSeen({ host, disk, log }: LastSeenParts): () => void {
+export function startRecordingLastSeen({ host, disk, log }: LastSeenDeps): () => void {
   let cancel: Cancel = () => {}
   const write = () => {
     const text = JSON.stringify({ last_seen_unix: Math.floor(host.date() / 1000) })

@@ -29,7 +29,7 @@ test('a leaving server drains RPCs, then waits for its removal', async () => {
         },
       },
       leaveGossip: async () => void events.push('left'),
-      holdNobody: () => void events.push('stops holding requests'),
+      stopHoldingRequests: () => void events.push('stops holding requests'),
       drainMs,
       log: silentLog,
     })
@@ -65,7 +65,7 @@ test('a leaving leader transfers leadership, or else removes itself', async () =
         events.push('leave')
         servers = servers.slice(1)
       },
-      holdNobody() {},
+      stopHoldingRequests() {},
       drainMs: 0,
       log: silentLog,
     })

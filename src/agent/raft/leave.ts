@@ -13,19 +13,19 @@ import type { Replica } from './replica.ts'
 const REMOVAL_TIMEOUT_MS = 5_000
 const REMOVAL_POLL_MS = 50
 
-export interface LeaveParts {
+export interface LeaveDeps {
   host: Pick<Host, 'now' | 'wake'>
   raft: { id: string; replica: Pick<Replica, 'status' | 'role' | 'change' | 'transfer'> }
   leaveGossip(): Promise<void>
   /** Makes requests that would wait here for a leader fail, so that callers try another server. */
-  holdNobody(): void
+  stopHoldingRequests(): void
   /** How long to keep serving RPCs for agents that have not yet learned of the leave; 0 to skip. */
   drainMs: Millis
   log: Log
 }
 
-export async function leaveRaft(deps: LeaveParts): Promise<void> {
-  const { host, raft, leaveGossip, holdNobody, drainMs, log } = deps
+export async function leaveRaft(deps: LeaveDeps): Promise<void> {
+  const { host, raft, leaveGossip, stopHoldingRequests, drainMs, log } = deps
   const { id, replica } = raft
   const { servers } = replica.status().configuration
   const hasOtherVoter = servers.some((server) => server.id !== id && server.suffrage === 'voter')
@@ -36,7 +36,7 @@ export async function leaveRaft(deps: LeaveParts): Promise<void> {
     })
   }
   await leaveGossip()
-  holdNobody()
+  stopHoldingRequests()
   if (drainMs > 0) {
     log.info('Waiting to drain RPC traffic', { drain_time: formatGoDuration(drainMs * NANOS_PER_MS) })
     await new Promise<void>((done) => void host.wake(host.now() + drainMs, done))

@@ -20,7 +20,7 @@ export interface LocalServer {
   bootstraps: boolean
 }
 
-export interface LostParts {
+export interface LostLogDeps {
   disk: LogDisk
   loaded: LoadedLog
   snapshot: SnapshotMeta | null
@@ -34,7 +34,14 @@ export interface LostParts {
  * @returns the usable log, already persisted
  * @throws ConsulError if the server must not start
  */
-export async function withoutLost({ disk, loaded, snapshot, accepted, self, log }: LostParts): Promise<LoadedLog> {
+export async function recoverLostEntries({
+  disk,
+  loaded,
+  snapshot,
+  accepted,
+  self,
+  log,
+}: LostLogDeps): Promise<LoadedLog> {
   const { lost, entries, hardState } = loaded
   if (lost === undefined) return loaded
   if (snapshot !== null && entries.length === 0) {
@@ -44,7 +51,7 @@ export async function withoutLost({ disk, loaded, snapshot, accepted, self, log 
   }
   const last = entries.at(-1) ?? snapshot ?? { index: 0, term: 0 }
   const { known } = lost
-  const summary = `${lost.why}. Entries from ${last.index + 1} on are lost`
+  const summary = `${lost.reason}. Entries from ${last.index + 1} on are lost`
   if (accepted && last.index === 0) {
     throw new ConsulError('refused', `${summary}, so raft/peers.json has no state to recover. ${REPLACE_DATA_DIR}`)
   }
@@ -60,7 +67,7 @@ export async function withoutLost({ disk, loaded, snapshot, accepted, self, log 
       )
     }
     if (known === undefined) {
-      throw new ConsulError('refused', `${lost.why}, and the end of the log is unknown. ${REPLACE_DATA_DIR}`)
+      throw new ConsulError('refused', `${lost.reason}, and the end of the log is unknown. ${REPLACE_DATA_DIR}`)
     }
   }
   const term = Math.max(hardState.term, known?.term ?? 0, last.term)
@@ -71,7 +78,7 @@ export async function withoutLost({ disk, loaded, snapshot, accepted, self, log 
   const compactTo = entries.length === 0 ? last.index : null
   await disk.write({ truncateFrom: last.index + 1, entries: [], hardState: restricted, compactTo })
   log.error('raft log entries were lost and must be replicated from the leader again', {
-    error: lost.why,
+    error: lost.reason,
     from: last.index + 1,
     to: known === undefined || known.end.index === UNKNOWN_INDEX ? 'unknown' : known.end.index,
   })

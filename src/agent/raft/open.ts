@@ -1,7 +1,7 @@
 /**
  * Assembles a server's Raft subsystem: the state loaded from disk, the Raft core, the transport and the snapshotter.
  */
-import { close, type Ends, stop } from '../../base/ends.ts'
+import { close, type Disposables, stop } from '../../base/ends.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { limitReporter } from '../../base/limits.ts'
@@ -19,12 +19,12 @@ import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { isAtLeast, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
-import { unreadableAmong } from './apply.ts'
+import { findUnreadableEntry } from './apply.ts'
 import { type OpenedState, openState } from './durable.ts'
 import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
-import { keepSnapshots, type SnapshotSettings } from './keep-snapshots.ts'
-import { keepLastSeen, refuseLongAway } from './last-seen.ts'
+import { type SnapshotSettings, startSnapshotter } from './keep-snapshots.ts'
+import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { makeTransport, type Transport } from './transport.ts'
@@ -51,7 +51,7 @@ const CONFIGURATION_CODEC: ConfigurationCodec = {
   decode: (type, data) => (type === 'configuration' ? decodeConfiguration(data) : decodePeers(data)),
 }
 
-export interface RaftParts {
+export interface RaftDeps {
   /** With the server port resolved to the one that is bound. */
   config: RuntimeConfig
   nodeId: string
@@ -61,7 +61,7 @@ export interface RaftParts {
   disk: Disk
   reloads: Pick<Reloads, 'onReload'>
   log: Log
-  ends: Ends
+  disposables: Disposables
 }
 
 export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 'retained' | 'chunks'> {
@@ -69,28 +69,28 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   id: string
   replica: Replica
   /** Updates a server's address from its gossip member. */
-  meet(member: SerfMember): void
+  updateAddress(member: SerfMember): void
   /** Takes over an inbound Raft connection. */
   accept: Transport['accept']
 }
 
-export async function openRaft(deps: RaftParts): Promise<RaftState> {
-  const { config, nodeId, cluster, host, disk, reloads, log, ends } = deps
+export async function openRaft(deps: RaftDeps): Promise<RaftState> {
+  const { config, nodeId, cluster, host, disk, reloads, log, disposables } = deps
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address }
   // Load eagerly: applying a query template compiles a regexp, and applying must not fail on a file read.
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
-  const store = ends.adopt(makeStore(rows), close)
-  const memory = ends.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
+  const store = disposables.adopt(makeStore(rows), close)
+  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
     accepted: !config.dev && (await isRecovery(disk)),
     self: { id: self.id, bootstraps: bootstrapsAlone(config) },
   })
-  ends.adopt(opened.logDisk, close)
+  disposables.adopt(opened.logDisk, close)
   await removeOldRows(disk)
   const saved = config.dev ? opened.saved : await recover({ disk, host, opened, raftProtocol, log })
   const raft = makeRaft({
@@ -116,10 +116,10 @@ export async function openRaft(deps: RaftParts): Promise<RaftState> {
     addressOf: (id) => addresses.get(id),
     log: log.named('raft'),
   })
-  const replica: Replica = ends.adopt(
+  const replica: Replica = disposables.adopt(
     makeReplica({
       ...{ ...state, raft, disk: logDisk, transport, restored: saved.snapshot, log: log.named('raft') },
-      unreadable: unreadableAmong(saved.entries),
+      unreadable: findUnreadableEntry(saved.entries),
     }),
     stop,
   )
@@ -127,21 +127,28 @@ export async function openRaft(deps: RaftParts): Promise<RaftState> {
     ...{ host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, log },
     servers: replica.status().configuration.servers.length,
   }
-  if (!config.dev) await refuseLongAway(lastSeen)
+  if (!config.dev) await checkRejoinAge(lastSeen)
   const isNew = saved.snapshot === null && saved.entries.length === 0
   const initialServers = cluster ?? (bootstrapsAlone(config) ? [{ ...self, suffrage: 'voter' as const }] : undefined)
-  replica.begin(isNew && initialServers !== undefined ? { servers: initialServers } : null)
-  if (!config.dev) ends.defer(keepLastSeen(lastSeen))
+  replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)
+  if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
   const isMemoryFull = () => isAtLeast(memory.pressure(), 'full')
-  ends.defer(
-    keepSnapshots({ ...state, logDisk, isMemoryFull, config: snapshotSettings, replica, log: log.named('snapshot') }),
+  disposables.defer(
+    startSnapshotter({
+      ...state,
+      logDisk,
+      isMemoryFull,
+      config: snapshotSettings,
+      replica,
+      log: log.named('snapshot'),
+    }),
   )
   return {
     ...{ id: self.id, store, snapshots, retained, chunks, accept: transport.accept },
     replica: limitGrowth(replica, store, memory, limitReporter(host)),
-    meet(member) {
+    updateAddress(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)
     },

@@ -10,7 +10,7 @@
  */
 import type { AppendReply, AppendRequest, RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 
-export const PRE_VOTE_QUESTION: AppendRequest = {
+export const PRE_VOTE_PROBE: AppendRequest = {
   type: 'append',
   term: 0,
   leader: '',
@@ -20,7 +20,7 @@ export const PRE_VOTE_QUESTION: AppendRequest = {
   commit: 0,
 }
 
-export const PRE_VOTE_KNOWN: AppendReply = {
+export const PRE_VOTE_SUPPORTED: AppendReply = {
   type: 'append',
   term: 0,
   lastIndex: 0,
@@ -29,11 +29,11 @@ export const PRE_VOTE_KNOWN: AppendReply = {
 }
 
 /** No leader has term 0. */
-export function asksForPreVote(body: RaftRequest): boolean {
+export function isPreVoteProbe(body: RaftRequest): boolean {
   return body.type === 'append' && body.term === 0
 }
 
 /** @param body the response to the probe */
-export function knowsPreVote(body: RaftReply): boolean {
+export function confirmsPreVote(body: RaftReply): boolean {
   return body.type === 'append' && !body.success && body.noRetryBackoff
 }

@@ -70,7 +70,7 @@ test('recovery keeps the existing state and clears the vote floor', async () => 
       saved: { hardState, snapshot, entries: [] },
       logDisk,
       snapshots: await disk.openSnapshots(),
-      retained: { newest: 8, before: 0 },
+      retained: { newest: 8, previous: 0 },
       chunks: new ChunkAssembler(),
     },
     raftProtocol: 3,

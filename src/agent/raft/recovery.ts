@@ -5,7 +5,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { faultOf } from '../../core/raft/configuration.ts'
+import { validateConfiguration } from '../../core/raft/configuration.ts'
 import type { Configuration, Server, SnapshotMeta } from '../../core/raft/messages.ts'
 import { usableEntries } from '../../core/raft/state.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -14,7 +14,7 @@ import { encodeState } from '../../wire/archive/snapshot.ts'
 import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import { applyEntry } from './apply.ts'
 import type { OpenedState } from './durable.ts'
-import { slices } from './install.ts'
+import { yieldingBetween } from './install.ts'
 
 const PEERS = 'raft/peers.json'
 const INFO = 'raft/peers.info'
@@ -51,7 +51,7 @@ With raft_protocol 2, the array contains only addresses: ["10.1.0.1:8300", "10.1
 If peers.json exists before this file was first written, it is removed without being read.
 `
 
-export interface RecoveryParts {
+export interface RecoveryDeps {
   disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile'>
   host: Pick<Host, 'date' | 'soon'>
   opened: OpenedState
@@ -61,7 +61,7 @@ export interface RecoveryParts {
 }
 
 /** Whether an operator has requested recovery with peers.json. */
-export async function isRecovery(disk: RecoveryParts['disk']): Promise<boolean> {
+export async function isRecovery(disk: RecoveryDeps['disk']): Promise<boolean> {
   return (await disk.readFile(PEERS)) !== undefined && (await disk.readFile(INFO)) !== undefined
 }
 
@@ -70,7 +70,7 @@ export async function isRecovery(disk: RecoveryParts['disk']): Promise<boolean> 
  * @returns the persisted state after any recovery
  * @throws ConsulError if peers.json is invalid, in which case the file is left in place
  */
-export async function recover({ disk, host, opened, raftProtocol, log }: RecoveryParts): Promise<OpenedState['saved']> {
+export async function recover({ disk, host, opened, raftProtocol, log }: RecoveryDeps): Promise<OpenedState['saved']> {
   const { saved } = opened
   const bytes = await disk.readFile(PEERS)
   if ((await disk.readFile(INFO)) === undefined) {
@@ -98,7 +98,7 @@ export async function recover({ disk, host, opened, raftProtocol, log }: Recover
 async function rewrite(
   { store, saved, logDisk, snapshots, retained, chunks }: OpenedState,
   configuration: Configuration,
-  host: RecoveryParts['host'],
+  host: RecoveryDeps['host'],
 ): Promise<OpenedState['saved']> {
   const { snapshot } = saved
   // The operator's decision overrides any vote floor.
@@ -117,11 +117,11 @@ async function rewrite(
   const id = snapshotId(meta, host.date())
   const { rows } = store.snapshot()
   try {
-    await snapshots.save(id, encodeMeta(meta, id), slices(encodeState(rows, index, chunks.pending()), host))
+    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(encodeState(rows, index, chunks.pending()), host))
   } finally {
     rows.release()
   }
-  retained.before = index
+  retained.previous = index
   retained.newest = index
   await logDisk.write({ truncateFrom: index + 1, entries: [], hardState, compactTo: index })
   return { hardState, snapshot: meta, entries: [] }
@@ -133,7 +133,7 @@ export function readPeers(bytes: Uint8Array, raftProtocol: number): Configuratio
   const parsed: unknown = JSON.parse(new TextDecoder().decode(bytes))
   if (!Array.isArray(parsed)) throw new Error('expected a list of servers')
   const servers = parsed.map((each: unknown): Server => (raftProtocol < 3 ? byAddress(each) : byId(each)))
-  const problem = faultOf({ servers })
+  const problem = validateConfiguration({ servers })
   if (problem !== undefined) throw new Error(problem)
   return { servers }
 }

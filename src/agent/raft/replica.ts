@@ -26,9 +26,9 @@ import { CHUNK_BYTES, type ChunkAssembler, splitCommand } from '../../wire/raft/
 import { encodeCommand } from '../../wire/raft/command.ts'
 import { tooLarge } from '../rpc/too-large.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
-import { applyEntry, type Reading, UnreadableEntry } from './apply.ts'
+import { applyEntry, type CommandDecoder, UnreadableEntry } from './apply.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
-import { makesRoom } from './room.ts'
+import { freesSpace } from './room.ts'
 import type { Transport } from './transport.ts'
 import { diskFull, type Outcome, Waiters } from './waiters.ts'
 import { writeErrorLogger } from './write-errors.ts'
@@ -68,7 +68,7 @@ export interface Replica {
   status(): RaftStatus
   role(): RoleChange
   /** Starts from the state on disk. For a new cluster, `first` becomes the first log entry. */
-  begin(first: Configuration | null): void
+  start(first: Configuration | null): void
   /** Calls the listener immediately with the current role, and then on each change. */
   onRole(listener: (change: RoleChange) => void): void
   /** How much of the log the newest snapshot does not cover. */
@@ -95,7 +95,7 @@ export interface Replica {
   stop(): void
 }
 
-export interface ReplicaParts {
+export interface ReplicaDeps {
   host: Host
   raft: Raft
   disk: LogDisk
@@ -106,11 +106,11 @@ export interface ReplicaParts {
   restored: SnapshotMeta | null
   /** Index of the first loaded entry that this version cannot apply (`findUnreadableEntry`). */
   unreadable: Index | undefined
-  reading?: Reading
+  reading?: CommandDecoder
   log: Log
 }
 
-export function makeReplica(deps: ReplicaParts): Replica {
+export function makeReplica(deps: ReplicaDeps): Replica {
   const { host, raft, disk, store, chunks, transport, log } = deps
   const waiters = new Waiters()
   const listeners: ((change: RoleChange) => void)[] = []
@@ -139,7 +139,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
   let applying = false
   const driven = drive<RaftInput, RaftEffect>(raft, host, perform)
   const restores = new Restores({ host, flush: driven.flush, replace: replaceAll, log })
-  transport.start({ tell: driven.tell, tellNow: driven.tellNow, installed })
+  transport.start({ step: driven.send, stepNow: driven.sendNow, installed })
 
   function perform(effect: RaftEffect): void {
     switch (effect.kind) {
@@ -154,20 +154,20 @@ export function makeReplica(deps: ReplicaParts): Replica {
               shortened: effect.compactTo !== null,
             }
             meters.stored(write, host.now() - startedAt)
-            driven.tellNow({ kind: 'persisted', write: effect.write })
+            driven.sendNow({ kind: 'persisted', write: effect.write })
           },
           (error: unknown) => {
             const message = messageOf(error)
             lastDiskError = message
             writeError = error
             logWriteError('failed to write the raft log', error)
-            driven.tell({ kind: 'persist-failed', write: effect.write, why: message })
+            driven.send({ kind: 'persist-failed', write: effect.write, why: message })
           },
         )
         return
       }
       case 'commit':
-        meters.committedAtOnce(effect.entries.length)
+        meters.committedBatch(effect.entries.length)
         // Entries after an unreadable one cannot be applied.
         if (stall !== undefined) return countStalledBytes(effect.entries)
         queue.push(effect.entries)
@@ -198,7 +198,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
         transport.send(effect)
         return
       case 'answer':
-        transport.answer(effect.id, effect.body)
+        transport.respond(effect.id, effect.body)
         return
       case 'restore':
         transport.restore(effect)
@@ -215,7 +215,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
   function installed(id: number, meta: SnapshotMeta, commit: () => void): void {
     if (stopped) return
     replaceAll(meta, commit)
-    driven.tellNow({ kind: 'restored', id, ok: true })
+    driven.sendNow({ kind: 'restored', id, ok: true })
   }
 
   /** Stores a user-supplied snapshot and, if this server is still leader, replaces the state with it. */
@@ -224,7 +224,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
     const { ok, diskError: message } = await restores.store(ticket, meta)
     if (ok) meters.restored(host.now() - startedAt)
     if (message !== undefined) lastDiskError = message
-    if (!stopped) driven.tellNow({ kind: 'replaced', ticket, ok })
+    if (!stopped) driven.sendNow({ kind: 'replaced', ticket, ok })
   }
 
   function replaceAll(meta: SnapshotMeta, commit: () => void): void {
@@ -255,7 +255,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
     if (stall === entry) return
     stall = entry
     // A stalled state must not be served as current.
-    driven.tell({ kind: 'abstain', on: entry !== undefined })
+    driven.send({ kind: 'abstain', on: entry !== undefined })
     for (const listener of stallListeners) listener(entry)
   }
 
@@ -299,7 +299,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
       const last = batch[at - 1]
       if (last !== undefined) {
         applied = { index: last.index, term: last.term }
-        driven.tell({ kind: 'applied', index: last.index })
+        driven.send({ kind: 'applied', index: last.index })
       }
       if (stall !== undefined) {
         queue.length = 0
@@ -308,7 +308,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
       // The unreadable entry was overwritten by another leader.
       if (unreadable !== undefined && applied.index >= unreadable) {
         unreadable = undefined
-        driven.tell({ kind: 'abstain', on: false })
+        driven.send({ kind: 'abstain', on: false })
       }
       if (at < batch.length) {
         queue[0] = batch.slice(at)
@@ -327,7 +327,7 @@ export function makeReplica(deps: ReplicaParts): Replica {
   /** Resolves when the core resolves the ticket or, for a proposal, when it is applied. */
   function submit(make: (ticket: number) => RaftInput): Promise<Outcome> {
     if (stopped) return Promise.reject(new ConsulError('shutting-down'))
-    return new Promise((resolve, reject) => driven.tell(make(waiters.add({ resolve, reject }))))
+    return new Promise((resolve, reject) => driven.send(make(waiters.add({ resolve, reject }))))
   }
 
   const done = (outcome: Promise<Outcome>): Promise<void> => outcome.then(() => {})
@@ -351,8 +351,8 @@ export function makeReplica(deps: ReplicaParts): Replica {
 
   return {
     propose(command) {
-      const lowSpace = disk.scarce?.()
-      if (lowSpace !== undefined && !makesRoom(command)) return Promise.reject(diskFull(lowSpace))
+      const lowSpace = disk.lowSpace?.()
+      if (lowSpace !== undefined && !freesSpace(command)) return Promise.reject(diskFull(lowSpace))
       let data: Uint8Array
       try {
         data = encodeCommand(command)
@@ -366,16 +366,17 @@ export function makeReplica(deps: ReplicaParts): Replica {
     verify: () => done(submit((ticket) => ({ kind: 'verify', ticket }))),
     change: (change) => done(submit((ticket) => ({ kind: 'change-servers', ticket, change }))),
     transfer: (to = null) => done(submit((ticket) => ({ kind: 'transfer-leadership', ticket, to }))),
-    diskError: () => disk.scarce?.() ?? (writeError === undefined ? undefined : messageOf(writeError)),
-    isDiskFull: () => disk.scarce?.() !== undefined || (writeError instanceof DiskError && writeError.fault === 'full'),
+    diskError: () => disk.lowSpace?.() ?? (writeError === undefined ? undefined : messageOf(writeError)),
+    isDiskFull: () =>
+      disk.lowSpace?.() !== undefined || (writeError instanceof DiskError && writeError.fault === 'full'),
     leaseHolds: () => raft.leaseHolds(host.now()),
     isCaughtUp: () => raft.isCaughtUp(),
     status: () => raft.status(host.now()),
     role: () => current,
-    begin(first) {
-      if (unreadable !== undefined) driven.tell({ kind: 'abstain', on: true })
+    start(first) {
+      if (unreadable !== undefined) driven.send({ kind: 'abstain', on: true })
       if (first === null) driven.flush()
-      else driven.tellNow({ kind: 'bootstrap', configuration: first })
+      else driven.sendNow({ kind: 'bootstrap', configuration: first })
     },
     onRole(listener) {
       listeners.push(listener)
@@ -402,11 +403,11 @@ export function makeReplica(deps: ReplicaParts): Replica {
     onStalled: (listener) => void stallListeners.push(listener),
     snapshotTaken(meta, trailingLogs) {
       snapshotIndex = meta.index
-      driven.tell({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
+      driven.send({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
     },
     stop() {
       stopped = true
-      driven.tellNow({ kind: 'shutdown' })
+      driven.sendNow({ kind: 'shutdown' })
       driven.stop()
       meters.stop()
       transport.stop()

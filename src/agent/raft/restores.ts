@@ -11,7 +11,7 @@ import type { Host } from '../../host/host.ts'
 /** A user-supplied snapshot that has been decoded and verified. */
 export interface UserSnapshot {
   /** Stores it durably with this metadata. */
-  keep(meta: SnapshotMeta): Promise<void>
+  persist(meta: SnapshotMeta): Promise<void>
   /** Replaces the state with it, synchronously. */
   commit(index: Index): void
   /** Removes it permanently. May be called again after a failure. */
@@ -29,7 +29,7 @@ interface Restore {
 /** Delay between attempts to discard a snapshot. */
 const DISCARD_RETRY_MS = 1000
 
-export interface RestoresParts {
+export interface RestoresDeps {
   host: Pick<Host, 'now' | 'wake'>
   /** Performs the core's pending effects. */
   flush(): void
@@ -39,12 +39,12 @@ export interface RestoresParts {
 }
 
 export class Restores {
-  #deps: RestoresParts
+  #deps: RestoresDeps
   /** Restores that await the core's decision or are being stored, by ticket. */
   #restores = new Map<number, Restore>()
   #stopped = false
 
-  constructor(deps: RestoresParts) {
+  constructor(deps: RestoresDeps) {
     this.#deps = deps
   }
 
@@ -73,7 +73,7 @@ export class Restores {
     restore.storing = true
     let diskError: string | undefined
     try {
-      await snapshot.keep(meta)
+      await snapshot.persist(meta)
     } catch (error) {
       diskError = messageOf(error)
       log.error('failed to store a snapshot to restore', { error: diskError })

@@ -4,7 +4,7 @@
  */
 import type { Command } from '../../model/command.ts'
 
-export function makesRoom({ type, body }: Command): boolean {
+export function freesSpace({ type, body }: Command): boolean {
   switch (type) {
     case 'KVS':
     case 'Session':

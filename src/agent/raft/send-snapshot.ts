@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.ts'
 import type { InstallRequest, RaftReply } from '../../core/raft/messages.ts'
 import type { Conn, Host } from '../../host/host.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
-import { ANSWER_MS, RAFT } from './channel.ts'
+import { RAFT_CONN_TYPE, RESPONSE_TIMEOUT_MS } from './channel.ts'
 
 /** The timeout grows by one response timeout per this many bytes, as in hashicorp/raft. */
 const INSTALL_BYTES_PER_TIMEOUT = 256 * 1024
@@ -49,7 +49,7 @@ export function sendSnapshot(
     const reader = new ReplyReader()
     let onDrain = () => {}
     let closed = false
-    conn.deadline(host.now() + ANSWER_MS * Math.max(1, body.size / INSTALL_BYTES_PER_TIMEOUT))
+    conn.deadline(host.now() + RESPONSE_TIMEOUT_MS * Math.max(1, body.size / INSTALL_BYTES_PER_TIMEOUT))
     conn.open({
       data(chunk) {
         try {
@@ -72,7 +72,7 @@ export function sendSnapshot(
       },
     })
     const pump = async () => {
-      conn.write(RAFT)
+      conn.write(RAFT_CONN_TYPE)
       let isBufferFull = !conn.write(encodeRequest(body))
       for await (const chunk of chunks) {
         if (isBufferFull && conn.unsent > 0) {

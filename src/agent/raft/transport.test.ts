@@ -33,7 +33,7 @@ function start() {
     },
     log: silentLog,
   })
-  transport.start({ tell: step, tellNow: step, installed: () => {} })
+  transport.start({ step, stepNow: step, installed: () => {} })
   closing.push(() => transport.stop())
   async function next(): Promise<RaftInput> {
     while (inputs.length === 0) {
@@ -131,9 +131,9 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
       const { lastIndex: index, lastTerm: term, configuration, configurationIndex } = input.body
       const meta = { index, term, configuration, configurationIndex }
       receiver.restore({ kind: 'restore', id: input.id, meta, alone: false })
-      receiver.answer(input.id, { type: 'install', term: 1, success: true })
+      receiver.respond(input.id, { type: 'install', term: 1, success: true })
     }
-    receiver.start({ tell: step, tellNow: step, installed: () => {} })
+    receiver.start({ step, stepNow: step, installed: () => {} })
     closing.push(() => receiver.stop())
     const port = await bindServerPort({
       host,
@@ -176,7 +176,7 @@ suite('a snapshot for a follower', { timeout: 120_000 }, () => {
       const onInput = (input: RaftInput) => {
         if (input.kind === 'reply' && input.id === 1) done()
       }
-      leader.start({ tell: onInput, tellNow: onInput, installed: () => {} })
+      leader.start({ step: onInput, stepNow: onInput, installed: () => {} })
     })
     leader.send({
       kind: 'send',
@@ -248,7 +248,7 @@ suite('pre-votes on the wire', { timeout: 120_000 }, () => {
       const request = await voter.next()
       assert(request.kind === 'request')
       assert.deepEqual(request.body, PRE_VOTE)
-      voter.transport.answer(request.id, { type: 'pre-vote', term: 7, granted: id === 2 })
+      voter.transport.respond(request.id, { type: 'pre-vote', term: 7, granted: id === 2 })
       assert.deepEqual(await candidate.next(), {
         kind: 'reply',
         id,

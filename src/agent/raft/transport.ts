@@ -10,7 +10,7 @@ import type { Conn, ConnHandler, Host } from '../../host/host.ts'
 import { encodeRequest } from '../../wire/raft/raft.ts'
 import { parseHostPort } from '../rpc/pool.ts'
 import { type PeerMeters, peerMeters } from '../telemetry/raft-meters.ts'
-import { type AnswersParts, makeAnswers, type RaftEnd } from './answers.ts'
+import { type InboundDeps, makeInbound, type RaftHandle } from './answers.ts'
 import { type Channel, makeChannel } from './channel.ts'
 import type { Restore, SnapshotSource } from './install.ts'
 import { paced, sendSnapshot } from './send-snapshot.ts'
@@ -18,24 +18,24 @@ import { paced, sendSnapshot } from './send-snapshot.ts'
 type Send = Extract<RaftEffect, { kind: 'send' }>
 
 export interface Transport {
-  start(core: RaftEnd): void
+  start(core: RaftHandle): void
   send(effect: Send): void
-  answer(id: number, body: RaftReply): void
+  respond(id: number, body: RaftReply): void
   restore(restore: Restore): void
   /** Takes over an inbound connection. */
   accept(conn: Conn): ConnHandler
   stop(): void
 }
 
-export interface TransportParts extends AnswersParts {
+export interface TransportDeps extends InboundDeps {
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics'>
   source: SnapshotSource
   /** A server's current address from gossip. The Raft configuration may have an outdated one. */
   addressOf(id: ServerId): string | undefined
 }
 
-export function makeTransport({ host, source, sink, addressOf, log }: TransportParts): Transport {
-  let core: RaftEnd | undefined
+export function makeTransport({ host, source, sink, addressOf, log }: TransportDeps): Transport {
+  let core: RaftHandle | undefined
   let stopped = false
   const channels = new Map<string, Channel>()
   /** Connections that are sending a snapshot. */
@@ -44,11 +44,11 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
   let lastEncoded: { body: RaftRequest; bytes: Uint8Array } | undefined
   /** Counts non-empty appends, to throttle snapshot transfers while the leader is busy. */
   let appends = 0
-  const inbound = makeAnswers({ host, sink, log }, () => core!)
+  const inbound = makeInbound({ host, sink, log }, () => core!)
   const meters = new Map<ServerId, PeerMeters>()
 
   const lost = (id: number, unknownType = false): void => {
-    if (!stopped) core?.tell({ kind: 'lost', id, unknownType })
+    if (!stopped) core?.step({ kind: 'lost', id, unknownType })
   }
 
   function meterOf(peer: ServerId): PeerMeters {
@@ -66,12 +66,12 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
     if (found === undefined) {
       const meter = meterOf(peer)
       found = makeChannel(host, address, {
-        answered(id, body, tookMs) {
-          meter.answered(body, kind === 'heartbeat', tookMs)
-          core?.tell({ kind: 'reply', id, body })
+        onResponse(id, body, tookMs) {
+          meter.responded(body, kind === 'heartbeat', tookMs)
+          core?.step({ kind: 'reply', id, body })
         },
         lost,
-        over: () => channels.delete(key),
+        onClose: () => channels.delete(key),
       })
       channels.set(key, found)
     }
@@ -91,7 +91,7 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
       try {
         const reply = await sendSnapshot(host, conn, { ...body, size: snapshot.size }, chunks)
         meterOf(peer).installed.add(host.now() - startedAt)
-        if (!stopped) core?.tell({ kind: 'reply', id, body: reply })
+        if (!stopped) core?.step({ kind: 'reply', id, body: reply })
       } finally {
         sending.delete(conn)
         conn.destroy()
@@ -135,10 +135,10 @@ export function makeTransport({ host, source, sink, addressOf, log }: TransportP
       }
     },
 
-    answer: inbound.answer,
+    respond: inbound.respond,
 
     restore(restore) {
-      if (!inbound.restore(restore)) core?.tell({ kind: 'restored', id: restore.id, ok: false })
+      if (!inbound.restore(restore)) core?.step({ kind: 'restored', id: restore.id, ok: false })
     },
 
     accept: inbound.accept,

@@ -4,7 +4,7 @@
  */
 
 import type { Index, Term } from '../../base/units.ts'
-import type { Entry, RefusedWhy } from '../../core/raft/messages.ts'
+import type { Entry, RefusalReason } from '../../core/raft/messages.ts'
 import type { Result } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 
@@ -25,7 +25,7 @@ export function diskFull(diskError: string): ConsulError {
   return new ConsulError('disk-full', `${ERRORS['disk-full'].text}: ${diskError}`)
 }
 
-const ERROR_BY_REASON: Record<RefusedWhy, (diskError: string) => ConsulError> = {
+const ERROR_BY_REASON: Record<RefusalReason, (diskError: string) => ConsulError> = {
   'not-leader': () => new ConsulError('no-leader'),
   'lost-leadership': () => new ConsulError('leadership-lost'),
   'transfer-in-progress': () => new ConsulError('no-leader'),
@@ -61,7 +61,7 @@ export class Waiters {
    * @param message overrides the default error for `reason`
    * @param diskError message of the most recent disk error
    */
-  refused(ticket: number, reason: RefusedWhy, message: string | undefined, diskError: string): void {
+  refused(ticket: number, reason: RefusalReason, message: string | undefined, diskError: string): void {
     const error = message === undefined ? ERROR_BY_REASON[reason](diskError) : new ConsulError('refused', message)
     this.#take(ticket)?.reject(error)
   }

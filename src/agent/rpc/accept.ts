@@ -64,25 +64,25 @@ export interface PortLimits {
 /** TLS settings and handshakes of the port. They may change at runtime. */
 export interface PortTls {
   /** Plaintext connections are rejected. */
-  readonly refusesPlain: boolean
+  readonly rejectsPlaintext: boolean
   /** Connections may start with a TLS handshake directly and select their protocol by ALPN. */
-  readonly speaksAtOnce: boolean
+  readonly nativeTls: boolean
   /** Performs the handshake, and rejects if it fails. @param first bytes already received after the protocol byte */
   accept(conn: Conn, first: Uint8Array): Promise<SecureConn>
   /** Like `accept`, for bootstrap connections without a client certificate. */
-  acceptFirst(conn: Conn, first: Uint8Array): Promise<SecureConn>
+  acceptBootstrap(conn: Conn, first: Uint8Array): Promise<SecureConn>
   /** @returns the connection and the protocol byte that matches its ALPN protocol; undefined for an unsupported one */
-  acceptAtOnce(conn: Conn, first: Uint8Array): Promise<{ conn: SecureConn; purpose: number | undefined }>
+  acceptNative(conn: Conn, first: Uint8Array): Promise<{ conn: SecureConn; purpose: number | undefined }>
   /** Whether the peer has a server certificate of this datacenter. */
   mayBeServer(conn: SecureConn): boolean
 }
 
-export interface AcceptParts {
+export interface ServerPortDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'listen' | 'metrics'>
   bind: Address
   caller: Caller
   /** Serves agents that have no certificate yet. If absent, they are rejected. */
-  first?: Caller
+  bootstrap?: Caller
   limits: PortLimits
   /** If absent, all connections are plaintext. */
   tls?: PortTls
@@ -98,7 +98,7 @@ export interface AcceptParts {
 const IGNORE: ConnHandler = { data() {}, end() {}, close() {} }
 
 /** The protocol handlers. */
-type ProtocolHandlers = Pick<AcceptParts, 'caller' | 'first' | 'raft' | 'snapshot' | 'grpc'>
+type ProtocolHandlers = Pick<ServerPortDeps, 'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc'>
 
 export interface ServerPort extends Listener {
   /** Starts serving. Connections accepted earlier wait until then. */
@@ -106,7 +106,7 @@ export interface ServerPort extends Listener {
 }
 
 /** Binds the port immediately, so that its number is known (0 picks a free one). Serving starts with `open`. */
-export async function bindServerPort(deps: Omit<AcceptParts, keyof ProtocolHandlers>): Promise<ServerPort> {
+export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHandlers>): Promise<ServerPort> {
   const { host, bind, log, tls } = deps
   const { handshakeMs } = deps.limits
   const meters = portMeters(host.metrics)
@@ -170,20 +170,20 @@ export async function bindServerPort(deps: Omit<AcceptParts, keyof ProtocolHandl
   /** @returns whether the connection is being upgraded to TLS */
   function upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
     const byte = chunk[0]!
-    const isNativeTls = byte > BYTE_MAX && tls?.speaksAtOnce === true
-    const { first } = handlers!
-    const isBootstrap = byte === BOOTSTRAP_TLS && first !== undefined
+    const isNativeTls = byte > BYTE_MAX && tls?.nativeTls === true
+    const { bootstrap } = handlers!
+    const isBootstrap = byte === BOOTSTRAP_TLS && bootstrap !== undefined
     if (tls === undefined || (byte !== TLS && !isBootstrap && !isNativeTls)) return false
     if (handshakeMs > 0) conn.deadline(host.now() + handshakeMs)
     const handshake = isNativeTls
-      ? tls.acceptAtOnce(conn, chunk).then(({ conn: secured, purpose }) => {
+      ? tls.acceptNative(conn, chunk).then(({ conn: secured, purpose }) => {
           if (purpose === undefined)
             secured.destroy(new Error(`unsupported ALPN protocol: ${secured.protocol || 'none'}`))
           else secured.open(handlerFor(purpose, secured, from, secured) ?? IGNORE)
         })
       : isBootstrap
-        ? tls.acceptFirst(conn, chunk.subarray(1)).then((secured) => {
-            const serve = (duplex: Duplex) => serveCalls(first, log, duplex, meters, 'bootstrap')
+        ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
+            const serve = (duplex: Duplex) => serveCalls(bootstrap, log, duplex, meters, 'bootstrap')
             secured.open(plainDuplex(secured, from, serve))
           })
         : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
@@ -197,7 +197,7 @@ export async function bindServerPort(deps: Omit<AcceptParts, keyof ProtocolHandl
 
   function handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
     const { caller, raft, snapshot, grpc } = handlers!
-    if (secured === undefined && tls?.refusesPlain) {
+    if (secured === undefined && tls?.rejectsPlaintext) {
       log.warn('Non-TLS connection attempted with VerifyIncoming set', { conn: `from=${from}` })
       conn.destroy()
       return undefined

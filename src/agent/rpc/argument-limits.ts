@@ -1,6 +1,6 @@
 /** Size limits of RPC arguments, checked before they are decoded. The HTTP API has its own (serve/http/framework/body-limits.ts). */
 import type { Limit } from '../../base/limits.ts'
-import { ANYBODY, METHOD_NEEDS } from '../../core/acl/needs.ts'
+import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../../core/acl/needs.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { CallHeader } from '../../wire/rpc/rpc.ts'
 
@@ -16,8 +16,8 @@ export const ARGUMENT_SIZE: Limit = {
 /** These parse a CSR before they can tell which permission the caller needs. */
 const SIGNING: readonly Method[] = ['ConnectCA.Sign', 'ConnectCA.SignIntermediate', 'AutoEncrypt.Sign']
 
-const UNAUTHENTICATED = Object.entries(METHOD_NEEDS).flatMap(([method, required]) =>
-  required === ANYBODY ? [method] : [],
+const UNAUTHENTICATED = Object.entries(METHOD_PERMISSIONS).flatMap(([method, required]) =>
+  required === NO_PERMISSIONS ? [method] : [],
 )
 const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
 

@@ -8,7 +8,7 @@ import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
-import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
+import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { serveCalls } from './calls.ts'
 
@@ -22,7 +22,7 @@ async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10)
       return METHOD_CODECS['AutoEncrypt.Sign'].reply.zero()
     },
   } as unknown as Caller
-  const reader = new AnswerReader()
+  const reader = new ResponseReader()
   return new Promise((done) => {
     const handler = serveCalls(
       caller,
@@ -57,7 +57,7 @@ test('oversized arguments of an unauthenticated method are rejected without deco
     },
   } as unknown as Caller
   const errors: string[] = []
-  const reader = new AnswerReader()
+  const reader = new ResponseReader()
   const duplex = {
     ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
     write: (response: Uint8Array) => void errors.push(reader.push(response)[0]!.header.Error),

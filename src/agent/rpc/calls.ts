@@ -9,12 +9,12 @@ import { messageOf } from '../../base/message-of.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
-import { isFirstMethod, isService, type MethodCodec, methodCodec } from '../../wire/rpc/methods.ts'
+import { isBootstrapMethod, isService, type MethodCodec, methodCodec } from '../../wire/rpc/methods.ts'
 import {
   type CallHeader,
   CallReader,
-  encodeAnswer,
-  encodeErrorAnswer,
+  encodeErrorResponse,
+  encodeResponse,
   type Received,
   unknownMethod,
 } from '../../wire/rpc/rpc.ts'
@@ -82,7 +82,7 @@ export function serveCalls(
   function serve({ header, body, exceededBytesMax }: Received<CallHeader>): void {
     const { Seq: seq, ServiceMethod: name } = header
     meters.requests.add(1)
-    const isServed = (method: string) => isFirstMethod(method) === (methods === 'bootstrap')
+    const isServed = (method: string) => isBootstrapMethod(method) === (methods === 'bootstrap')
     const codec = isServed(name) ? methodCodec(name) : undefined
     if (codec === undefined) {
       failStream(
@@ -133,12 +133,12 @@ export function serveCalls(
   }
 
   function respond(seq: number, method: Method, codec: MethodCodec<Method>, reply: unknown): void {
-    if (!closed) duplex.write(encodeAnswer(seq, method, (w) => codec.reply.write(w, reply as never)))
+    if (!closed) duplex.write(encodeResponse(seq, method, (w) => codec.reply.write(w, reply as never)))
   }
 
   function fail(seq: number, method: string, text: string): void {
     meters.failures.add(1)
-    if (!closed) duplex.write(encodeErrorAnswer(seq, method, text))
+    if (!closed) duplex.write(encodeErrorResponse(seq, method, text))
   }
 
   function textOf(error: unknown): string {

@@ -13,7 +13,7 @@ import {
   GRPC_METHODS,
   type GrpcMethod,
   type Headers,
-  isByGrpc,
+  isGrpcMethod,
   metaOf,
   optionHeaders,
 } from '../../wire/rpc/grpc-methods.ts'
@@ -26,11 +26,11 @@ const GRPC_BYTE = new Uint8Array([8])
 const REPLY_BYTES_MAX = 4 << 20
 
 /** @param pool handles all other methods */
-export function alsoByGrpc(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'wake'>): Pool {
+export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'wake'>): Pool {
   return {
     ...pool,
     call(address, method, args, options) {
-      if (!isByGrpc(method)) return pool.call(address, method, args, options)
+      if (!isGrpcMethod(method)) return pool.call(address, method, args, options)
       if (methodCodec(method) === undefined) return call(host, address, method, args, options) as never
       // Try net/rpc first, which every Proconsul release supports. Consul has the method only over gRPC.
       return pool.call(address, method, args, options).catch(async (rpcError: unknown) => {

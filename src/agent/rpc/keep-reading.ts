@@ -6,21 +6,26 @@ const BACKOFF_MS = 1_000
 const BACKOFF_MS_MAX = 60_000
 const WAIT_MS = 600_000
 
-export interface Reading {
+export interface BlockingWatch {
   /** Cuts the current backoff short. */
-  hurry(): void
+  retryNow(): void
   stop(): void
 }
 
-export interface ReadingParts<R> {
+export interface BlockingWatchDeps<R> {
   host: Pick<Host, 'now' | 'wake'>
   read(blocking: { MinQueryIndex: number; MaxQueryTime: Nanos; AllowStale: true }, signal: AbortSignal): Promise<R>
   /** The next query starts when this resolves. A rejection counts as a failure. */
-  tell(reply: R): void | Promise<void>
-  failed(error: unknown): void
+  onReply(reply: R): void | Promise<void>
+  onError(error: unknown): void
 }
 
-export function keepReading<R extends { Index: number }>({ host, read, tell, failed }: ReadingParts<R>): Reading {
+export function watchBlocking<R extends { Index: number }>({
+  host,
+  read,
+  onReply,
+  onError,
+}: BlockingWatchDeps<R>): BlockingWatch {
   const controller = new AbortController()
   const { signal } = controller
   let endBackoff: (() => void) | undefined
@@ -44,7 +49,7 @@ export function keepReading<R extends { Index: number }>({ host, read, tell, fai
         const blocking = { MinQueryIndex: index, MaxQueryTime: WAIT_MS * NANOS_PER_MS, AllowStale: true } as const
         const reply = await read(blocking, signal)
         if (signal.aborted) return
-        await tell(reply)
+        await onReply(reply)
         failures = 0
         // A lower index means that the state was restored: start over from 0.
         index = reply.Index < index ? 0 : Math.max(1, reply.Index)
@@ -52,7 +57,7 @@ export function keepReading<R extends { Index: number }>({ host, read, tell, fai
         if (signal.aborted) return
         failures += 1
         index = 0
-        failed(error)
+        onError(error)
         await backOff(Math.min(BACKOFF_MS * 2 ** (failures - 1), BACKOFF_MS_MAX))
       }
     }
@@ -60,7 +65,7 @@ export function keepReading<R extends { Index: number }>({ host, read, tell, fai
 
   void run()
   return {
-    hurry: () => endBackoff?.(),
+    retryNow: () => endBackoff?.(),
     stop() {
       controller.abort()
       endBackoff?.()

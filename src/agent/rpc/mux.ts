@@ -27,7 +27,7 @@ export interface Mux {
   destroy(error?: Error): void
 }
 
-export interface MuxParts {
+export interface MuxDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
   conn: Conn
   role: 'client' | 'server'
@@ -38,7 +38,7 @@ export interface MuxParts {
   reportLimit?: ReportLimit
 }
 
-export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: MuxParts): Mux {
+export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: MuxDeps): Mux {
   const session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
   const owners = new Map<number, DuplexHandler>()
   /** Drain callbacks, by stream ID. */

@@ -5,12 +5,12 @@
  */
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
-import { dialWords } from '../../host/net/dial-words.ts'
+import { dialErrorMessage } from '../../host/net/dial-words.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
-import type { Args, Gone, Method, Reply } from '../../model/rpc.ts'
+import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
-import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
+import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { type Mux, makeMux } from './mux.ts'
 import { tooLarge } from './too-large.ts'
@@ -43,7 +43,7 @@ export class UnknownMethod extends ConsulError {}
 
 export interface CallOptions {
   /** Aborts the call, which then rejects. */
-  signal?: Gone
+  signal?: CancelSignal
   timeoutMs?: Millis
 }
 
@@ -61,7 +61,7 @@ export interface Pool {
 interface Stream {
   /** One call at a time. */
   call(method: Method, args: unknown, settle: Settle): void
-  giveUp(reason: Error): void
+  abort(reason: Error): void
 }
 
 interface Settle {
@@ -118,7 +118,7 @@ export function makePool(
       to = parseHostPort(address)
       conn = await host.dial(to)
     } catch (error) {
-      const reason = dialWords(error, to, '<nil>->')
+      const reason = dialErrorMessage(error, to, '<nil>->')
       throw new ConnectionLost(`rpc error getting client: failed to get conn: ${reason}`, false, { cause: error })
     }
     if (stopped) {
@@ -150,7 +150,7 @@ export function makePool(
   }
 
   function openStream(session: Server, address: string): Stream {
-    const reader = new AnswerReader()
+    const reader = new ResponseReader()
     let current: { method: Method; settle: Settle } | undefined
     let duplex: Duplex | undefined
     const lost = (error: Error | undefined): void => {
@@ -209,7 +209,7 @@ export function makePool(
         current = { method, settle }
         duplex?.write(bytes)
       },
-      giveUp(reason) {
+      abort(reason) {
         const { settle } = current ?? {}
         if (settle === undefined) return
         current = undefined
@@ -235,11 +235,11 @@ export function makePool(
       if (signal?.aborted) throw new ConnectionLost('request canceled', false)
       const stream = session.idle.pop() ?? openStream(session, address)
       return new Promise<Reply<M>>((resolve, reject) => {
-        const abort = () => stream.giveUp(new ConnectionLost('request canceled', true))
+        const abort = () => stream.abort(new ConnectionLost('request canceled', true))
         const cancel =
           timeoutMs === undefined
             ? undefined
-            : host.wake(host.now() + timeoutMs, () => stream.giveUp(new ConnectionLost('i/o timeout', true)))
+            : host.wake(host.now() + timeoutMs, () => stream.abort(new ConnectionLost('i/o timeout', true)))
         const done = () => {
           cancel?.()
           signal?.removeEventListener('abort', abort)

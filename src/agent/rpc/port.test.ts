@@ -11,9 +11,9 @@ import { seededRandom } from '../../base/random.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { Caller, Gone, Method } from '../../model/rpc.ts'
+import type { Caller, CancelSignal, Method } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
-import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
+import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { bindServerPort, type ServerPort } from './accept.ts'
 import { ConnectionLost, makePool, type Pool } from './pool.ts'
 
@@ -27,7 +27,7 @@ interface Fixture {
   calls: {
     method: Method
     args: unknown
-    signal?: Gone
+    signal?: CancelSignal
     resolve(reply: unknown): void
     reject(e: Error): void
   }[]
@@ -223,7 +223,7 @@ suite('the protocol byte', { timeout: 120_000 }, () => {
       fixture,
       Buffer.concat([Buffer.from([0]), call(1, 'Status.Leader'), call(2, 'Status.Ping')]),
     )
-    const responses = new AnswerReader()
+    const responses = new ResponseReader()
     const seen: string[] = []
     socket.on('data', (chunk: Buffer) => {
       for (const { header } of responses.push(chunk)) seen.push(`${header.Seq} ${header.ServiceMethod} ${header.Error}`)

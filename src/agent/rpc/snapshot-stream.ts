@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
-import type { SnapshotAnswer, SnapshotCaller, SnapshotRequest } from '../../model/snapshot.ts'
+import type { SnapshotCaller, SnapshotRequest, SnapshotResponse } from '../../model/snapshot.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { ValueScanner } from '../../wire/msgpack/stream.ts'
 import type { Codec } from '../../wire/schema.ts'
@@ -187,12 +187,12 @@ export function serveSnapshot(
  * otherwise.
  * @param address `host:port`
  */
-export async function askSnapshot(
+export async function requestSnapshot(
   host: Pick<Host, 'now' | 'wake' | 'dial'>,
   address: string,
   { Op, ...request }: SnapshotRequest,
   archive: AsyncIterable<Uint8Array>,
-): Promise<SnapshotAnswer> {
+): Promise<SnapshotResponse> {
   const conn = await host.dial(parseHostPort(address))
   let closed = false
   let cancelUnread: Cancel | undefined

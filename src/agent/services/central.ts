@@ -3,50 +3,50 @@
  * each and a delay after errors. core/local applies the results.
  */
 import { messageOf } from '../../base/message-of.ts'
-import type { CentralDefaults, CentralQuestion } from '../../core/local/local.ts'
+import type { CentralConfigRequest, CentralDefaults } from '../../core/local/local.ts'
 import type { Host } from '../../host/host.ts'
-import { ConsulError, isGoingDown } from '../../model/errors.ts'
+import { ConsulError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { keepReading, type Reading } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
 
 export interface Central {
-  follow(id: string, question: CentralQuestion): void
+  follow(id: string, question: CentralConfigRequest): void
   unfollow(id: string): void
   /**
    * Fetches the configuration once.
    * @throws ConsulError naming the service if the RPC fails
    */
-  ask(id: string, question: CentralQuestion): Promise<CentralDefaults>
+  fetch(id: string, question: CentralConfigRequest): Promise<CentralDefaults>
   /** Starts the queries; none run before this. */
   start(): void
   /** Retries failed queries immediately. */
-  again(): void
+  retryNow(): void
   stop(): void
 }
 
 interface Watch {
-  question: CentralQuestion
+  request: CentralConfigRequest
   /** Undefined until `start`. */
-  reading: Reading | undefined
+  reading: BlockingWatch | undefined
 }
 
 export function followCentral(deps: {
   host: Pick<Host, 'now' | 'wake' | 'log'>
   caller: Pick<Caller, 'call'>
-  tell(id: string, defaults: CentralDefaults): void
+  onDefaults(id: string, defaults: CentralDefaults): void
 }): Central {
-  const { host, caller, tell } = deps
+  const { host, caller, onDefaults } = deps
   const watches = new Map<string, Watch>()
   let started = false
 
   function startWatch(id: string, watch: Watch): void {
-    watch.reading = keepReading({
+    watch.reading = watchBlocking({
       host,
       read: (blocking, signal) =>
-        caller.call('ConfigEntry.ResolveServiceConfig', { ...watch.question, ...blocking }, { signal }),
-      tell: (reply) => tell(id, reply),
-      failed(error) {
-        if (isGoingDown(error)) return
+        caller.call('ConfigEntry.ResolveServiceConfig', { ...watch.request, ...blocking }, { signal }),
+      onReply: (reply) => onDefaults(id, reply),
+      onError(error) {
+        if (isShuttingDown(error)) return
         host.log.error('error handling service update', {
           error: `error watching service config: ${messageOf(error)}`,
         })
@@ -55,11 +55,11 @@ export function followCentral(deps: {
   }
 
   return {
-    follow(id, question) {
+    follow(id, request) {
       const before = watches.get(id)
-      if (before !== undefined && JSON.stringify(before.question) === JSON.stringify(question)) return
+      if (before !== undefined && JSON.stringify(before.request) === JSON.stringify(request)) return
       before?.reading?.stop()
-      const watch: Watch = { question, reading: undefined }
+      const watch: Watch = { request, reading: undefined }
       watches.set(id, watch)
       if (started) startWatch(id, watch)
     },
@@ -67,7 +67,7 @@ export function followCentral(deps: {
       watches.get(id)?.reading?.stop()
       watches.delete(id)
     },
-    async ask(id, question) {
+    async fetch(id, question) {
       try {
         return await caller.call('ConfigEntry.ResolveServiceConfig', { ...question, AllowStale: true })
       } catch (error) {
@@ -81,8 +81,8 @@ export function followCentral(deps: {
       started = true
       for (const [id, watch] of watches) startWatch(id, watch)
     },
-    again() {
-      for (const { reading } of watches.values()) reading?.hurry()
+    retryNow() {
+      for (const { reading } of watches.values()) reading?.retryNow()
     },
     stop() {
       for (const { reading } of watches.values()) reading?.stop()

@@ -7,7 +7,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { LocalDefinitions } from '../../core/local/local.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { runFault, taggedAddressFault } from '../../model/registration-rules.ts'
+import { checkRunError, taggedAddressError } from '../../model/registration-rules.ts'
 import type { ServiceRegistration } from '../../serve/backend.ts'
 import { checkRegistration, ownRegistration, sidecarRegistration } from '../../serve/http/decode/definitions.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -56,7 +56,7 @@ type Check = Parameters<typeof checkRegistration>[0]
 
 function validateChecks(what: string, checks: readonly Check[]): void {
   for (const { run } of checks) {
-    const error = runFault(run)
+    const error = checkRunError(run)
     if (error !== undefined) throw new ConsulError('refused', `${what}: ${error}`)
   }
 }
@@ -64,11 +64,11 @@ function validateChecks(what: string, checks: readonly Check[]): void {
 function serviceError({ service, checks }: ServiceRegistration, scriptsEnabled: boolean): string | undefined {
   if (service.Service === '') return 'Service name missing'
   const script = !scriptsEnabled && checks.some(({ run }) => isScript(run))
-  return taggedAddressFault(service) ?? (script ? NO_SCRIPTS : undefined)
+  return taggedAddressError(service) ?? (script ? NO_SCRIPTS : undefined)
 }
 
 function standaloneCheckError({ run }: Check, scriptsEnabled: boolean): string | undefined {
-  const error = runFault(run)
+  const error = checkRunError(run)
   if (error !== undefined) return `Check is not valid: ${error}`
   return isScript(run) && !scriptsEnabled ? NO_SCRIPTS : undefined
 }

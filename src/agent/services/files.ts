@@ -69,7 +69,7 @@ export function localFiles(
         const bytes = await disk.readFile(file)
         if (bytes === undefined) continue
         const stored: unknown = JSON.parse(Buffer.from(bytes).toString())
-        const canonical = ownName(folder, stored) ?? file
+        const canonical = canonicalName(folder, stored) ?? file
         // Move it to its canonical name, or a deregistered entry would come back at the next start.
         if (canonical !== file) rename(file, canonical, bytes)
         values.set(canonical, stored)
@@ -112,7 +112,7 @@ export function oldestFirst(names: readonly string[]): string[] {
 }
 
 /** @returns the canonical file name, or undefined if the value has no ID */
-export function ownName(folder: PersistFolder, stored: unknown): string | undefined {
+export function canonicalName(folder: PersistFolder, stored: unknown): string | undefined {
   const id = typeof stored === 'object' && stored !== null ? ID_OF[folder](stored as Stored) : undefined
   return typeof id === 'string' && id !== '' ? fileName(folder, id) : undefined
 }

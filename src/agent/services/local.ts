@@ -2,10 +2,10 @@
  * Drives the local state core (this node's services and checks): feeds it registrations from the API, sends its RPCs to
  * the servers, and persists its files in the data directory.
  */
-import type { Ends } from '../../base/ends.ts'
+import type { Disposables } from '../../base/ends.ts'
 import { messageOf } from '../../base/message-of.ts'
 import {
-  centralQuestion,
+  centralConfigRequest,
   isCentral,
   type LocalCall,
   type LocalEffect,
@@ -18,7 +18,7 @@ import type { Disk, Host } from '../../host/host.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
-import { accessorOf, type FindRights } from '../acl/rights.ts'
+import { accessorOf, type ResolveToken } from '../acl/rights.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -60,7 +60,7 @@ export interface RunningLocal {
   flush(): Promise<void>
 }
 
-export interface LocalParts {
+export interface LocalDeps {
   config: RuntimeConfig
   /** Consul version reported to the catalog. */
   version: string
@@ -72,10 +72,10 @@ export interface LocalParts {
   /** The agent's own tokens. */
   tokens: AgentTokens
   /** Resolves ACL tokens. */
-  rights: FindRights
+  resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
-  ends: Ends
+  disposables: Disposables
 }
 
 type Request = LocalInput extends infer Input
@@ -84,8 +84,8 @@ type Request = LocalInput extends infer Input
     : never
   : never
 
-export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
-  const { config, nodeId, host, disk, dispatch, tokens, stopping, ends } = deps
+export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
+  const { config, nodeId, host, disk, dispatch, tokens, stopping, disposables } = deps
   const core = makeLocal({
     nodeId,
     nodeName: config.nodeName,
@@ -112,7 +112,7 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
   const central = followCentral({
     host,
     caller: dispatch,
-    tell: (id, defaults) => driven.tell({ kind: 'central-defaults', id, defaults }),
+    onDefaults: (id, defaults) => driven.send({ kind: 'central-defaults', id, defaults }),
   })
   const aliasQueries = new Map<number, AbortController>()
   let nextTicket = 1
@@ -148,12 +148,12 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
         const { attempt } = effect
         const signal = track(attempts, attempt)
         host.probe(effect.probe, signal).then((result) => {
-          if (attempts.delete(attempt)) driven.tell({ kind: 'probed', attempt, result })
+          if (attempts.delete(attempt)) driven.send({ kind: 'probed', attempt, result })
         })
         return
       }
       case 'follow-defaults':
-        central.follow(effect.id, effect.question)
+        central.follow(effect.id, effect.request)
         return
       case 'unfollow-defaults':
         central.unfollow(effect.id)
@@ -162,29 +162,29 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
         abandon(attempts, effect.attempt)
         return
       case 'ask-alias': {
-        const { question } = effect
-        nodeHealth(dispatch, effect, track(aliasQueries, question)).then(
-          (health) => aliasQueries.delete(question) && driven.tell({ kind: 'alias-answer', question, health }),
+        const { request } = effect
+        nodeHealth(dispatch, effect, track(aliasQueries, request)).then(
+          (health) => aliasQueries.delete(request) && driven.send({ kind: 'alias-answer', request, health }),
           (error: unknown) => {
-            if (!aliasQueries.delete(question)) return
-            driven.tell({ kind: 'alias-failed', question, message: messageOf(error) })
+            if (!aliasQueries.delete(request)) return
+            driven.send({ kind: 'alias-failed', request, message: messageOf(error) })
           },
         )
         return
       }
       case 'abandon-alias':
-        abandon(aliasQueries, effect.question)
+        abandon(aliasQueries, effect.request)
         return
       case 'done': {
         const { ticket } = effect
         files.written(ticket).then(
           () => {
-            driven.tell({ kind: 'written', ticket, ok: true })
+            driven.send({ kind: 'written', ticket, ok: true })
             settle(ticket)?.done()
           },
           async (error: unknown) => {
             // Fail the request only after the registration is rolled back, including on disk.
-            driven.tellNow({ kind: 'written', ticket, ok: false })
+            driven.sendNow({ kind: 'written', ticket, ok: false })
             await files.written()
             settle(ticket)?.refused(new ConsulError('refused', messageOf(error), { cause: error }))
           },
@@ -202,12 +202,12 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
 
   function call({ id, method, args }: LocalCall): void {
     dispatch.call(method, args).then(
-      (reply) => driven.tell({ kind: 'reply', id, reply }),
+      (reply) => driven.send({ kind: 'reply', id, reply }),
       async (error: unknown) => {
         const code = error instanceof ConsulError ? error.code : 'refused'
         if (isAclError(code)) host.metrics.counter(`acl.blocked.${operationName(method, args)}`).add(1)
-        const accessor = code === 'permission-denied' ? await accessorOf(deps.rights, args.Token ?? '') : ''
-        driven.tell({ kind: 'failed', id, code, message: messageOf(error), accessor })
+        const accessor = code === 'permission-denied' ? await accessorOf(deps.resolveToken, args.Token ?? '') : ''
+        driven.send({ kind: 'failed', id, code, message: messageOf(error), accessor })
       },
     )
   }
@@ -222,15 +222,15 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
     return new Promise((done, refused) => {
       const ticket = nextTicket++
       pending.set(ticket, { done, refused })
-      driven.tell({ ...request, ticket } as LocalInput)
+      driven.send({ ...request, ticket } as LocalInput)
     })
   }
 
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
     const { service, token } = registration
     if (!config.centralConfig || !isCentral(service)) return registration
-    const question = centralQuestion(service, token, config.datacenter)
-    return { ...registration, defaults: await central.ask(service.ID || service.Service, question) }
+    const question = centralConfigRequest(service, token, config.datacenter)
+    return { ...registration, defaults: await central.fetch(service.ID || service.Service, question) }
   }
 
   const load = async (newConfig: ReloadableConfig) => {
@@ -241,8 +241,8 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
   stopping.addEventListener('abort', () => {
     for (const finish of [...watchers]) finish()
   })
-  ends.defer(() => {
-    driven.tellNow({ kind: 'stop' })
+  disposables.defer(() => {
+    driven.sendNow({ kind: 'stop' })
     driven.stop()
     central.stop()
     for (const id of [...attempts.keys()]) abandon(attempts, id)
@@ -250,13 +250,13 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
   })
   tokens.onChange((kind) => {
     if (kind === 'agent' || kind === 'default' || kind === 'config_file_service_registration') {
-      driven.tell({ kind: 'tokens-changed' })
+      driven.send({ kind: 'tokens-changed' })
     }
   })
   const restored = await files.read()
   const loaded = load(config)
-  driven.tell({ kind: 'restore', date: host.date(), files: restored })
-  driven.tell({ kind: 'cluster-size', nodes: deps.members() })
+  driven.send({ kind: 'restore', date: host.date(), files: restored })
+  driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
 
   return {
@@ -301,17 +301,17 @@ export async function runLocal(deps: LocalParts): Promise<RunningLocal> {
       }
     },
     start() {
-      driven.tellNow({ kind: 'start' })
+      driven.sendNow({ kind: 'start' })
       central.start()
     },
     meta: core.meta,
     counts: () => ({ services: core.services().length, checks: core.checks().length, ttls: core.ttls() }),
-    clusterChanged: (nodes) => driven.tell({ kind: 'cluster-size', nodes }),
+    clusterChanged: (nodes) => driven.send({ kind: 'cluster-size', nodes }),
     leaderChanged() {
-      driven.tell({ kind: 'leader-changed' })
-      central.again()
+      driven.send({ kind: 'leader-changed' })
+      central.retryNow()
     },
-    leaving: () => driven.tellNow({ kind: 'stop' }),
+    leaving: () => driven.sendNow({ kind: 'stop' }),
     flush: () => files.written(),
   }
 }

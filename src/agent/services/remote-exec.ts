@@ -16,7 +16,7 @@ const FLUSH_DELAY_MS = 500
 const BUFFERED_BYTES_MAX = 16 << 20
 const WAIT_MS_MIN = 100
 
-export interface RemoteExecParts {
+export interface RemoteExecDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName'>
   host: Pick<Host, 'now' | 'wake' | 'run' | 'log'>
   caller: Pick<Caller, 'call'>
@@ -37,7 +37,7 @@ interface Job {
   waitMs: number
 }
 
-export function makeRemoteExec({ config, host, caller, token }: RemoteExecParts): RemoteExec {
+export function makeRemoteExec({ config, host, caller, token }: RemoteExecDeps): RemoteExec {
   const { log } = host
   const abort = new AbortController()
 

@@ -8,7 +8,7 @@ import { mayReadInstance } from '../../core/methods/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { ServiceHealthUpdate } from '../../model/subscribe.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import type { Follower } from './follower.ts'
+import type { Subscriber } from './follower.ts'
 import { eventFrame, Snapshot } from './snapshot.ts'
 
 /** A point-in-time view of the instances. It is iterated incrementally and must be released afterwards. */
@@ -21,11 +21,11 @@ export interface View {
 /** Maximum number of instances per event, which is encoded without yielding. */
 const EVENT_INSTANCES_MAX = 32
 
-export class Audience {
+export class SubscriberGroup {
   readonly #authorizer: Authorizer
   readonly #since: Index
   /** Subscribers that have received the snapshot and now receive changes. */
-  readonly #subscribers = new Set<Follower>()
+  readonly #subscribers = new Set<Subscriber>()
   /** Unpublished changes, coalesced to one update per instance across commits. */
   #changes: { index: Index; updates: Map<string, ServiceHealthUpdate> } | undefined
   /** Number of change batches published. */
@@ -50,7 +50,7 @@ export class Audience {
   }
 
   /** Queues changes. @returns whether the caller must schedule `publish` */
-  note(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>): boolean {
+  enqueue(index: Index, updates: ReadonlyMap<string, ServiceHealthUpdate>): boolean {
     if (index <= this.#since) return false
     const existing = this.#changes
     if (existing === undefined) this.#changes = { index, updates: new Map(updates) }
@@ -62,7 +62,7 @@ export class Audience {
   }
 
   /** Publishes the queued changes, one subscriber per step. */
-  *tell(): Generator<unknown> {
+  *publish(): Generator<unknown> {
     const epoch = this.#epoch
     while (this.#changes !== undefined) {
       const { index, updates } = this.#changes
@@ -74,7 +74,7 @@ export class Audience {
       this.#published += 1
     }
     yield* this.#admit()
-    if (this.#snapshot?.stale) this.forget()
+    if (this.#snapshot?.stale) this.dropSnapshot()
   }
 
   /**
@@ -100,7 +100,7 @@ export class Audience {
     const frame = changesFrame(index, updates)
     this.#snapshot?.change(index, frame)
     for (const subscriber of [...this.#subscribers]) {
-      subscriber.change(frame)
+      subscriber.sendChange(frame)
       yield frame.length
       if (epoch !== this.#epoch) return
     }
@@ -110,7 +110,7 @@ export class Audience {
    * @param since the index of the subscriber's last ACL change; its snapshot has at least this index
    * @returns the task that sends the snapshot, which is encoded first unless a cached one exists
    */
-  join(subscriber: Follower, openView: () => View, since: Index): Generator<void> {
+  join(subscriber: Subscriber, openView: () => View, since: Index): Generator<void> {
     this.#size += 1
     const existing = this.#snapshot
     const view = existing === undefined ? openView() : undefined
@@ -119,21 +119,21 @@ export class Audience {
     this.#snapshot = snapshot
     snapshot.raise(since)
     // The snapshot must include all changes that were committed before the subscriber joined.
-    snapshot.showTo(subscriber, this.#published + Number(this.#publishing) + Number(this.#changes !== undefined))
+    snapshot.addReader(subscriber, this.#published + Number(this.#publishing) + Number(this.#changes !== undefined))
     return view === undefined ? this.#admit() : this.#make(snapshot, view)
   }
 
-  leave(subscriber: Follower): void {
+  leave(subscriber: Subscriber): void {
     this.#size -= 1
     this.#subscribers.delete(subscriber)
     this.#snapshot?.leave(subscriber)
-    if (this.empty) this.forget()
+    if (this.empty) this.dropSnapshot()
   }
 
   /** Drops the cached snapshot, unless a subscriber is still receiving it. */
-  forget(): void {
+  dropSnapshot(): void {
     if (this.#size > this.#subscribers.size) return
-    if (this.#snapshot !== undefined) this.#snapshot.over = true
+    if (this.#snapshot !== undefined) this.#snapshot.abandoned = true
     this.#snapshot = undefined
   }
 

@@ -5,7 +5,7 @@
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
 import type { Http2Call } from '../../host/http2/http2.ts'
 import { GRPC, GrpcError, messageHeader } from '../../wire/grpc/frames.ts'
-import type { Begin } from './slices.ts'
+import type { Schedule } from './slices.ts'
 
 /** Maximum size of the queued changes. For most services this holds hours of them. */
 const QUEUE_BYTES_MAX = 4 << 20
@@ -21,16 +21,16 @@ export function endCall(call: Pick<Http2Call, 'end'>, { status, message }: GrpcE
 }
 
 /** Receives the transport events of a call. */
-export interface Answering {
+export interface CallListener {
   /** The stream can accept more data. */
   drained(): void
   /** The stream has closed. */
   gone(): void
 }
 
-export class Follower implements Answering {
+export class Subscriber implements CallListener {
   readonly #call: Pick<Http2Call, 'write' | 'end'>
-  readonly #begin: Begin
+  readonly #begin: Schedule
   readonly #reportLimit: ReportLimit
   /** Queued frames, each with the size that counts against the limit. */
   #queue: { frame: Uint8Array; bytes: number }[] = []
@@ -38,7 +38,7 @@ export class Follower implements Answering {
   #writable = true
   #closed = false
 
-  constructor(call: Pick<Http2Call, 'write' | 'end'>, begin: Begin, reportLimit = IGNORE_LIMITS) {
+  constructor(call: Pick<Http2Call, 'write' | 'end'>, begin: Schedule, reportLimit = IGNORE_LIMITS) {
     this.#reportLimit = reportLimit
     this.#call = call
     this.#begin = begin
@@ -47,11 +47,11 @@ export class Follower implements Answering {
   /**
    * Sends a snapshot frame. It does not count against the limit, because it is sent once and shared among subscribers.
    */
-  show(frame: Uint8Array): void {
+  sendSnapshot(frame: Uint8Array): void {
     this.#send(frame, 0)
   }
 
-  change(frame: Uint8Array): void {
+  sendChange(frame: Uint8Array): void {
     this.#send(frame, frame.length)
     if (this.#bytes <= QUEUE_BYTES_MAX) return
     this.#reportLimit(BACKLOG, { max: QUEUE_BYTES_MAX })

@@ -5,18 +5,18 @@ import { aService } from '../../../test/support/cluster.ts'
 import { makeLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import type { AnswerHandler } from '../../host/http2/client.ts'
+import type { ResponseHandler } from '../../host/http2/client.ts'
 import { DEREGISTER, REGISTER, SERVICE_HEALTH, type SubscribeEvent } from '../../model/subscribe.ts'
 import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
-import { Following } from './following.ts'
+import { Materializer } from './following.ts'
 
 /** A subscription received by a fake server, with functions to respond. */
 interface Subscription {
   server: string
   index: number
-  say(...events: SubscribeEvent[]): void
+  send(...events: SubscribeEvent[]): void
   end(status?: number, message?: string): void
   cancelled: boolean
 }
@@ -43,13 +43,13 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
   }
   const peerOf = (server: string) => ({
     closed: false,
-    greeted: greets,
+    handshakeDone: greets,
     destroy() {},
-    call(_path: string, _headers: object, body: Uint8Array, { data, close }: AnswerHandler) {
+    call(_path: string, _headers: object, body: Uint8Array, { data, close }: ResponseHandler) {
       const each: Subscription = {
         server,
         index: decode(subscribeRequest, makeUnframe(1 << 20)(body)[0]!).Index,
-        say: (...events) => {
+        send: (...events) => {
           for (const event of events) data(frame(encode(subscribeEvent, event)))
         },
         end: (status, message = '') =>
@@ -71,7 +71,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
     servers: () =>
       order.filter((name) => !unsupported.includes(name)).map((name) => ({ name, address: name }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
-    refuses: ({ name }: ServerInfo) => void unsupported.push(name),
+    unsupported: ({ name }: ServerInfo) => void unsupported.push(name),
   }
   const log = makeLog(
     'test',
@@ -83,7 +83,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
   const begin = (work: Iterator<unknown>) => {
     while (work.next().done !== true);
   }
-  const materializer = new Following({ host, begin, upstream, subject: { ...subject, NamedSubject }, log })
+  const materializer = new Materializer({ host, begin, upstream, subject: { ...subject, NamedSubject }, log })
   return {
     following: materializer,
     refused: unsupported,
@@ -93,7 +93,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
       return subscriptions.at(-1)!
     },
     /** Fires all pending timers. */
-    async pass(): Promise<void> {
+    async fireTimers(): Promise<void> {
       await settled()
       for (const run of [...timers]) run()
       await settled()
@@ -132,13 +132,13 @@ const NEW_SNAPSHOT: SubscribeEvent = { Index: 0, NewSnapshotToFollow: true }
 suite('Materializer', () => {
   test('serves the snapshot, then each change', async () => {
     const { asked: subscription, shows } = setup()
-    const { say, index } = await subscription()
+    const { send, index } = await subscription()
     assert.equal(index, 0)
     const first = shows()
-    say(...snapshotOf(5, 'y', 'x'))
+    send(...snapshotOf(5, 'y', 'x'))
     assert.equal(await first, '5 x y')
     const next = shows(5)
-    say(event(6, 'x', DEREGISTER))
+    send(event(6, 'x', DEREGISTER))
     assert.equal(await next, '6 y')
     assert.equal(await shows(), '6 y')
   })
@@ -146,48 +146,48 @@ suite('Materializer', () => {
   test('fails over with its index, and serves the old view until the new snapshot is complete', async () => {
     const { asked: subscription, shows } = setup()
     const first = await subscription()
-    first.say(...snapshotOf(5, 'x', 'y'))
+    first.send(...snapshotOf(5, 'x', 'y'))
     first.end()
     const second = await subscription()
     assert.deepEqual([second.server, second.index], ['b', 5])
-    second.say(NEW_SNAPSHOT, event(7, 'y'))
+    second.send(NEW_SNAPSHOT, event(7, 'y'))
     assert.equal(await shows(), '5 x y')
-    second.say({ Index: 7, EndOfSnapshot: true })
+    second.send({ Index: 7, EndOfSnapshot: true })
     assert.equal(await shows(), '7 y')
   })
 
   test('rejects an older snapshot unless all servers send one', async () => {
-    const { asked: subscription, shows, pass } = setup()
+    const { asked: subscription, shows, fireTimers } = setup()
     const first = await subscription()
-    first.say(...snapshotOf(5, 'x'))
+    first.send(...snapshotOf(5, 'x'))
     first.end(2, 'this server stops')
     const second = await subscription()
-    second.say(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
+    second.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
     assert.equal(second.cancelled, true)
     assert.equal(await shows(), '5 x')
-    await pass()
+    await fireTimers()
     const third = await subscription()
     assert.equal(third.server, 'c')
-    third.say(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
-    await pass()
+    third.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
+    await fireTimers()
     const fourth = await subscription()
-    fourth.say(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
-    await pass()
+    fourth.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
+    await fireTimers()
     const waiting = shows(5)
-    ;(await subscription()).say(NEW_SNAPSHOT, ...snapshotOf(3, 'old'))
+    ;(await subscription()).send(NEW_SNAPSHOT, ...snapshotOf(3, 'old'))
     assert.equal(await waiting, '3 old')
   })
 
   test('discards its view on a reset, and wakes waiting callers whatever the index', async () => {
     const { asked: subscription, shows } = setup()
     const first = await subscription()
-    first.say(...snapshotOf(50, 'x'))
+    first.send(...snapshotOf(50, 'x'))
     const waiting = shows(50)
     first.end(10)
     const second = await subscription()
     assert.equal(second.index, 0)
     const late = shows(50)
-    second.say(...snapshotOf(5, 'z'))
+    second.send(...snapshotOf(5, 'z'))
     assert.deepEqual(await Promise.all([waiting, late]), ['5 z', '5 z'])
   })
 
@@ -208,8 +208,8 @@ suite('Materializer', () => {
   })
 
   test('gives up after repeated failures, such as servers that send nothing', async () => {
-    const { following: materializer, pass, shows } = setup()
-    for (let i = 0; i < 20 && materializer.overSince === null; i++) await pass()
+    const { following: materializer, fireTimers, shows } = setup()
+    for (let i = 0; i < 20 && materializer.stoppedAt === null; i++) await fireTimers()
     assert.equal(await shows(), 'nothing')
   })
 })

@@ -9,17 +9,17 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { Http2Answer } from '../../host/http2/client.ts'
+import type { Http2ClientCall } from '../../host/http2/client.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { OUTDATED_INDEX_WAIT_MS } from '../../model/query.ts'
-import type { Gone } from '../../model/rpc.ts'
+import type { CancelSignal } from '../../model/rpc.ts'
 import type { SubscribeRequest } from '../../model/subscribe.ts'
 import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import type { Peers } from './peers.ts'
-import type { Begin } from './slices.ts'
+import type { Schedule } from './slices.ts'
 import { View } from './view.ts'
 
 /** Maximum event size. A Consul server puts all instances of a node into one event. */
@@ -41,19 +41,19 @@ export interface Upstream {
   /** Moves the server to the end of the list. */
   failed(server: ServerInfo): void
   /** Records that the server does not support streaming. */
-  refuses(server: ServerInfo): void
+  unsupported(server: ServerInfo): void
 }
 
-export interface FollowingParts {
+export interface MaterializerDeps {
   host: Pick<Host, 'now' | 'wake' | 'random'>
-  begin: Begin
+  begin: Schedule
   upstream: Upstream
   subject: Omit<SubscribeRequest, 'Index'>
   log: Log
 }
 
 /** The current instances. The list is immutable. */
-export interface Shown {
+export interface ViewResult {
   index: Index
   instances: readonly CheckServiceNode[]
 }
@@ -69,8 +69,8 @@ interface Waiter {
   settle(replaced: boolean): void
 }
 
-export class Following {
-  readonly #deps: FollowingParts
+export class Materializer {
+  readonly #deps: MaterializerDeps
   #view: View | undefined
   /** The view was replaced, so the indexes of waiting callers cannot be compared with the next one. */
   #replaced = false
@@ -81,13 +81,13 @@ export class Following {
   #behind = 0
   readonly #waiters = new Set<Waiter>()
   #notifying = false
-  #stream: Http2Answer | undefined
+  #stream: Http2ClientCall | undefined
   /** When streaming was abandoned in favor of RPC; null while it is active. */
-  overSince: Instant | null = null
+  stoppedAt: Instant | null = null
   /** Time of the last read. */
-  askedAt: Instant = 0
+  lastReadAt: Instant = 0
 
-  constructor(deps: FollowingParts) {
+  constructor(deps: MaterializerDeps) {
     this.#deps = deps
     void this.#run()
   }
@@ -100,31 +100,31 @@ export class Following {
    * Returns the view once its index exceeds `above`, or at the deadline.
    * @returns undefined if the caller must fall back to RPC: no server streams, or no snapshot arrived in time
    */
-  async next(above: Index, until: Instant, signal: Gone | undefined): Promise<Shown | undefined> {
+  async next(above: Index, until: Instant, signal: CancelSignal | undefined): Promise<ViewResult | undefined> {
     const { host } = this.#deps
-    this.askedAt = host.now()
+    this.lastReadAt = host.now()
     let replaced = false
     if (this.#view === undefined) replaced = await this.#wait(0, Math.max(until, host.now() + FIRST_VIEW_MS), signal)
     if (!replaced && this.#view !== undefined && this.#view.index <= above) {
       const outdated = this.#view.index < above && above <= this.#replacedIndex
       await this.#wait(above, outdated ? Math.min(until, host.now() + OUTDATED_INDEX_WAIT_MS) : until, signal)
     }
-    this.askedAt = host.now()
+    this.lastReadAt = host.now()
     if (this.#view === undefined) return undefined
     return { index: this.#view.index, instances: this.#view.instances }
   }
 
   stop(): void {
-    this.overSince ??= this.#deps.host.now()
+    this.stoppedAt ??= this.#deps.host.now()
     this.#view = undefined
     this.#stream?.cancel()
     for (const waiter of [...this.#waiters]) waiter.settle(false)
   }
 
   /** @returns whether the view was replaced during the wait */
-  #wait(index: Index, until: Instant, signal: Gone | undefined): Promise<boolean> {
+  #wait(index: Index, until: Instant, signal: CancelSignal | undefined): Promise<boolean> {
     return new Promise((resolve) => {
-      if (this.overSince !== null || signal?.aborted) return resolve(false)
+      if (this.stoppedAt !== null || signal?.aborted) return resolve(false)
       const giveUp = () => waiter.settle(false)
       const waiter: Waiter = {
         index,
@@ -143,13 +143,13 @@ export class Following {
 
   async #run(): Promise<void> {
     const { host, upstream, log, subject } = this.#deps
-    while (this.overSince === null) {
+    while (this.stoppedAt === null) {
       const [server] = upstream.servers()
       if (server === undefined || this.#failures > FAILURES_MAX) break
       const end = await this.#subscribe(server)
-      if (this.overSince !== null || end === 'denied') break
+      if (this.stoppedAt !== null || end === 'denied') break
       log.debug('event stream ended', { service: subject.NamedSubject?.Key, server: server.name, end })
-      if (end === 'unserved') upstream.refuses(server)
+      if (end === 'unserved') upstream.unsupported(server)
       else {
         if (end !== 'reset') upstream.failed(server)
         this.#failures += 1
@@ -166,7 +166,7 @@ export class Following {
     const peer = await upstream.peers.at(server.address).catch((error: unknown) => {
       log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
     })
-    if (peer === undefined || this.overSince !== null) return 'lost'
+    if (peer === undefined || this.stoppedAt !== null) return 'lost'
     return new Promise((resolve) => {
       let cancelFirst: Cancel | undefined
       let ended = false
@@ -194,13 +194,13 @@ export class Following {
             }
           },
           close: (trailers) =>
-            end(trailers === undefined ? (peer.greeted ? 'lost' : 'unserved') : this.#endOf(trailers)),
+            end(trailers === undefined ? (peer.handshakeDone ? 'lost' : 'unserved') : this.#endOf(trailers)),
         })
         this.#stream = stream
         cancelFirst = host.wake(host.now() + FIRST_EVENT_MS, () => end('lost'))
       } catch {
         // The connection has just been closed.
-        end(peer.greeted ? 'lost' : 'unserved')
+        end(peer.handshakeDone ? 'lost' : 'unserved')
       }
     })
   }
@@ -216,7 +216,7 @@ export class Following {
         return
       }
       const view = incoming ?? this.#view!
-      if (!view.take(event)) return
+      if (!view.apply(event)) return
       if (incoming !== undefined) {
         const { index = 0 } = this.#view ?? {}
         // The index may really be lower after a restore or a deregistration. Accept that once all servers have been

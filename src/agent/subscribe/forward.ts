@@ -3,12 +3,12 @@
  * subscriptions to a server share one connection.
  */
 import type { Host } from '../../host/host.ts'
-import type { Http2Answer, Http2Peer } from '../../host/http2/client.ts'
+import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
 import type { Http2Call } from '../../host/http2/http2.ts'
 import { ERRORS } from '../../model/errors.ts'
 import { frame, GRPC, GRPC_HEADERS, GrpcError } from '../../wire/grpc/frames.ts'
 import type { Router } from '../dispatch/router.ts'
-import { type Answering, endCall } from './follower.ts'
+import { type CallListener, endCall } from './follower.ts'
 import { makePeers } from './peers.ts'
 
 const LOST = new GrpcError(GRPC.unavailable, 'the connection to the other datacenter was lost')
@@ -18,17 +18,17 @@ export interface Forwarding {
    * @param message the encoded request
    * @returns undefined if the call has already ended
    */
-  forward(call: Http2Call, datacenter: string, message: Uint8Array): Promise<Answering | undefined>
+  forward(call: Http2Call, datacenter: string, message: Uint8Array): Promise<CallListener | undefined>
   stop(): void
 }
 
 export function makeForwarding(host: Pick<Host, 'dial'>, router: Pick<Router, 'of' | 'failed'>): Forwarding {
   const peers = makePeers(host)
 
-  function relay(call: Http2Call, peer: Http2Peer, message: Uint8Array): Answering {
+  function relay(call: Http2Call, peer: Http2Peer, message: Uint8Array): CallListener {
     let closed = false
     const headers = { ...GRPC_HEADERS, te: 'trailers' }
-    const upstream: Http2Answer = peer.call(call.path, headers, frame(message), {
+    const upstream: Http2ClientCall = peer.call(call.path, headers, frame(message), {
       data(chunk) {
         if (!call.write(chunk)) upstream.pause()
       },

@@ -8,13 +8,13 @@ import fc from 'fast-check'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
-import { healthNow } from '../../core/store/catalog/health-updates.ts'
+import { healthSnapshot } from '../../core/store/catalog/health-updates.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { SERVICE_HEALTH } from '../../model/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { Follower } from './follower.ts'
+import { Subscriber } from './follower.ts'
 import { makePublisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 import { View } from './view.ts'
@@ -36,34 +36,50 @@ function setup(random: Random) {
 
   function makeClient(service: string) {
     const unframe = makeUnframe(1 << 20)
-    const peer = { room: true, watched: { index: 0, names: [] as string[] }, view: new View(), leave: () => {}, self }
+    const peer = {
+      writable: true,
+      watched: { index: 0, names: [] as string[] },
+      view: new View(),
+      leave: () => {},
+      self,
+    }
     function write(bytes: Uint8Array): boolean {
       for (const message of unframe(bytes)) {
         const event = decode(subscribeEvent, message)
         if (event.NewSnapshotToFollow) peer.view = new View()
-        else peer.view.take(event)
+        else peer.view.apply(event)
         const { index, instances } = peer.view
         if (index > peer.watched.index) peer.watched = { index, names: names(instances) }
       }
-      return peer.room
+      return peer.writable
     }
     function self() {
-      return new Follower({ write, end: () => {} }, begin)
+      return new Subscriber({ write, end: () => {} }, begin)
     }
     let subscriber = self()
-    peer.leave = publisher.follow({ topic: SERVICE_HEALTH, service }, { can: allowAll, since: 0 }, subscriber, false)
+    peer.leave = publisher.subscribe(
+      { topic: SERVICE_HEALTH, service },
+      { authorizer: allowAll, since: 0 },
+      subscriber,
+      false,
+    )
     return {
       service,
       peer,
       /** Simulates a reconnect. */
-      comeBack() {
+      reconnect() {
         peer.leave()
         subscriber.gone()
         subscriber = self()
-        peer.leave = publisher.follow({ topic: SERVICE_HEALTH, service }, { can: allowAll, since: 0 }, subscriber, true)
+        peer.leave = publisher.subscribe(
+          { topic: SERVICE_HEALTH, service },
+          { authorizer: allowAll, since: 0 },
+          subscriber,
+          true,
+        )
       },
-      setRoom(writable: boolean) {
-        peer.room = writable
+      setWritable(writable: boolean) {
+        peer.writable = writable
         if (writable) subscriber.drained()
       },
       stop() {
@@ -108,10 +124,10 @@ suite('subscribers under random changes', () => {
               if (subscribers.length > 1) subscribers.splice(random.int(subscribers.length), 1)[0]!.stop()
               break
             case 2:
-              pick(subscribers).comeBack()
+              pick(subscribers).reconnect()
               break
             case 3:
-              pick(subscribers).setRoom(random.int(2) === 0)
+              pick(subscribers).setWritable(random.int(2) === 0)
               break
             case 4:
               // Changes all instances of the node.
@@ -128,11 +144,11 @@ suite('subscribers under random changes', () => {
           }
           work(random.int(6))
         }
-        for (const each of subscribers) each.setRoom(true)
+        for (const each of subscribers) each.setWritable(true)
         work(Number.POSITIVE_INFINITY)
         for (const { service, peer } of subscribers) {
           const expected = cluster.store.read((txn) =>
-            names(healthNow(txn, { topic: SERVICE_HEALTH, service }).instances),
+            names(healthSnapshot(txn, { topic: SERVICE_HEALTH, service }).instances),
           )
           assert.deepEqual(names(peer.view.instances), expected)
           assert.deepEqual(peer.watched.names, expected)

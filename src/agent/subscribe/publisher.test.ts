@@ -7,7 +7,7 @@ import { SERVICE_HEALTH, type SubscribeEvent } from '../../model/subscribe.ts'
 import { GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { Follower } from './follower.ts'
+import { Subscriber } from './follower.ts'
 import { makePublisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 
@@ -38,19 +38,19 @@ function makePeer(writable = true) {
   const unframe = makeUnframe(1 << 20)
   const peer = {
     frames,
-    room: writable,
+    writable,
     ended: undefined as string | undefined,
     events: () => frames.splice(0).flatMap((frame) => unframe(frame).map((bytes) => decode(subscribeEvent, bytes))),
-    self: undefined as unknown as Follower,
+    self: undefined as unknown as Subscriber,
   }
   const write = (bytes: Uint8Array) => {
     frames.push(bytes)
-    return peer.room
+    return peer.writable
   }
   const end = (trailers: Record<string, string>) => {
     peer.ended = trailers['grpc-status']
   }
-  peer.self = new Follower({ write, end }, begin)
+  peer.self = new Subscriber({ write, end }, begin)
   return peer
 }
 
@@ -69,7 +69,7 @@ suite('service health subscribers', () => {
     register('a')
     register('b')
     const peer = makePeer()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'WEB' }, { can: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'WEB' }, { authorizer: allowAll, since: 0 }, peer.self, false)
     settle()
     assert.deepEqual(summarize(peer.events()), ['2 +a', '2 +b', '2 end'])
     cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ ID: 'second', Service: 'web' }) }))
@@ -86,7 +86,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     const peers = Array.from({ length: 100 }, () => makePeer())
     for (const { self } of peers)
-      publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, false)
     register('a')
     settle()
     const [first] = peers
@@ -97,11 +97,16 @@ suite('service health subscribers', () => {
   test('do not go back in time when they join between a commit and its publication', () => {
     const { publisher, register, settle } = setup()
     const early = makePeer()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, early.self, false)
+    publisher.subscribe(
+      { topic: SERVICE_HEALTH, service: 'web' },
+      { authorizer: allowAll, since: 0 },
+      early.self,
+      false,
+    )
     register('a', 'web', 1)
     register('a', 'web', 2)
     const late = makePeer()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, late.self, true)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, late.self, true)
     settle()
     assert.deepEqual(summarize(early.events()), ['1 end', '2 +a'])
     assert.deepEqual(summarize(late.events()), ['0 reset', '2 +a', '2 end'])
@@ -111,7 +116,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     for (let i = 0; i < 200; i++) register(`n${i}`)
     const peer = makePeer()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, false)
     register('n0', 'web', 7)
     settle()
     const events = summarize(peer.events())
@@ -123,11 +128,21 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     for (let i = 0; i < 100; i++) register(`n${i}`)
     const [first, second] = [makePeer(), makePeer()]
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, first.self, false)
+    publisher.subscribe(
+      { topic: SERVICE_HEALTH, service: 'web' },
+      { authorizer: allowAll, since: 0 },
+      first.self,
+      false,
+    )
     settle()
     register('n0', 'web', 2)
     settle()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, second.self, false)
+    publisher.subscribe(
+      { topic: SERVICE_HEALTH, service: 'web' },
+      { authorizer: allowAll, since: 0 },
+      second.self,
+      false,
+    )
     settle()
     assert.equal(second.frames[0], first.frames[0])
     const events = summarize(second.events())
@@ -137,13 +152,18 @@ suite('service health subscribers', () => {
   test('receive nothing more from a replaced state', () => {
     const { publisher, register, settle } = setup()
     const [before, after] = [makePeer(), makePeer()]
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, before.self, false)
+    publisher.subscribe(
+      { topic: SERVICE_HEALTH, service: 'web' },
+      { authorizer: allowAll, since: 0 },
+      before.self,
+      false,
+    )
     settle()
     register('old')
     publisher.endAll(new GrpcError(10, 'replaced'))
-    const unsubscribe = publisher.follow(
+    const unsubscribe = publisher.subscribe(
       { topic: SERVICE_HEALTH, service: 'db' },
-      { can: allowAll, since: 0 },
+      { authorizer: allowAll, since: 0 },
       after.self,
       true,
     )
@@ -158,7 +178,7 @@ suite('service health subscribers', () => {
     const { publisher, register, settle } = setup()
     const [slow, quick] = [makePeer(false), makePeer()]
     for (const { self } of [slow, quick])
-      publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, false)
     let rounds = 0
     for (; slow.ended === undefined; rounds++) {
       register('x'.repeat(60_000), 'web', rounds)
@@ -172,14 +192,14 @@ suite('service health subscribers', () => {
   test('resume when the stream drains', () => {
     const { publisher, register, settle } = setup()
     const peer = makePeer(false)
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, peer.self, false)
     settle()
     for (const node of ['a', 'b']) {
       register(node)
       settle()
     }
     assert.deepEqual(summarize(peer.events()), ['1 end'])
-    peer.room = true
+    peer.writable = true
     peer.self.drained()
     settle()
     register('c')
@@ -192,7 +212,7 @@ suite('service health subscribers', () => {
     const authorizer: Authorizer = { all: false, allowed: (_resource, _access, name) => name !== 'secret' }
     register('secret')
     const peer = makePeer()
-    publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: authorizer, since: 0 }, peer.self, false)
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer, since: 0 }, peer.self, false)
     settle()
     register('a')
     settle()
@@ -213,7 +233,7 @@ suite('service health subscribers', () => {
     share('lent')
     const peer = makePeer()
     const subject = { topic: SERVICE_HEALTH, service: 'web', peer: 'west' } as const
-    publisher.follow(subject, { can: allowAll, since: 0 }, peer.self, false)
+    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, false)
     settle()
     share('late')
     register('other')
@@ -231,7 +251,7 @@ suite('service health subscribers', () => {
       [7, '7 end'],
     ] as const) {
       const peer = makePeer()
-      publisher.follow({ topic: SERVICE_HEALTH, service: 'web' }, { can: allowAll, since }, peer.self, false)
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since }, peer.self, false)
       settle()
       assert.deepEqual(summarize(peer.events()), ['1 +a', end])
     }

@@ -4,12 +4,12 @@
  */
 import type { Index, Millis } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { rightsToImported } from '../../core/methods/imported.ts'
+import { importedAuthorizer } from '../../core/methods/imported.ts'
 import {
-  type CrowdedNode,
+  type DeferredNode,
   type HealthSubject,
   type HealthUpdates,
-  healthNow,
+  healthSnapshot,
   healthSubject,
   healthUpdates,
   nodeUpdates,
@@ -17,9 +17,9 @@ import {
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import { Audience, type View } from './audience.ts'
-import type { Follower } from './follower.ts'
-import type { Begin } from './slices.ts'
+import { SubscriberGroup, type View } from './audience.ts'
+import type { Subscriber } from './follower.ts'
+import type { Schedule } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
 
 /** How long an encoded snapshot is cached for later subscribers. */
@@ -33,18 +33,18 @@ export interface Publisher {
    * @param resubscribed the subscriber has an earlier view and is told to discard it
    * @returns a function that unsubscribes
    */
-  follow(
+  subscribe(
     subject: HealthSubject,
-    { can: authorizer, since }: { can: Authorizer; since: Index },
-    subscriber: Follower,
+    { authorizer, since }: { authorizer: Authorizer; since: Index },
+    subscriber: Subscriber,
     resubscribed: boolean,
   ): Cancel
   /** Ends all subscriptions with this error. */
   endAll(reason: GrpcError): void
 }
 
-export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Begin): Publisher {
-  const subjects = new Map<string, Map<object, Audience>>()
+export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Schedule): Publisher {
+  const subjects = new Map<string, Map<object, SubscriberGroup>>()
   /** Tasks that must finish before later commits are published. The first one is running. */
   const tasks: (() => Iterable<void>)[] = []
   /** Incremented by `endAll`, which invalidates running tasks. */
@@ -53,7 +53,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
   let cancelEviction: Cancel | undefined
 
   function onCommit({ index, changes }: Commit): void {
-    const crowded: CrowdedNode[] = []
+    const crowded: DeferredNode[] = []
     const updates = store.read((txn) => healthUpdates(txn, changes, subjects, crowded))
     if (crowded.length === 0 && tasks.length === 0) enqueue(index, updates)
     else serialize(() => scanNodes(index, updates, crowded))
@@ -63,7 +63,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     for (const [key, changed] of updates) {
       // The subscribers may have left meanwhile.
       for (const group of subjects.get(key)?.values() ?? []) {
-        if (group.note(index, changed)) begin(group.tell())
+        if (group.enqueue(index, changed)) begin(group.publish())
       }
     }
   }
@@ -80,7 +80,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     }
   }
 
-  function* scanNodes(index: Index, updates: HealthUpdates, nodes: readonly CrowdedNode[]): Generator<void> {
+  function* scanNodes(index: Index, updates: HealthUpdates, nodes: readonly DeferredNode[]): Generator<void> {
     const startEpoch = epoch
     const { rows } = store.snapshot()
     try {
@@ -97,7 +97,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
 
   function view(subject: HealthSubject): View {
     const { rows } = store.snapshot()
-    const { index, instances } = healthNow(rows, subject)
+    const { index, instances } = healthSnapshot(rows, subject)
     // Index 0 is reserved for subscribers without a view.
     return { index: Math.max(1, index), instances, release: () => rows.release() }
   }
@@ -105,11 +105,11 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
   function scheduleEviction(): void {
     cancelEviction ??= host.wake(host.now() + SNAPSHOT_CACHE_MS, () => {
       cancelEviction = undefined
-      for (const groups of subjects.values()) for (const group of groups.values()) group.forget()
+      for (const groups of subjects.values()) for (const group of groups.values()) group.dropSnapshot()
     })
   }
 
-  function groupOf(key: string, authorizer: Authorizer, permissionsKey: object): Audience {
+  function groupOf(key: string, authorizer: Authorizer, permissionsKey: object): SubscriberGroup {
     let groups = subjects.get(key)
     if (groups === undefined) {
       groups = new Map()
@@ -118,7 +118,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     }
     let group = groups.get(permissionsKey)
     if (group === undefined) {
-      group = new Audience(authorizer, store.applied)
+      group = new SubscriberGroup(authorizer, store.applied)
       groups.set(permissionsKey, group)
     }
     return group
@@ -136,13 +136,13 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
   }
 
   return {
-    follow(subject, { can: authorizer, since }, subscriber, resubscribed) {
+    subscribe(subject, { authorizer, since }, subscriber, resubscribed) {
       const key = healthSubject(subject)
-      let group: Audience | undefined
+      let group: SubscriberGroup | undefined
       let unsubscribed = false
-      if (resubscribed) subscriber.show(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
+      if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
       const join = () => {
-        group = groupOf(key, subject.peer ? rightsToImported(authorizer) : authorizer, permissionsKeyOf(authorizer))
+        group = groupOf(key, subject.peer ? importedAuthorizer(authorizer) : authorizer, permissionsKeyOf(authorizer))
         scheduleEviction()
         return group.join(subscriber, () => view(subject), since)
       }

@@ -16,17 +16,17 @@ import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeRequest } from '.
 import { GRPC, GRPC_HEADERS, GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, ProtobufError } from '../../wire/protobuf/protobuf.ts'
-import type { FindRights } from '../acl/rights.ts'
+import type { ResolveToken } from '../acl/rights.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
-import { type Answering, endCall, Follower } from './follower.ts'
+import { type CallListener, endCall, Subscriber } from './follower.ts'
 import { makeForwarding } from './forward.ts'
 import { makePublisher } from './publisher.ts'
-import { type Begin, makeSlices } from './slices.ts'
-import { answerUnary } from './unary.ts'
+import { makeSlices, type Schedule } from './slices.ts'
+import { serveUnary } from './unary.ts'
 
 /** Maximum request size. A request holds only a name and a token. */
 const REQUEST_BYTES_MAX = 64 << 10
@@ -48,7 +48,7 @@ const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up wi
 const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
-export interface SubscribeParts {
+export interface SubscribeDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout' | 'streaming'>
   store: Store
@@ -56,7 +56,7 @@ export interface SubscribeParts {
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
-  rights: FindRights
+  resolveToken: ResolveToken
   /** Handles unary calls, subject to the request limits. */
   limited: Caller
   log: Log
@@ -69,7 +69,7 @@ export interface Subscriptions {
   stop(): Promise<void>
 }
 
-export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
+export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const { host, config, store, replica, pool, log } = deps
   const begin = makeSlices(host)
   const beginAccept = makeSlices(host, ACCEPTED_MAX)
@@ -123,7 +123,7 @@ export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
     if (aclChanges.size > ACL_CHANGES_MAX) aclChanges.delete(aclChanges.keys().next().value!)
   }
 
-  async function subscribe(call: Http2Call, message: Uint8Array): Promise<Answering | undefined> {
+  async function subscribe(call: Http2Call, message: Uint8Array): Promise<CallListener | undefined> {
     if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
@@ -131,11 +131,11 @@ export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
     const subject = subjectOf(request)
     await catchUp(clientIndex)
     log.trace('new subscription', { ...subject, index: clientIndex })
-    const resolved = await deps.rights(token)
-    const subscriber = new Follower(call, begin, reportLimit)
-    const access = { can: resolved.can, since: aclChanges.get(token) ?? 0 }
-    const unsubscribe = publisher.follow(subject, access, subscriber, clientIndex > 0)
-    const stopWatchingToken = resolved.onEnd(() => {
+    const resolved = await deps.resolveToken(token)
+    const subscriber = new Subscriber(call, begin, reportLimit)
+    const access = { authorizer: resolved.authorizer, since: aclChanges.get(token) ?? 0 }
+    const unsubscribe = publisher.subscribe(subject, access, subscriber, clientIndex > 0)
+    const stopWatchingToken = resolved.onRevoke(() => {
       recordAclChange(token)
       subscriber.end(ACL_CHANGED)
     })
@@ -153,9 +153,9 @@ export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
     call: Http2Call,
     message: Uint8Array,
     fail: (error: unknown) => undefined,
-  ): Promise<Answering | undefined> {
+  ): Promise<CallListener | undefined> {
     if (call.path === SUBSCRIBE_PATH) return subscribe(call, message).catch(fail)
-    const listener = answerUnary(deps.limited, call, message)
+    const listener = serveUnary(deps.limited, call, message)
     listener.done.catch(fail)
     return Promise.resolve(listener)
   }
@@ -163,7 +163,7 @@ export function serveSubscriptions(deps: SubscribeParts): Subscriptions {
   function onCall(call: Http2Call): void {
     const unframe = makeUnframe(REQUEST_BYTES_MAX)
     const ended = meters.stream()
-    let listener: Promise<Answering | undefined> | undefined
+    let listener: Promise<CallListener | undefined> | undefined
     const fail = (error: unknown): undefined => {
       endCall(call, asGrpcError(error))
     }
@@ -225,7 +225,7 @@ function asGrpcError(error: unknown): GrpcError {
  * Defers the setup of a connection to a time-sliced task, since it is expensive and hundreds may arrive at once. Events
  * are buffered until then.
  */
-function deferAccept(begin: Begin, accept: () => ConnHandler, ended: () => void): ConnHandler {
+function deferAccept(begin: Schedule, accept: () => ConnHandler, ended: () => void): ConnHandler {
   let handler: ConnHandler | undefined
   let buffered: ((to: ConnHandler) => void)[] = []
   const deliver = (run: (to: ConnHandler) => void) => {

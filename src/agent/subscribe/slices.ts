@@ -17,10 +17,10 @@ const STEPS_PER_TASK = 16
 export type Steps = Iterator<unknown>
 
 /** Schedules a task, which then runs to completion. */
-export type Begin = (task: Steps) => void
+export type Schedule = (task: Steps) => void
 
 /** @param stepsMax maximum steps per event loop tick */
-export function makeSlices(host: Pick<Host, 'now' | 'soon'>, stepsMax = STEPS_MAX): Begin {
+export function makeSlices(host: Pick<Host, 'now' | 'soon'>, stepsMax = STEPS_MAX): Schedule {
   const tasks: Steps[] = []
 
   function run(): void {

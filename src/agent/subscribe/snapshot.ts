@@ -9,7 +9,7 @@ import { REGISTER, type SubscribeEvent } from '../../model/subscribe.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { encode } from '../../wire/protobuf/protobuf.ts'
-import type { Follower } from './follower.ts'
+import type { Subscriber } from './follower.ts'
 
 /** Events are sent in chunks of about this size, because the cost per write exceeds the cost per byte. */
 const CHUNK_BYTES = 16 << 10
@@ -28,7 +28,7 @@ interface Reader {
 
 export class Snapshot {
   /** The snapshot is no longer needed. */
-  over = false
+  abandoned = false
   /** The index that the snapshot reflects. */
   #index: Index
   #end: Uint8Array | undefined
@@ -37,7 +37,7 @@ export class Snapshot {
   /** Changes that arrived during encoding, to be appended after the last chunk. Undefined once encoding is complete. */
   #changes: Uint8Array[] | undefined = []
   #changedBytes = 0
-  readonly #readers = new Map<Follower, Reader>()
+  readonly #readers = new Map<Subscriber, Reader>()
 
   constructor(index: Index) {
     this.#index = index
@@ -49,17 +49,17 @@ export class Snapshot {
   }
 
   /** @param after number of change batches that must be published before the subscriber gets `EndOfSnapshot` */
-  showTo(subscriber: Follower, after: number): void {
+  addReader(subscriber: Subscriber, after: number): void {
     this.#readers.set(subscriber, { at: 0, after })
     this.#feed(subscriber)
   }
 
-  leave(subscriber: Follower): void {
+  leave(subscriber: Subscriber): void {
     this.#readers.delete(subscriber)
   }
 
   end(reason: GrpcError): void {
-    this.over = true
+    this.abandoned = true
     for (const reader of this.#readers.keys()) reader.end(reason)
   }
 
@@ -82,14 +82,14 @@ export class Snapshot {
    * Sends `EndOfSnapshot` to the next reader and returns it. The caller must send it changes from then on.
    * @param published number of change batches published so far
    */
-  finishOne(published: number): Follower | undefined {
+  finishOne(published: number): Subscriber | undefined {
     const [next] = this.#readers
     if (next === undefined || this.#changes !== undefined || next[1].after > published) return undefined
     const [subscriber] = next
     this.#feed(subscriber)
     this.#readers.delete(subscriber)
     this.#end ??= eventFrame({ Index: this.#index, EndOfSnapshot: true })
-    subscriber.show(this.#end)
+    subscriber.sendSnapshot(this.#end)
     return subscriber
   }
 
@@ -99,7 +99,7 @@ export class Snapshot {
     let frames: Uint8Array[] = []
     let bytes = 0
     for (const CheckServiceNode of instances) {
-      if (this.over) return
+      if (this.abandoned) return
       yield
       if (CheckServiceNode === undefined) continue
       const event = eventFrame({ Index, ServiceHealth: { Op: REGISTER, CheckServiceNode } })
@@ -125,8 +125,9 @@ export class Snapshot {
     }
   }
 
-  #feed(subscriber: Follower): void {
+  #feed(subscriber: Subscriber): void {
     const reader = this.#readers.get(subscriber)
-    if (reader !== undefined) while (reader.at < this.#chunks.length) subscriber.show(this.#chunks[reader.at++]!)
+    if (reader !== undefined)
+      while (reader.at < this.#chunks.length) subscriber.sendSnapshot(this.#chunks[reader.at++]!)
   }
 }

@@ -16,7 +16,7 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT } from '../../model/subscribe.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Router } from '../dispatch/router.ts'
-import { Following, type FollowingParts, type Upstream } from './following.ts'
+import { Materializer, type MaterializerDeps, type Upstream } from './following.ts'
 import { makePeers } from './peers.ts'
 import { makeSlices } from './slices.ts'
 
@@ -37,7 +37,7 @@ const FALLBACK_MS: Millis = 5_000
 /** A server without streaming is tried again after this long, or when gossip reports a change of it. */
 const UNSUPPORTED_MS: Millis = 60_000
 
-export interface StreamedHealthParts {
+export interface StreamedHealthDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'dial' | 'random' | 'metrics'>
   config: Pick<RuntimeConfig, 'datacenter' | 'defaultQueryTime' | 'maxQueryTime'>
   /** Makes RPCs to servers. */
@@ -49,13 +49,13 @@ export interface StreamedHealthParts {
 export interface StreamedHealth {
   caller: Caller
   /** Reports a gossip event about a server. @param gone it has failed or left */
-  heard(server: ServerInfo, gone: boolean): void
+  onServerEvent(server: ServerInfo, gone: boolean): void
   stop(): void
 }
 
-export function streamedHealth({ host, config, caller, router, log }: StreamedHealthParts): StreamedHealth {
+export function streamedHealth({ host, config, caller, router, log }: StreamedHealthDeps): StreamedHealth {
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const materializers = new Map<string, Following>()
+  const materializers = new Map<string, Materializer>()
   /** Servers without streaming, by name, with the time until which they are skipped. */
   const unsupportedUntil = new Map<string, number>()
   const peers = makePeers(host)
@@ -70,7 +70,7 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
         .of(config.datacenter)
         .filter(({ name, failed }) => !failed && (unsupportedUntil.get(name) ?? 0) <= host.now()),
     failed: router.failed,
-    refuses({ name }) {
+    unsupported({ name }) {
       if (!unsupportedUntil.has(name))
         log.info('server does not support streaming, falling back to blocking queries', { server: name })
       unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
@@ -81,7 +81,7 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
     cancelSweep ??= host.wake(host.now() + SWEEP_MS, () => {
       cancelSweep = undefined
       for (const [key, each] of materializers) {
-        if (each.watched || host.now() - each.askedAt < IDLE_MS) continue
+        if (each.watched || host.now() - each.lastReadAt < IDLE_MS) continue
         each.stop()
         materializers.delete(key)
       }
@@ -90,24 +90,24 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
   }
 
   /** @returns undefined if the query must fall back to RPC */
-  function materializerFor(args: ServiceSpecificRequest): Following | undefined {
+  function materializerFor(args: ServiceSpecificRequest): Materializer | undefined {
     const { ServiceName: service, Token = '', Datacenter = '', Connect, PeerName = '' } = args
     const topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
     const datacenter = Datacenter || config.datacenter
     const key = [topic, datacenter, Token, fold(PeerName), fold(service)].join('\0')
     const existing = materializers.get(key)
-    const { overSince = null } = existing ?? {}
-    if (existing !== undefined && (overSince === null || host.now() - overSince < FALLBACK_MS)) return existing
+    const { stoppedAt = null } = existing ?? {}
+    if (existing !== undefined && (stoppedAt === null || host.now() - stoppedAt < FALLBACK_MS)) return existing
     if (existing === undefined && materializers.size >= SUBSCRIPTIONS_MAX) {
       reportLimit(SUBSCRIPTIONS, { max: SUBSCRIPTIONS_MAX })
       return undefined
     }
     const NamedSubject = { Key: service, Namespace: '', Partition: '', PeerName }
-    const subject: FollowingParts['subject'] = {
+    const subject: MaterializerDeps['subject'] = {
       ...{ Topic: topic, Token, Datacenter: datacenter, NamedSubject },
       ...{ WildcardSubject: false, Key: '', PeerName: '' },
     }
-    const created = new Following({ host, begin, upstream, subject, log })
+    const created = new Materializer({ host, begin, upstream, subject, log })
     materializers.set(key, created)
     scheduleSweep()
     return created
@@ -138,10 +138,10 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
 
   return {
     caller: { call, peek: (method, args) => caller.peek(method, args) },
-    heard({ name, address }, gone) {
+    onServerEvent({ name, address }, gone) {
       unsupportedUntil.delete(name)
       if (gone) peers.drop(address)
-      else for (const [key, { overSince }] of materializers) if (overSince !== null) materializers.delete(key)
+      else for (const [key, { stoppedAt }] of materializers) if (stoppedAt !== null) materializers.delete(key)
     },
     stop() {
       stopped = true

@@ -1,19 +1,23 @@
 /** Serves the unary gRPC methods that Consul agents call, through the ordinary RPC dispatch. */
 import type { Http2Call } from '../../host/http2/http2.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import type { Caller, Gone } from '../../model/rpc.ts'
+import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { frame, GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { decode, encode, type Message } from '../../wire/protobuf/protobuf.ts'
 import { GRPC_METHODS, grpcMethodAt, metaHeaders, optionsOf } from '../../wire/rpc/grpc-methods.ts'
-import type { Answering } from './follower.ts'
+import type { CallListener } from './follower.ts'
 
 /** `done` rejects with GrpcError for an unknown method, and with ConsulError if the call fails. */
-export function answerUnary(caller: Caller, call: Http2Call, message: Uint8Array): { done: Promise<void> } & Answering {
+export function serveUnary(
+  caller: Caller,
+  call: Http2Call,
+  message: Uint8Array,
+): { done: Promise<void> } & CallListener {
   const controller = new AbortController()
   return { done: respond(caller, call, message, controller.signal), drained() {}, gone: () => controller.abort() }
 }
 
-async function respond(caller: Caller, call: Http2Call, message: Uint8Array, signal: Gone): Promise<void> {
+async function respond(caller: Caller, call: Http2Call, message: Uint8Array, signal: CancelSignal): Promise<void> {
   const method = grpcMethodAt(call.path)
   if (method === undefined) {
     const isPeering = call.path.startsWith('/hashicorp.consul.internal.peering.')

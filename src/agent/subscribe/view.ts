@@ -24,7 +24,7 @@ export class View {
   }
 
   /** Applies an event. @returns whether the view has changed and is complete */
-  take(event: SubscribeEvent): boolean {
+  apply(event: SubscribeEvent): boolean {
     if (event.EndOfSnapshot) {
       this.index = event.Index
       return true

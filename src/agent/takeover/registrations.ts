@@ -5,7 +5,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { PersistFolder } from '../../core/local/local.ts'
 import type { ConsulData } from '../../host/consul-data/consul-data.ts'
-import { FOLDERS, oldestFirst, ownName } from '../services/files.ts'
+import { canonicalName, FOLDERS, oldestFirst } from '../services/files.ts'
 
 export interface Registrations {
   /** File contents, keyed by the names that our agent uses. */
@@ -28,7 +28,7 @@ export async function readRegistrations(from: Pick<ConsulData, 'list' | 'read'>)
       const bytes = await from.read(name)
       if (bytes === undefined) continue
       try {
-        const localName = ownName(folder, JSON.parse(bytes.toString()))
+        const localName = canonicalName(folder, JSON.parse(bytes.toString()))
         if (localName === undefined) throw new Error('it has no ID')
         registrations.files.set(localName, bytes)
       } catch (error) {

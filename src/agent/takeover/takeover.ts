@@ -47,7 +47,7 @@ export interface Progress {
   all: number
 }
 
-export interface TakeoverParts {
+export interface MigrateOptions {
   from: string
   to: string
   log: Log
@@ -55,7 +55,7 @@ export interface TakeoverParts {
   signal: AbortSignal
 }
 
-export interface Takeover {
+export interface MigrationResult {
   /** Undefined for a client agent. */
   state: { last: Index; snapshot: Index; entries: number } | undefined
   registrations: Pick<Registrations, 'counts' | 'unreadable'>
@@ -66,7 +66,7 @@ export interface Takeover {
 }
 
 /** @throws DiskError that names the problem, after undoing all changes to the new directory */
-export async function takeOver({ from, to, log, progress, signal }: TakeoverParts): Promise<Takeover> {
+export async function migrateDataDir({ from, to, log, progress, signal }: MigrateOptions): Promise<MigrationResult> {
   if (`${resolve(to)}${sep}`.startsWith(`${resolve(from)}${sep}`)) {
     throw new DiskError('foreign', `"${to}" is inside "${from}", which must stay unchanged: choose another directory`)
   }
@@ -85,7 +85,7 @@ export async function takeOver({ from, to, log, progress, signal }: TakeoverPart
       }
       const { files: registered, counts, unreadable } = await readRegistrations(old)
       for (const [name, bytes] of registered) await target.files.write(name, bytes)
-      await old.seeUnchanged()
+      await old.assertUnchanged()
       signal.throwIfAborted()
       await target.finish()
       const left = old.names.filter((name) => !KNOWN.has(name)).sort()
@@ -99,13 +99,19 @@ export async function takeOver({ from, to, log, progress, signal }: TakeoverPart
   }
 }
 
-interface StateDeps extends Pick<TakeoverParts, 'progress' | 'signal'> {
+interface StateDeps extends Pick<MigrateOptions, 'progress' | 'signal'> {
   old: ConsulData
   source: ConsulLog | undefined
   fresh: NewData
 }
 
-async function migrateState({ old, source, fresh: target, progress, signal }: StateDeps): Promise<Takeover['state']> {
+async function migrateState({
+  old,
+  source,
+  fresh: target,
+  progress,
+  signal,
+}: StateDeps): Promise<MigrationResult['state']> {
   const [snapshot] = await old.snapshots()
   if (source === undefined) {
     if (snapshot === undefined) return undefined
@@ -139,7 +145,7 @@ async function migrateState({ old, source, fresh: target, progress, signal }: St
 async function migrateSnapshot(
   { name, meta, size, state }: ConsulSnapshot,
   target: NewData,
-  progress: TakeoverParts['progress'],
+  progress: MigrateOptions['progress'],
   signal: AbortSignal,
 ): Promise<void> {
   async function* chunks(): AsyncGenerator<Uint8Array> {

@@ -5,7 +5,7 @@ import { dispatchMeters } from './meters.ts'
 
 suite('dispatch metrics', () => {
   const make = () => {
-    const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+    const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
     const counted = () =>
       metrics
         .series()
@@ -44,7 +44,7 @@ suite('dispatch metrics', () => {
 
   test('time only selected methods', () => {
     const { meters } = make()
-    assert.ok(meters.took('KVS.Apply') !== undefined && meters.tookRead('Txn.Read') !== undefined)
-    assert.ok(meters.took('KVS.Get') === undefined && meters.tookRead('KVS.Get') === undefined)
+    assert.ok(meters.writeTimer('KVS.Apply') !== undefined && meters.readTimer('Txn.Read') !== undefined)
+    assert.ok(meters.writeTimer('KVS.Get') === undefined && meters.readTimer('KVS.Get') === undefined)
   })
 })

@@ -66,16 +66,16 @@ export interface DispatchMeters {
   query: Instrument
   consistentRead: Instrument
   /** The timer of a write or handler method, if it has one. */
-  took(method: Method): Instrument | undefined
+  writeTimer(method: Method): Instrument | undefined
   crossDatacenter(datacenter: string): void
   /** The timer of a read method, if it has one. */
-  tookRead(method: Method): Instrument | undefined
+  readTimer(method: Method): Instrument | undefined
   /** The function that counts this method's lookups, if it looks up service instances. */
   lookup(method: Method): Lookup | undefined
   /** Counts leadership verifications with a quorum. */
   verified: Instrument
   /** Counts a blocking query as waiting. @returns a function to call when it ends */
-  blocks(): () => void
+  startBlocking(): () => void
 }
 
 /** Counts one lookup, given its request and reply. */
@@ -102,12 +102,12 @@ export function dispatchMeters(metrics: Metrics): DispatchMeters {
   return {
     query: metrics.counter('rpc.query'),
     consistentRead: metrics.sample('rpc.consistentRead'),
-    took: (method) => calls.get(method),
-    tookRead: (method) => reads.get(method),
+    writeTimer: (method) => calls.get(method),
+    readTimer: (method) => reads.get(method),
     lookup: (method) => lookups.get(method),
     verified: metrics.counter('raft.verify_leader'),
     crossDatacenter: (datacenter) => metrics.counter('rpc.cross-dc', { datacenter }).add(1),
-    blocks() {
+    startBlocking() {
       blocking += 1
       return () => {
         blocking -= 1

@@ -11,7 +11,7 @@ import { dependencyOf } from '../../host/process/libraries.ts'
 /** Timeout of an export including retries, which bounds how long shutdown waits for an unreachable collector. */
 const EXPORT_TIMEOUT_MS = 2_000
 
-export interface OtlpParts {
+export interface OtlpOptions {
   /** Base URL of the collector, such as `http://127.0.0.1:4318`, or its full metrics URL. */
   endpoint: string
   registry: Registry
@@ -25,7 +25,7 @@ export interface OtlpParts {
  * @returns a function that flushes and shuts down the exporter in the background
  * @throws if the SDK is not installed
  */
-export async function sendOtlp(options: OtlpParts): Promise<() => void> {
+export async function sendOtlp(options: OtlpOptions): Promise<() => void> {
   const { endpoint, registry, intervalMs = INTERVAL_MS } = options
   const [{ MeterProvider, PeriodicExportingMetricReader }, { OTLPMetricExporter }] = await Promise.all([
     import('@opentelemetry/sdk-metrics'),
@@ -44,7 +44,7 @@ export async function sendOtlp(options: OtlpParts): Promise<() => void> {
   const meter = provider.getMeter('proconsul')
   const counters = new Map<string, Counter>()
   const histograms = new Map<string, Histogram>()
-  registry.tap(({ kind, common: name, labels }, value) => {
+  registry.tap(({ kind, nameWithoutHost: name, labels }, value) => {
     if (kind === 'counter') getOrCreate(counters, name, () => meter.createCounter(name)).add(value, labels)
     else getOrCreate(histograms, name, () => meter.createHistogram(name)).record(value, labels)
   })
@@ -65,7 +65,7 @@ export function metricsUrl(endpoint: string): string {
   return url.replace(/^(https?:\/\/[^/?#]+)\/?$/i, '$1/v1/metrics')
 }
 
-function resourceOf({ nodeId, hostname }: OtlpParts) {
+function resourceOf({ nodeId, hostname }: OtlpOptions) {
   const { detectResources, envDetector, resourceFromAttributes } = dependencyOf(
     '@opentelemetry/sdk-metrics',
     '@opentelemetry/resources',
@@ -88,7 +88,7 @@ function watchGauges(meter: Meter, registry: Registry, gauges: Map<string, Serie
   for (const group of gauges.values()) group.length = 0
   for (const series of registry.series()) {
     if (series.kind !== 'gauge') continue
-    getOrCreate(gauges, series.common, () => observeGauge(meter, series.common)).push(series)
+    getOrCreate(gauges, series.nameWithoutHost, () => observeGauge(meter, series.nameWithoutHost)).push(series)
   }
 }
 

@@ -1,6 +1,6 @@
 /** Network metrics of a gossip pool. Protocol events are counted in core/gossip/meters.ts. */
 import type { Instrument, Metrics } from '../../base/metrics.ts'
-import type { RumourKind } from '../../core/gossip/rumours.ts'
+import type { BroadcastKind } from '../../core/gossip/rumours.ts'
 
 export interface PoolMeters {
   member(event: string): void
@@ -17,8 +17,8 @@ export interface PoolMeters {
   /** Duration of a gossip round. */
   gossip: Instrument
   /** Counts messages that could not be decoded. */
-  fault: Instrument
-  queues(sizeOf: (kind: RumourKind | 'broadcast') => number): void
+  decodeError: Instrument
+  queues(sizeOf: (kind: BroadcastKind | 'broadcast') => number): void
 }
 
 const MEMBER_EVENTS: Record<string, string> = {
@@ -50,7 +50,7 @@ export function poolMeters(metrics: Metrics): PoolMeters {
     streamIn: metrics.counter('memberlist.tcp.accept'),
     streamOut: metrics.counter('memberlist.tcp.connect'),
     gossip: metrics.sample('memberlist.gossip'),
-    fault: metrics.counter('memberlist.msg.fault'),
+    decodeError: metrics.counter('memberlist.msg.fault'),
     queues(sizeOf) {
       for (const kind of ['broadcast', 'event', 'intent', 'query'] as const) queues[kind].add(sizeOf(kind))
     },

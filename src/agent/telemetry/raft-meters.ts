@@ -53,7 +53,7 @@ export interface ReplicaMeters {
   /** Time from proposal to apply. */
   committed: Instrument
   /** Records the size of a committed batch. */
-  committedAtOnce(entries: number): void
+  committedBatch(entries: number): void
   /** Records a write to the log. @param shortened the write also compacted the log */
   stored(write: { leading: boolean; entries: number; shortened: boolean }, durationMs: Millis): void
   applied(command: Command, durationMs: Millis): void
@@ -99,14 +99,14 @@ export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft
   metrics.gauge('server.isLeader', () => Number(role === 'leader'))
 
   function sampleContacts(): void {
-    for (const silentMs of raft.silences(host.now())) lastContact.add(silentMs)
+    for (const silentMs of raft.voterSilenceMs(host.now())) lastContact.add(silentMs)
     cancel = host.wake(host.now() + CONTACT_SAMPLE_MS, sampleContacts)
   }
 
   return {
     proposed: metrics.counter('raft.apply'),
     committed: metrics.sample('raft.commitTime'),
-    committedAtOnce(entries) {
+    committedBatch(entries) {
       committedLast = entries
     },
     stored({ leading, entries, shortened }, durationMs) {
@@ -171,7 +171,7 @@ export interface PeerMeters {
   /**
    * Records the round-trip time of an RPC. @param heartbeat it used the heartbeat connection, which also carries votes
    */
-  answered(body: RaftReply, heartbeat: boolean, durationMs: Millis): void
+  responded(body: RaftReply, heartbeat: boolean, durationMs: Millis): void
   entries: Instrument
   installed: Instrument
 }
@@ -184,7 +184,7 @@ export function peerMeters(metrics: Metrics, peer: string): PeerMeters {
   const appends = of('sample', 'raft.replication.appendEntries.rpc')
   const votes = metrics.sample('raft.candidate.electSelf')
   return {
-    answered({ type }, heartbeat, durationMs) {
+    responded({ type }, heartbeat, durationMs) {
       if (type === 'append') (heartbeat ? heartbeats : appends).add(durationMs)
       else if (type === 'vote') votes.add(durationMs)
     },
@@ -194,7 +194,7 @@ export function peerMeters(metrics: Metrics, peer: string): PeerMeters {
 }
 
 /** Time that this server takes to handle Raft RPCs, by type, including disk writes. */
-export function answerMeters(metrics: Metrics): (body: RaftReply, heartbeat: boolean, durationMs: Millis) => void {
+export function rpcHandlerMeters(metrics: Metrics): (body: RaftReply, heartbeat: boolean, durationMs: Millis) => void {
   const appends = metrics.sample('raft.rpc.appendEntries')
   const heartbeats = both(metrics.sample('raft.rpc.processHeartbeat'), appends)
   const votes = metrics.sample('raft.rpc.requestVote')
@@ -209,14 +209,14 @@ export function answerMeters(metrics: Metrics): (body: RaftReply, heartbeat: boo
 /** Snapshot durations: the total, capturing the state, and persisting it. */
 export interface SnapshotMeters {
   taken: Instrument
-  shown: Instrument
+  captured: Instrument
   written: Instrument
 }
 
 export function snapshotMeters(metrics: Metrics): SnapshotMeters {
   return {
     taken: metrics.sample('raft.snapshot.takeSnapshot'),
-    shown: both(metrics.sample('raft.fsm.snapshot'), metrics.sample('raft.snapshot.create')),
+    captured: both(metrics.sample('raft.fsm.snapshot'), metrics.sample('raft.snapshot.create')),
     written: both(metrics.sample('fsm.persist'), metrics.sample('raft.snapshot.persist')),
   }
 }

@@ -9,7 +9,7 @@ import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { INTERVAL_MS, type Registry, type Series } from '../../base/metrics.ts'
 import type { Address, Cancel, Host, UdpPort } from '../../host/host.ts'
-import { openDatagrams, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
+import { loadLibc, openDatagrams, unixAddress } from '../../host/net/unix-datagram.ts'
 
 /** Maximum datagram size, below common MTUs, and the flush interval. */
 const DATAGRAM_BYTES_MAX = 1400
@@ -38,21 +38,21 @@ const ROUNDING = 1000
 type Format = (series: Series) => Frame
 
 /** Labels are appended to the name, since plain statsd has none. */
-export function statsdForm({ name, kind, labels }: Series): Frame {
+export function statsdFormat({ name, kind, labels }: Series): Frame {
   const parts = [name, ...Object.values(labels)].map((part) => part.replaceAll(/[:\s|@]/g, '_'))
   return { name, head: `${parts.join('.')}:`, tail: `|${KINDS[kind]}\n` }
 }
 
 /** Labels become tags. Gauge names omit the host name, which the DogStatsD server adds. */
-export function dogstatsdForm(tags: readonly string[]): Format {
+export function dogstatsdFormat(tags: readonly string[]): Format {
   const clean = (text: string) => text.replaceAll(/[:,\s|]/g, '_')
-  return ({ name, common, kind, labels }) => {
+  return ({ name, nameWithoutHost, kind, labels }) => {
     const labelTags = Object.entries(labels).map(([key, text]) =>
       text === '' ? clean(key) : `${clean(key)}:${clean(text)}`,
     )
     const all = [...tags.map((tag) => tag.replaceAll(/[\s|]/g, '_')), ...labelTags]
     const suffix = all.length === 0 ? '' : `|#${all.join(',')}`
-    return { name, head: `${common.replaceAll(/[:\s|@]/g, '_')}:`, tail: `|${KINDS[kind]}${suffix}\n` }
+    return { name, head: `${nameWithoutHost.replaceAll(/[:\s|@]/g, '_')}:`, tail: `|${KINDS[kind]}${suffix}\n` }
   }
 }
 
@@ -118,7 +118,7 @@ function bufferLines(registry: Registry, host: Host, format: Format, send: (line
 export async function sendDatagrams(
   registry: Registry,
   host: Host,
-  { address, form: format, patient: retry }: { address: string; form: Format; patient: boolean },
+  { address, format, retry }: { address: string; format: Format; retry: boolean },
 ): Promise<() => void> {
   const to = addressOf(address)
   let port: UdpPort | undefined
@@ -174,7 +174,7 @@ export async function sendDatagrams(
  * Sends to a Unix datagram socket, whose receiver may come and go. @throws Error if the path is too long for a socket
  */
 export function sendToSocket(registry: Registry, host: Host, path: string, format: Format): () => void {
-  const library = systemLibrary()
+  const library = loadLibc()
   if (library === undefined) {
     host.log.warn('metrics are not sent: Unix datagram sockets require Node.js 26 on Linux', { path })
     return () => {}
@@ -233,7 +233,7 @@ export function sendStream(registry: Registry, host: Host, address: string): () 
       },
     )
   }
-  const stop = bufferLines(registry, host, statsdForm, (lines) => {
+  const stop = bufferLines(registry, host, statsdFormat, (lines) => {
     if (conn === undefined) connect()
     else if (conn.unsent <= UNSENT_BYTES_MAX) conn.write(Buffer.from(lines))
     else if (!overflowed) {

@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
-import { Ends } from '../../base/ends.ts'
+import { Disposables } from '../../base/ends.ts'
 import { silentLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
 import type { Host } from '../../host/host.ts'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
+import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
 import { nodeHost } from '../../host/node.ts'
 import type { TelemetryConfig } from '../config/telemetry.ts'
 import { metricsUrl, sendOtlp } from './otlp.ts'
@@ -62,7 +62,7 @@ async function datagrams(t: TestContext): Promise<{ address: string; until(patte
 const SELF = { nodeId: 'f0e1', dataDir: '', server: true }
 
 async function started(t: TestContext, overrides: Partial<TelemetryConfig>, hostOverrides: Partial<Host> = {}) {
-  const disposables = new Ends()
+  const disposables = new Disposables()
   t.after(() => disposables.disposeAsync())
   return startTelemetry({ ...CONFIG, ...overrides }, { ...nodeHost(silentLog), ...hostOverrides }, SELF, disposables)
 }
@@ -89,7 +89,7 @@ test('DogStatsD receives labels as tags, after the configured tags', async (t) =
   await server.until(/^consul\.fsm\.kvs:2\|ms\|#env:test,op:set$/)
 })
 
-const library = systemLibrary()
+const library = loadLibc()
 
 test('DogStatsD may use a Unix socket that appears after the agent starts', {
   skip: library === undefined,
@@ -232,7 +232,7 @@ test('an OpenTelemetry collector gets counters, histograms and gauges', async (t
   })
   await new Promise<void>((done) => collector.listen(0, '127.0.0.1', done))
   const { port } = collector.address() as { port: number }
-  const registry = new Registry({ prefix: 'consul', host: 'web1', allow: [], block: [], otherwise: true }, 0)
+  const registry = new Registry({ prefix: 'consul', host: 'web1', allow: [], block: [], allowByDefault: true }, 0)
   registry.gauge('raft.last_index', () => 7)
   const endpoint = `http://127.0.0.1:${port}/v1/metrics`
   const stop = await sendOtlp({ endpoint, registry, intervalMs: 50, nodeId: 'f0e1', hostname: 'web1' })

@@ -3,16 +3,16 @@
  * statsite (statsd.ts) or OpenTelemetry (otlp.ts) if configured. Process and host metrics are in
  * host/process/process-stats.ts and host/process/machine-stats.ts.
  */
-import type { Ends } from '../../base/ends.ts'
+import type { Disposables } from '../../base/ends.ts'
 import { socketPath } from '../../base/host-port.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics.ts'
 import type { Host } from '../../host/host.ts'
 import { measureProcess } from '../../host/process/process-stats.ts'
 import type { TelemetryConfig } from '../config/telemetry.ts'
-import { dogstatsdForm, sendDatagrams, sendStream, sendToSocket, statsdForm } from './statsd.ts'
+import { dogstatsdFormat, sendDatagrams, sendStream, sendToSocket, statsdFormat } from './statsd.ts'
 
 /** The agent that is measured. */
-export interface Measured {
+export interface TelemetrySubject {
   nodeId: string
   /** "" in dev mode. */
   dataDir: string
@@ -28,8 +28,8 @@ export interface Telemetry {
 export async function startTelemetry(
   config: TelemetryConfig,
   host: Host,
-  { nodeId, dataDir, server }: Measured,
-  disposables: Ends,
+  { nodeId, dataDir, server }: TelemetrySubject,
+  disposables: Disposables,
 ): Promise<Telemetry> {
   const registry = new Registry(namingOf(config, host), host.date())
   if (config.prometheusRetention > 0) {
@@ -45,16 +45,15 @@ export async function startTelemetry(
     disposables.defer(measureMachine(registry, host, dataDir))
   }
   if (statsdAddress !== '') {
-    disposables.defer(await sendDatagrams(registry, host, { address: statsdAddress, form: statsdForm, patient: true }))
+    disposables.defer(
+      await sendDatagrams(registry, host, { address: statsdAddress, format: statsdFormat, retry: true }),
+    )
   }
   if (dogstatsdAddress !== '') {
-    const format = dogstatsdForm(dogstatsdTags)
+    const format = dogstatsdFormat(dogstatsdTags)
     const path = socketPath(dogstatsdAddress)
     if (path !== undefined) disposables.defer(sendToSocket(registry, host, path, format))
-    else
-      disposables.defer(
-        await sendDatagrams(registry, host, { address: dogstatsdAddress, form: format, patient: retry }),
-      )
+    else disposables.defer(await sendDatagrams(registry, host, { address: dogstatsdAddress, format, retry }))
   }
   if (config.otlpEndpoint !== '') {
     const { sendOtlp } = await import('./otlp.ts')
@@ -66,7 +65,7 @@ export async function startTelemetry(
     // Intervals are aligned to the wall clock, so that those of different agents are comparable.
     const wait = INTERVAL_MS - (host.date() % INTERVAL_MS)
     cancel = host.wake(host.now() + wait, () => {
-      registry.turn(Math.floor(host.date() / INTERVAL_MS) * INTERVAL_MS)
+      registry.rotate(Math.floor(host.date() / INTERVAL_MS) * INTERVAL_MS)
       arm()
     })
   }
@@ -79,5 +78,5 @@ function namingOf(
   { prefix, disableHostname, allow, block, filterDefault }: TelemetryConfig,
   host: Host,
 ): MetricsNaming {
-  return { prefix, host: disableHostname ? '' : host.hostname(), allow, block, otherwise: filterDefault }
+  return { prefix, host: disableHostname ? '' : host.hostname(), allow, block, allowByDefault: filterDefault }
 }

@@ -12,7 +12,7 @@ import type { AgentTls } from './tls.ts'
 export function checksHost(
   host: Host,
   initial: Pick<TlsConfig, 'forChecks'>,
-  agent: Pick<AgentTls, 'papers'>,
+  agent: Pick<AgentTls, 'credentials'>,
   onReload: OnReload,
 ): Host {
   let current = initial
@@ -24,7 +24,7 @@ export function checksHost(
     const { forChecks } = current
     if (forChecks === undefined || !('tls' in probe) || probe.tls === null) return probe
     const serverName = probe.tls.serverName || forChecks.serverName
-    const tls: ProbeTls = { ...probe.tls, serverName, papers: agent.papers() }
+    const tls: ProbeTls = { ...probe.tls, serverName, credentials: agent.credentials() }
     return { ...probe, tls }
   }
 

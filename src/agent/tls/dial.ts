@@ -11,7 +11,7 @@ import type { AgentTls } from './tls.ts'
 /** Default timeout of the handshake, and of the dial before it. */
 const HANDSHAKE_MS = 10_000
 
-export interface PeersHostParts {
+export interface PeersHostDeps {
   host: Host
   tls: Pick<AgentTls, 'secure'>
   datacenter: string
@@ -20,7 +20,7 @@ export interface PeersHostParts {
 }
 
 /** @returns a host whose `dial` is only for connections to servers */
-export function peersHost({ host, tls, datacenter, members }: PeersHostParts): Host {
+export function peersHost({ host, tls, datacenter, members }: PeersHostDeps): Host {
   function datacenterAt(address: string): string {
     const hasAddress = (server: ServerInfo | undefined) => server?.address === address
     const target = members().find((member) => hasAddress(serverInfo(member)))

@@ -1,13 +1,13 @@
 /** Expiry warnings start a month ahead, or late in a short lifetime, and repeat hourly. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { makeAuthority } from '../../../test/support/certificates.ts'
+import { makeTestCa } from '../../../test/support/certificates.ts'
 import { makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { watchExpiry } from './expiry.ts'
 
 test('warns about a certificate that expires within a month, until it is renewed', async () => {
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const certValid = async (fromDays: number, untilDays: number) => (await authority.issue({ fromDays, untilDays })).cert
   const warnings: string[] = []
   const log = makeLog(

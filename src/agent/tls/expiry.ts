@@ -13,7 +13,7 @@ const DAY_MS: Millis = 86_400_000
 const WARN_BEFORE_MS: Millis = 28 * DAY_MS
 const WARN_FRACTION = 0.4
 
-export interface Expiry {
+export interface ExpiryMonitor {
   /**
    * @param cert the current certificate as PEM; "" for none
    * @param renewed the agent renews it automatically, so it warns only after expiry
@@ -22,7 +22,7 @@ export interface Expiry {
   stop(): void
 }
 
-export function watchExpiry(host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>, log: Log): Expiry {
+export function watchExpiry(host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>, log: Log): ExpiryMonitor {
   let certificate: X509Certificate | undefined
   let isRenewed = false
   let cancel: Cancel = () => {}

@@ -5,19 +5,19 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Host } from '../../host/host.ts'
-import { dialWords } from '../../host/net/dial-words.ts'
+import { dialErrorMessage } from '../../host/net/dial-words.ts'
 import { errorFromText } from '../../model/errors.ts'
-import type { Args, Gone, Method, Reply } from '../../model/rpc.ts'
-import { isFirstMethod, METHOD_CODECS } from '../../wire/rpc/methods.ts'
-import { AnswerReader, encodeCall } from '../../wire/rpc/rpc.ts'
+import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
+import { isBootstrapMethod, METHOD_CODECS } from '../../wire/rpc/methods.ts'
+import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { type CallOptions, ConnectionLost, type Pool, parseHostPort } from '../rpc/pool.ts'
 import type { AgentTls } from './tls.ts'
 
-export type FirstMethod = 'AutoEncrypt.Sign' | 'AutoConfig.InitialConfiguration'
+export type BootstrapMethod = 'AutoEncrypt.Sign' | 'AutoConfig.InitialConfiguration'
 
-export interface FirstCallParts {
+export interface BootstrapCallDeps {
   host: Pick<Host, 'now' | 'dial'>
-  tls: Pick<AgentTls, 'secureFirst'>
+  tls: Pick<AgentTls, 'secureBootstrap'>
   datacenter: string
 }
 
@@ -26,28 +26,28 @@ const TIMEOUT_MS: Millis = 60_000
 const DIAL_MS: Millis = 10_000
 
 /** Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there is no response. */
-export async function firstCall<M extends FirstMethod>(
-  { host, tls, datacenter }: FirstCallParts,
+export async function bootstrapCall<M extends BootstrapMethod>(
+  { host, tls, datacenter }: BootstrapCallDeps,
   address: Address,
   method: M,
   args: Args<M>,
-  signal?: Gone,
+  signal?: CancelSignal,
 ): Promise<Reply<M>> {
   const lost = (what: string, error: unknown, sent: boolean) =>
     new ConnectionLost(`rpcinsecure: error ${what}: ${messageOf(error)}`, sent, { cause: error })
   const plain = await host.dial(address, DIAL_MS).catch((error: unknown) => {
-    throw lost('establishing connection', dialWords(error, address, '<nil>->'), false)
+    throw lost('establishing connection', dialErrorMessage(error, address, '<nil>->'), false)
   })
   const hangUp = () => plain.destroy()
   signal?.addEventListener('abort', hangUp)
   if (signal?.aborted) hangUp()
   plain.deadline(host.now() + TIMEOUT_MS)
   try {
-    const conn = await tls.secureFirst(plain, datacenter).catch((error: unknown) => {
+    const conn = await tls.secureBootstrap(plain, datacenter).catch((error: unknown) => {
       throw lost('establishing connection', error, false)
     })
     const codec = METHOD_CODECS[method]
-    const reader = new AnswerReader()
+    const reader = new ResponseReader()
     return await new Promise<Reply<M>>((resolve, reject) => {
       conn.open({
         data(chunk) {
@@ -71,19 +71,19 @@ export async function firstCall<M extends FirstMethod>(
   }
 }
 
-const isBootstrap = (method: string): method is FirstMethod => isFirstMethod(method)
+const isBootstrap = (method: string): method is BootstrapMethod => isBootstrapMethod(method)
 
 /** Routes bootstrap RPCs over bootstrap connections, since the leader too serves them only there. */
-export function withFirstCalls(pool: Pick<Pool, 'call'>, deps: FirstCallParts): Pick<Pool, 'call'> {
+export function withBootstrapCalls(pool: Pick<Pool, 'call'>, deps: BootstrapCallDeps): Pick<Pool, 'call'> {
   return {
     async call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions) {
       if (!isBootstrap(method)) return pool.call(address, method, args, options)
       const signal = options?.signal
-      const reply = await firstCall<FirstMethod>(
+      const reply = await bootstrapCall<BootstrapMethod>(
         deps,
         parseHostPort(address),
         method,
-        args as Args<FirstMethod>,
+        args as Args<BootstrapMethod>,
         signal,
       )
       return reply as Reply<M>

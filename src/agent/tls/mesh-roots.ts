@@ -8,16 +8,16 @@ import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { AgentTls } from './tls.ts'
 
-export interface MeshRootsParts {
+export interface MeshRootsDeps {
   store: Pick<Store, 'read' | 'onCommit'>
   /** Notifies when the state is replaced by a snapshot. */
   replica: { onReplaced(run: () => void): void }
-  tls: Pick<AgentTls, 'adopt'>
+  tls: Pick<AgentTls, 'updateAutoTls'>
   log: Log
 }
 
 /** Applies the current roots and every later change. */
-export function trustMesh({ store, replica, tls, log }: MeshRootsParts): { stop(): void } {
+export function trustMesh({ store, replica, tls, log }: MeshRootsDeps): { stop(): void } {
   let applied = ''
 
   function update(): void {
@@ -25,7 +25,7 @@ export function trustMesh({ store, replica, tls, log }: MeshRootsParts): { stop(
     const current = roots.join('')
     if (current === applied) return
     applied = current
-    tls.adopt({ roots }).catch((error: unknown) => {
+    tls.updateAutoTls({ roots }).catch((error: unknown) => {
       log.error(
         'failed to add the mesh CA roots to the TLS configuration: client agents with new certificates will be rejected',
         { error: messageOf(error) },

@@ -1,7 +1,7 @@
 /** Which certificates identify a server, given that the mesh CA signs whatever names client agents request. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { type Authority, makeAuthority, type Pair, serverNames } from '../../../test/support/certificates.ts'
+import { makeTestCa, type Pair, serverNames, type TestCa } from '../../../test/support/certificates.ts'
 import { silentLog } from '../../base/log.ts'
 import type { Conn, Listener } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
@@ -12,8 +12,8 @@ const LOOPBACK = { host: '127.87.60.1', port: 0 }
 
 suite('a server that trusts the mesh', () => {
   const host = nodeHost(silentLog)
-  let agentCa: Authority
-  let mesh: Authority
+  let agentCa: TestCa
+  let mesh: TestCa
   let tls: AgentTls
   let listener: Listener
   let onConnection: (conn: Conn) => void = () => {}
@@ -21,12 +21,12 @@ suite('a server that trusts the mesh', () => {
   const terms = (ca: string[], { cert, key }: Pair) => ({ ca, cert, key, minVersion: 'TLSv1.2', ciphers: [] }) as const
 
   before(async () => {
-    agentCa = await makeAuthority('Own')
-    mesh = await makeAuthority('Mesh')
-    const use = { terms: terms([agentCa.cert], await agentCa.issue(serverNames())), verifyIncoming: true }
+    agentCa = await makeTestCa('Own')
+    mesh = await makeTestCa('Mesh')
+    const use = { options: terms([agentCa.cert], await agentCa.issue(serverNames())), verifyIncoming: true }
     tls = await openTls({
       tls: { internalRpc: { ...use, verifyOutgoing: true, verifyServerHostname: true, advertised: true }, https: use },
-      ...{ ports: { https: -1 }, datacenter: 'dc1', dns: { domain: 'consul.' }, automatic: { client: undefined } },
+      ...{ ports: { https: -1 }, datacenter: 'dc1', dns: { domain: 'consul.' }, autoConfig: { client: undefined } },
     } as unknown as Parameters<typeof openTls>[0])
     listener = await host.listen(LOOPBACK, (conn) => onConnection(conn))
   })
@@ -51,7 +51,7 @@ suite('a server that trusts the mesh', () => {
   test('accepts mesh certificates, but only the configured CA can identify a server', async () => {
     const agent = await mesh.issue(serverNames())
     await assert.rejects(mayBeServer(agent))
-    await tls.adopt({ roots: [mesh.cert] })
+    await tls.updateAutoTls({ roots: [mesh.cert] })
     assert.equal(await mayBeServer(agent), false)
     assert.equal(await mayBeServer(await agentCa.issue(serverNames())), true)
     assert.equal(await mayBeServer(await agentCa.issue({ names: ['client.dc1.consul'] })), false)

@@ -7,7 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Conn } from '../../host/host.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { FailureHandler, TlsServer } from '../../host/tls/tls-terms.ts'
-import type { ProbePapers } from '../../model/check-run.ts'
+import type { ProbeCredentials } from '../../model/check-run.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { TlsConfig } from '../config/tls.ts'
@@ -28,21 +28,21 @@ const ALPN_RPC_TYPES: Record<string, number> = {
   'consul/rpc-grpc': 8,
 }
 
-type TlsAgentConfig = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'automatic'>
+type TlsAgentConfig = Pick<RuntimeConfig, 'tls' | 'ports' | 'datacenter' | 'dns' | 'autoConfig'>
 
 /** TLS material that comes from the cluster instead of from files. All PEM. */
-export interface GivenPapers {
+export interface AutoTlsMaterial {
   /** The mesh CA's roots, which sign the server-issued certificates of client agents. */
   roots: readonly string[]
   /** The CAs of the servers' certificates, as the servers reported them to this client agent. */
-  authorities: readonly string[]
+  caPems: readonly string[]
   /** The certificate that the servers issued to this client agent, and its key; "" for none. */
   cert: string
   key: string
   verifyServerHostname: boolean
 }
 
-const NO_AUTO_TLS: GivenPapers = { roots: [], authorities: [], cert: '', key: '', verifyServerHostname: false }
+const NO_AUTO_TLS: AutoTlsMaterial = { roots: [], caPems: [], cert: '', key: '', verifyServerHostname: false }
 
 export interface AgentTls {
   /** For the server RPC port. */
@@ -56,15 +56,15 @@ export interface AgentTls {
    */
   secure(conn: Conn, datacenter: string): Promise<Conn>
   /** Like `secure`, for an agent without a certificate. The server accepts only bootstrap RPCs on such a connection. */
-  secureFirst(conn: Conn, datacenter: string): Promise<Conn>
+  secureBootstrap(conn: Conn, datacenter: string): Promise<Conn>
   /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
-  papers(): ProbePapers
+  credentials(): ProbeCredentials
   /** The settings sent to client agents that get their certificates from this server. */
-  told(): Pick<GivenPapers, 'authorities' | 'verifyServerHostname'>
+  clientSettings(): Pick<AutoTlsMaterial, 'caPems' | 'verifyServerHostname'>
   /** Applies a new configuration to future connections. If it is unusable, rejects and keeps the old one. */
-  take(config: TlsAgentConfig): Promise<void>
+  reload(config: TlsAgentConfig): Promise<void>
   /** Like `reload`, for TLS material from the cluster. */
-  adopt(autoTls: Partial<GivenPapers>): Promise<void>
+  updateAutoTls(autoTls: Partial<AutoTlsMaterial>): Promise<void>
 }
 
 /** @param failed called for every failed handshake, inbound or outbound */
@@ -84,15 +84,15 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
   }
 
   const port: PortTls = {
-    get refusesPlain() {
+    get rejectsPlaintext() {
       return current.rpc.verifyIncoming
     },
-    get speaksAtOnce() {
+    get nativeTls() {
       return current.contexts?.native !== undefined
     },
     accept: (conn, first) => current.contexts?.rpc.accept(conn, first) ?? unconfigured('from', conn),
-    acceptFirst: (conn, first) => current.contexts?.bootstrap.accept(conn, first) ?? unconfigured('from', conn),
-    async acceptAtOnce(conn, first) {
+    acceptBootstrap: (conn, first) => current.contexts?.bootstrap.accept(conn, first) ?? unconfigured('from', conn),
+    async acceptNative(conn, first) {
       const secured = await (current.contexts?.native?.accept(conn, first) ?? unconfigured('from', conn))
       return { conn: secured, purpose: ALPN_RPC_TYPES[secured.protocol] }
     },
@@ -100,11 +100,11 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
       const { verifyIncoming, verifyServerHostname } = current.rpc
       if (!(verifyIncoming && verifyServerHostname)) return true
       // Only the configured CAs count: the mesh CA signs whatever names a client agent requests.
-      return conn.isCertified(config.tls.internalRpc.terms.ca, serverName(initial.datacenter))
+      return conn.isCertified(config.tls.internalRpc.options.ca, serverName(initial.datacenter))
     },
   }
 
-  function change(to: () => { config: TlsAgentConfig; given: GivenPapers }): Promise<void> {
+  function change(to: () => { config: TlsAgentConfig; given: AutoTlsMaterial }): Promise<void> {
     const changed = queue.then(async () => {
       const next = to()
       current = await build(next.config, next.given, failed)
@@ -124,7 +124,7 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
       conn.write(TLS)
       return current.contexts!.dialer.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined)
     },
-    secureFirst(conn, datacenter) {
+    secureBootstrap(conn, datacenter) {
       conn.write(BOOTSTRAP_TLS)
       const { verifyServerHostname } = current.rpc
       const dialer = current.contexts?.dialer
@@ -132,48 +132,52 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
         dialer?.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined) ?? unconfigured('to', conn)
       )
     },
-    papers: () => current.papers,
-    told() {
-      const { terms, verifyServerHostname } = config.tls.internalRpc
-      return { authorities: terms.ca, verifyServerHostname }
+    credentials: () => current.papers,
+    clientSettings() {
+      const { options, verifyServerHostname } = config.tls.internalRpc
+      return { caPems: options.ca, verifyServerHostname }
     },
-    take: (next) => change(() => ({ config: next, given: autoTls })),
-    adopt: (update) => change(() => ({ config, given: { ...autoTls, ...update } })),
+    reload: (next) => change(() => ({ config: next, given: autoTls })),
+    updateAutoTls: (update) => change(() => ({ config, given: { ...autoTls, ...update } })),
   }
 }
 
 /** Builds the TLS contexts. Without certificates it creates none and does not load the TLS modules. */
-async function build({ tls, ports, automatic }: TlsAgentConfig, autoTls: GivenPapers, failed: HandshakeLog) {
+async function build({ tls, ports, autoConfig }: TlsAgentConfig, autoTls: AutoTlsMaterial, failed: HandshakeLog) {
   const { https } = tls
-  const isClient = automatic.client !== undefined
+  const isClient = autoConfig.client !== undefined
   const rpc = withAutoTls(tls.internalRpc, autoTls, isClient)
-  const papers: ProbePapers = { ca: [...rpc.terms.ca, ...autoTls.roots], cert: rpc.terms.cert, key: rpc.terms.key }
-  if (rpc.terms.cert === '' && rpc.terms.ca.length === 0 && ports.https < 0 && !isClient) {
+  const papers: ProbeCredentials = {
+    ca: [...rpc.options.ca, ...autoTls.roots],
+    cert: rpc.options.cert,
+    key: rpc.options.key,
+  }
+  if (rpc.options.cert === '' && rpc.options.ca.length === 0 && ports.https < 0 && !isClient) {
     return { rpc, papers, contexts: undefined }
   }
-  const [{ secureDoor, secureDialer }, { makeTlsServer }] = await Promise.all([
+  const [{ secureAcceptor, secureDialer }, { makeTlsServer }] = await Promise.all([
     import('../../host/tls/secure-conn.ts'),
     import('../../host/tls/server.ts'),
   ])
   try {
-    const { terms, verifyIncoming } = rpc
-    const { roots, authorities, cert, key } = autoTls
-    const mutual = terms.cert !== '' && terms.ca.length > 0
-    const fromAgents = { ...terms, ca: [...terms.ca, ...roots] }
+    const { options, verifyIncoming } = rpc
+    const { roots, caPems, cert, key } = autoTls
+    const mutual = options.cert !== '' && options.ca.length > 0
+    const fromAgents = { ...options, ca: [...options.ca, ...roots] }
     const forHttps = {
-      ...https.terms,
-      ca: [...https.terms.ca, ...authorities, ...roots],
-      ...(https.terms.cert === '' && { cert, key }),
+      ...https.options,
+      ca: [...https.options.ca, ...caPems, ...roots],
+      ...(https.options.cert === '' && { cert, key }),
     }
     const inbound: FailureHandler = (error, peer) => failed('RPC', 'from', peer, error)
     const contexts = {
-      rpc: secureDoor(fromAgents, { verify: verifyIncoming, protocols: [], failed: inbound }),
-      bootstrap: secureDoor(terms, { verify: false, protocols: [], failed: inbound }),
+      rpc: secureAcceptor(fromAgents, { verify: verifyIncoming, protocols: [], failed: inbound }),
+      bootstrap: secureAcceptor(options, { verify: false, protocols: [], failed: inbound }),
       // Native TLS can be reached from anywhere through gateways, so it always requires a client certificate.
       native: mutual
-        ? secureDoor(fromAgents, { verify: true, protocols: Object.keys(ALPN_RPC_TYPES), failed: inbound })
+        ? secureAcceptor(fromAgents, { verify: true, protocols: Object.keys(ALPN_RPC_TYPES), failed: inbound })
         : undefined,
-      dialer: secureDialer(terms, terms.ca.length > 0, (error, peer) => failed('RPC', 'to', peer, error)),
+      dialer: secureDialer(options, options.ca.length > 0, (error, peer) => failed('RPC', 'to', peer, error)),
       https: makeTlsServer(forHttps, {
         verify: https.verifyIncoming,
         protocols: ['h2', 'http/1.1'],
@@ -191,16 +195,20 @@ async function build({ tls, ports, automatic }: TlsAgentConfig, autoTls: GivenPa
  * A client agent verifies servers against its configured CAs and those reported by the servers. The mesh roots are used
  * only if there are neither, because they sign for any agent and service.
  */
-function withAutoTls(rpc: TlsConfig['internalRpc'], autoTls: GivenPapers, isClient: boolean): TlsConfig['internalRpc'] {
+function withAutoTls(
+  rpc: TlsConfig['internalRpc'],
+  autoTls: AutoTlsMaterial,
+  isClient: boolean,
+): TlsConfig['internalRpc'] {
   if (!isClient) return rpc
-  const { terms } = rpc
-  const servers = [...terms.ca, ...autoTls.authorities]
+  const { options } = rpc
+  const servers = [...options.ca, ...autoTls.caPems]
   return {
     ...rpc,
     verifyOutgoing: true,
     verifyServerHostname: rpc.verifyServerHostname || autoTls.verifyServerHostname,
-    terms: {
-      ...terms,
+    options: {
+      ...options,
       ca: servers.length === 0 ? autoTls.roots : servers,
       ...(autoTls.cert !== '' && { cert: autoTls.cert, key: autoTls.key }),
     },

@@ -90,7 +90,7 @@ function emptyObject(): HclObject {
 /** Source position of each block. */
 const POSITIONS = new WeakMap<HclObject, Position>()
 
-export function placeOf(block: HclObject): Position | undefined {
+export function positionOf(block: HclObject): Position | undefined {
   return POSITIONS.get(block)
 }
 

@@ -36,7 +36,7 @@ export function parseTree(text: string, commentsEndAtLf = false): Item[] {
   } catch (error) {
     parseError = error
   }
-  if (tokens.fault !== undefined) throw tokens.fault
+  if (tokens.error !== undefined) throw tokens.error
   if (parseError !== undefined) throw parseError
   return items
 }

@@ -94,7 +94,7 @@ export class Tokens {
   }
 
   /** The most recent scan error. */
-  get fault(): HclError | undefined {
+  get error(): HclError | undefined {
     return this.#error
   }
 

@@ -8,16 +8,16 @@ import type { HttpFlagValues } from '../http-flags.ts'
 const NOT_FOUND = 404
 
 /** An error whose message is printed without a prefix. */
-export class Failure extends Error {
+export class CommandError extends Error {
   override name = 'CommandError'
 }
 
 /** @param step prefix of the error message */
-export async function during<T>(step: string, work: Promise<T>): Promise<T> {
+export async function withContext<T>(step: string, work: Promise<T>): Promise<T> {
   try {
     return await work
   } catch (error) {
-    throw new Failure(`${step}: ${messageOf(error)}`)
+    throw new CommandError(`${step}: ${messageOf(error)}`)
   }
 }
 
@@ -25,17 +25,21 @@ export async function during<T>(step: string, work: Promise<T>): Promise<T> {
  * Like `withContext`, for a lookup.
  * @param missing the error message if the object does not exist
  */
-export async function existing<T>(step: string, missing: string, work: Promise<T>): Promise<T> {
+export async function requireFound<T>(step: string, missing: string, work: Promise<T>): Promise<T> {
   const result = work.catch((error: unknown) => {
     if (error instanceof ApiError && error.status === NOT_FOUND) return undefined
     throw error
   })
-  const found = await during(step, result)
-  if (found === undefined) throw new Failure(missing)
+  const found = await withContext(step, result)
+  if (found === undefined) throw new CommandError(missing)
   return found
 }
 
 /** @param action returns the exit code or throws a CommandError */
-export function asking(io: Io, flags: HttpFlagValues, action: (consul: Consul) => Promise<number>): Promise<number> {
+export function runWithAgent(
+  io: Io,
+  flags: HttpFlagValues,
+  action: (consul: Consul) => Promise<number>,
+): Promise<number> {
   return withAgent(io, flags, '', action)
 }

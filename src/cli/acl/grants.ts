@@ -2,8 +2,8 @@
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { texts } from '../flag-kinds.ts'
-import { during, Failure } from './ask.ts'
+import { stringsFlag } from '../flag-kinds.ts'
+import { CommandError, withContext } from './ask.ts'
 import { policyId, roleId } from './ids.ts'
 
 type Link = Partial<AclLink>
@@ -15,7 +15,7 @@ type Link = Partial<AclLink>
 export function serviceIdentities(values: readonly string[] = []): AclServiceIdentity[] {
   return values.map((text) => {
     const [ServiceName = '', datacenters, more] = text.split(':')
-    if (more !== undefined) throw new Failure(`Malformed -service-identity argument: ${quoteGo(text)}`)
+    if (more !== undefined) throw new CommandError(`Malformed -service-identity argument: ${quoteGo(text)}`)
     return datacenters === undefined ? { ServiceName } : { ServiceName, Datacenters: datacenters.split(',') }
   })
 }
@@ -28,7 +28,7 @@ export function nodeIdentities(values: readonly string[] = []): AclNodeIdentity[
   return values.map((text) => {
     const [NodeName = '', Datacenter, more] = text.split(':')
     if (Datacenter === undefined || more !== undefined) {
-      throw new Failure(`Malformed -node-identity argument: ${quoteGo(text)}`)
+      throw new CommandError(`Malformed -node-identity argument: ${quoteGo(text)}`)
     }
     return { NodeName, Datacenter }
   })
@@ -54,26 +54,26 @@ async function links(
   find: (prefix: string) => Promise<string>,
 ): Promise<Link[]> {
   const found: Link[] = names.map((Name) => ({ Name }))
-  for (const prefix of ids) found.push({ ID: await during(`Error resolving ${noun} ID ${prefix}`, find(prefix)) })
+  for (const prefix of ids) found.push({ ID: await withContext(`Error resolving ${noun} ID ${prefix}`, find(prefix)) })
   return found
 }
 
 /** Appends the links that are not already present. */
-export function joinedLinks(before: readonly Link[] = [], more: readonly Link[]): Link[] {
+export function mergeLinks(before: readonly Link[] = [], more: readonly Link[]): Link[] {
   const isLinked = ({ ID, Name }: Link) =>
     before.some((link) => (ID === undefined ? link.Name === Name : link.ID === ID))
   return [...before, ...more.filter((link) => !isLinked(link))]
 }
 
 /** Merges service identities; a new identity replaces an existing one for the same service. */
-export function joinedServices(
+export function mergeServiceIdentities(
   before: readonly AclServiceIdentity[] = [],
   more: readonly AclServiceIdentity[],
 ): AclServiceIdentity[] {
   return [...new Map([...before, ...more].map((each) => [each.ServiceName, each])).values()]
 }
 
-export function joinedNodes(
+export function mergeNodeIdentities(
   before: readonly AclNodeIdentity[] = [],
   more: readonly AclNodeIdentity[],
 ): AclNodeIdentity[] {
@@ -83,10 +83,10 @@ export function joinedNodes(
 /** @param owner `role` or `token` */
 export function grantFlags(owner: string) {
   return [
-    texts('node-identity', `Node identity to attach to the ${owner}, as NODENAME:DATACENTER. May be repeated.`),
-    texts('policy-id', `ID or unique ID prefix of a policy to attach to the ${owner}. May be repeated.`),
-    texts('policy-name', `Name of a policy to attach to the ${owner}. May be repeated.`),
-    texts(
+    stringsFlag('node-identity', `Node identity to attach to the ${owner}, as NODENAME:DATACENTER. May be repeated.`),
+    stringsFlag('policy-id', `ID or unique ID prefix of a policy to attach to the ${owner}. May be repeated.`),
+    stringsFlag('policy-name', `Name of a policy to attach to the ${owner}. May be repeated.`),
+    stringsFlag(
       'service-identity',
       `Service identity to attach to the ${owner}, as SERVICENAME or SERVICENAME:DATACENTER1,DATACENTER2,... May be repeated.`,
     ),

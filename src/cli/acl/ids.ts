@@ -2,7 +2,7 @@
 import type { Consul } from '../../api/index.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
-import { Failure } from './ask.ts'
+import { CommandError } from './ask.ts'
 
 /** Length of a full UUID, which needs no lookup. */
 const ID_LENGTH = 36
@@ -11,8 +11,8 @@ const ID_LENGTH = 36
 async function expandPrefix(prefix: string, noun: string, ids: () => Promise<string[]>): Promise<string> {
   if (prefix.length === ID_LENGTH) return prefix
   const [found, another] = (await ids()).filter((id) => id.startsWith(prefix))
-  if (another !== undefined) throw new Failure(`Partial ${noun} ID is not unique`)
-  if (found === undefined) throw new Failure(`No such ${noun} ID with prefix: ${prefix}`)
+  if (another !== undefined) throw new CommandError(`Partial ${noun} ID is not unique`)
+  if (found === undefined) throw new CommandError(`No such ${noun} ID with prefix: ${prefix}`)
   return found
 }
 
@@ -32,9 +32,9 @@ export function roleId({ acl }: Consul, prefix: string): Promise<string> {
   return expandPrefix(prefix, 'role', async () => (await acl.roles.list()).value.map(({ ID }) => ID))
 }
 
-export async function roleIdNamed({ acl }: Consul, name: string): Promise<string> {
+export async function roleIdByName({ acl }: Consul, name: string): Promise<string> {
   const found = (await acl.roles.list()).value.find(({ Name }) => Name === name)
-  if (found === undefined) throw new Failure(`No such role with name ${name}`)
+  if (found === undefined) throw new CommandError(`No such role with name ${name}`)
   return found.ID
 }
 

@@ -11,7 +11,7 @@ export function labelled(rows: readonly Row[], width: number, indent = ''): stri
 }
 
 /** Partition and namespace rows, which only Consul Enterprise sets. */
-export function placeRows({ Namespace, Partition }: { Namespace?: string; Partition?: string }): Row[] {
+export function tenancyRows({ Namespace, Partition }: { Namespace?: string; Partition?: string }): Row[] {
   return [
     ...(Partition ? [['Partition', Partition] as Row] : []),
     ...(Namespace ? [['Namespace', Namespace] as Row] : []),
@@ -62,7 +62,7 @@ export function nodeText({ NodeName, Datacenter }: AclNodeIdentity): string {
  * Formats a timestamp as Go does: `2023-05-01 10:20:30.4 +0000 UTC`.
  * @param time in RFC 3339 format
  */
-export function momentText(time: string): string {
+export function formatGoTime(time: string): string {
   const [, date, clock, zone] = /^(.+?)T([\d:.]+)(.+)$/.exec(time) ?? []
   if (zone === undefined) return time
   const offset = zone.replace(':', '')

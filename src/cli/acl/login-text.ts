@@ -2,7 +2,7 @@
 import type { AclAuthMethod, AclAuthMethodListed, AclBindingRule } from '../../api/acl.ts'
 import { type Plain, writePlain } from '../../api/index.ts'
 import type { Io } from '../command-types.ts'
-import { labelled, metaRows, placeRows, type Row } from './lines.ts'
+import { labelled, metaRows, type Row, tenancyRows } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
 const METHOD_WIDTH = 15
@@ -26,7 +26,7 @@ export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod
   const rows: Row[] = [
     ['Name', Name],
     ['Type', Type],
-    ...placeRows(method),
+    ...tenancyRows(method),
     ...optionalRow('DisplayName', DisplayName),
     ['Description', Description],
     ...optionalRow('MaxTokenTTL', MaxTokenTTL),
@@ -46,7 +46,7 @@ export function showAuthMethods(io: Io, flags: OutputFlags, methods: AclAuthMeth
     const { Name, Type, DisplayName, Description = '' } = method
     const rows: Row[] = [
       ['Type', Type],
-      ...placeRows(method),
+      ...tenancyRows(method),
       ...optionalRow('DisplayName', DisplayName),
       ['Description', Description],
       ...metaRows(flags.meta, method),
@@ -63,7 +63,7 @@ export function showAuthMethods(io: Io, flags: OutputFlags, methods: AclAuthMeth
 
 function ruleRows(rule: AclBindingRule, meta?: boolean): Row[] {
   return [
-    ...placeRows(rule),
+    ...tenancyRows(rule),
     ['AuthMethod', rule.AuthMethod],
     ['Description', rule.Description],
     ['BindType', rule.BindType],

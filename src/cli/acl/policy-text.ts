@@ -1,7 +1,7 @@
 /** Formats policies for `consul acl`. */
 import type { AclPolicy, AclPolicyListed } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
-import { labelled, metaRows, placeRows, type Row } from './lines.ts'
+import { labelled, metaRows, type Row, tenancyRows } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
 const WIDTH = 14
@@ -17,7 +17,7 @@ const LISTED_FIELDS = POLICY_FIELDS.filter((field) => field !== 'Rules') as Fiel
 function rows(policy: AclPolicyListed, meta?: boolean): Row[] {
   const { Description, Datacenters } = policy
   return [
-    ...placeRows(policy),
+    ...tenancyRows(policy),
     ['Description', Description],
     ['Datacenters', Datacenters?.join(', ') ?? ''],
     ...metaRows(meta, policy),

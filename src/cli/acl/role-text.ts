@@ -1,7 +1,7 @@
 /** Formats roles for `consul acl`. */
 import type { AclRole } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
-import { grantedLines, labelled, metaRows, placeRows, type Row } from './lines.ts'
+import { grantedLines, labelled, metaRows, type Row, tenancyRows } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
 const WIDTH = 14
@@ -13,7 +13,7 @@ export const ROLE_FIELDS: Fields<AclRole> = [
 ]
 
 function rows(role: AclRole, meta?: boolean): Row[] {
-  return [...placeRows(role), ['Description', role.Description], ...metaRows(meta, role)]
+  return [...tenancyRows(role), ['Description', role.Description], ...metaRows(meta, role)]
 }
 
 /** @returns the exit code */

@@ -4,6 +4,6 @@ import type { Io } from '../command-types.ts'
 import { readArgument } from '../input.ts'
 
 /** @throws InputError */
-export function givenText(io: Io, text = ''): string {
+export function readTextArgument(io: Io, text = ''): string {
   return textOfFile(readArgument(text, io))
 }

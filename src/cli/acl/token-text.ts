@@ -1,7 +1,7 @@
 /** Formats tokens for `consul acl`. */
 import type { AclToken, AclTokenListed } from '../../api/acl.ts'
 import type { Io } from '../command-types.ts'
-import { grantedLines, labelled, metaRows, momentText, placeRows, type Row } from './lines.ts'
+import { formatGoTime, grantedLines, labelled, metaRows, type Row, tenancyRows } from './lines.ts'
 import { type Fields, type OutputFlags, ordered, show } from './output.ts'
 
 /** Width of the label column. */
@@ -37,12 +37,12 @@ export function tokenHead(token: AclTokenListed, meta?: boolean): string {
   const rows: Row[] = [
     ['AccessorID', AccessorID],
     ['SecretID', SecretID],
-    ...placeRows(token),
+    ...tenancyRows(token),
     ['Description', Description],
     ['Local', Local],
     ...(AuthMethod ? [['Auth Method', `${AuthMethod} (Namespace: )`] as Row] : []),
-    ['Create Time', momentText(CreateTime)],
-    ...(expires ? [['Expiration Time', momentText(ExpirationTime)] as Row] : []),
+    ['Create Time', formatGoTime(CreateTime)],
+    ...(expires ? [['Expiration Time', formatGoTime(ExpirationTime)] as Row] : []),
     ...metaRows(meta, token),
   ]
   return labelled(rows, WIDTH)

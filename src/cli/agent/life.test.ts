@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
-import { type Life, live, type RunningAgent, type Signal } from './life.ts'
+import { type LifecycleDeps, type RunningAgent, runLifecycle, type Signal } from './life.ts'
 
 /** Runs the lifecycle with a fake agent, signals and timer. */
 function runFake(
   options: {
-    leaveOn?: Life['leaveOn']
+    leaveOn?: LifecycleDeps['leaveOn']
     agent?: Partial<RunningAgent>
     fail?: string
     starting?: Promise<void>
@@ -38,7 +38,7 @@ function runFake(
     ended: new Promise(() => {}),
     ...options.agent,
   }
-  const code = live({
+  const code = runLifecycle({
     log,
     leaveOn: options.leaveOn ?? { SIGINT: true, SIGTERM: false },
     async start() {
@@ -46,8 +46,8 @@ function runFake(
       if (options.fail !== undefined) throw new Error(options.fail)
       return agent
     },
-    callOff: () => options.callOff?.(),
-    running() {
+    cancelStart: () => options.callOff?.(),
+    onRunning() {
       seen.push('(running)')
       ran()
     },

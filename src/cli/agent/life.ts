@@ -22,15 +22,15 @@ export type Signal = 'SIGINT' | 'SIGTERM' | 'SIGHUP'
 /** Go's signal names, as they appear in logs. */
 const SIGNAL_TEXT: Record<Signal, string> = { SIGINT: 'interrupt', SIGTERM: 'terminated', SIGHUP: 'hangup' }
 
-export interface Life {
+export interface LifecycleDeps {
   log: Log
   /** Which signals cause a graceful leave before shutdown. */
   leaveOn: { SIGINT: boolean; SIGTERM: boolean }
   start(): Promise<RunningAgent>
   /** Cancels a startup that is waiting for other agents. `start` may still succeed. */
-  callOff(): void
+  cancelStart(): void
   /** Called once the agent is running. */
-  running(): void
+  onRunning(): void
   /** Registers a handler for all later signals. */
   onSignal(run: (signal: Signal) => void): void
   /**
@@ -47,14 +47,14 @@ const LEAVE_MS_MAX = 15_000
  * Runs the agent until it has shut down.
  * @returns the exit code
  */
-export async function live(lifecycle: Life): Promise<number> {
+export async function runLifecycle(lifecycle: LifecycleDeps): Promise<number> {
   const signals = signalQueue(lifecycle)
   const code = await runUntilExit(lifecycle, signals)
   lifecycle.log.info('Exit code', { code })
   return code
 }
 
-async function runUntilExit(lifecycle: Life, signals: Signals): Promise<number> {
+async function runUntilExit(lifecycle: LifecycleDeps, signals: Signals): Promise<number> {
   const { log } = lifecycle
   const starting = lifecycle.start()
   // Startup and normal operation share one waiter: with two, the abandoned one could consume a signal.
@@ -67,14 +67,14 @@ async function runUntilExit(lifecycle: Life, signals: Signals): Promise<number> 
   }
   if (first.kind === 'signal') {
     // Startup cannot be interrupted at an arbitrary point: wait for it, and stop the agent if it succeeds.
-    lifecycle.callOff()
+    lifecycle.cancelStart()
     const started = await outcome(starting)
     if (started.kind === 'done') await stopAgent(lifecycle, started.value, signals)
     return 1
   }
   const agent = first.value
   running = agent
-  lifecycle.running()
+  lifecycle.onRunning()
   const last = await Promise.race([outcome(agent.ended), shutdownSignal])
   const code =
     last.kind === 'signal' ? await leaveOnSignal(lifecycle, agent, last.signal, signals) : last.kind === 'done' ? 0 : 1
@@ -84,7 +84,7 @@ async function runUntilExit(lifecycle: Life, signals: Signals): Promise<number> 
 }
 
 async function leaveOnSignal(
-  lifecycle: Life,
+  lifecycle: LifecycleDeps,
   agent: RunningAgent,
   signal: 'SIGINT' | 'SIGTERM',
   signals: Signals,
@@ -124,7 +124,7 @@ async function leaveOnSignal(
 }
 
 /** Stops the agent. Another signal ends the wait. */
-async function stopAgent(lifecycle: Life, agent: RunningAgent, signals: Signals): Promise<void> {
+async function stopAgent(lifecycle: LifecycleDeps, agent: RunningAgent, signals: Signals): Promise<void> {
   const stopped = await Promise.race([
     outcome(agent.stop()),
     signals.next().then((signal) => ({ kind: 'signal', signal }) as const),
@@ -134,7 +134,7 @@ async function stopAgent(lifecycle: Life, agent: RunningAgent, signals: Signals)
 }
 
 /** Waits for the next shutdown signal, and reloads the configuration on each SIGHUP. */
-async function nextShutdownSignal(lifecycle: Life, signals: Signals, running: () => RunningAgent | undefined) {
+async function nextShutdownSignal(lifecycle: LifecycleDeps, signals: Signals, running: () => RunningAgent | undefined) {
   for (;;) {
     const signal = await signals.next()
     lifecycle.log.info('Caught', { signal: SIGNAL_TEXT[signal] })
@@ -157,7 +157,7 @@ interface Signals {
 }
 
 /** Queues signals in order. Each goes to the most recent waiter, since earlier ones have lost their `Promise.race`. */
-function signalQueue(lifecycle: Life): Signals {
+function signalQueue(lifecycle: LifecycleDeps): Signals {
   const pending: Signal[] = []
   let waiter: ((signal: Signal) => void) | null = null
   lifecycle.onSignal((signal) => {

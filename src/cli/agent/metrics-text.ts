@@ -6,9 +6,9 @@ import { type Aggregate, INTERVAL_MS, type Interval, type Series, standardDeviat
 
 const DIGITS = 3
 
-export function metricsText({ began, gauges, counters, samples }: Interval): string {
-  const start = goTime(began)
-  const end = goTime(began + INTERVAL_MS)
+export function metricsText({ startedAt, gauges, counters, samples }: Interval): string {
+  const start = goTime(startedAt)
+  const end = goTime(startedAt + INTERVAL_MS)
   const lines = gauges.map(({ series, value }) => `[${start}][G] '${flatName(series)}': ${value.toFixed(DIGITS)}`)
   for (const [letter, list] of [['C', counters] as const, ['S', samples] as const]) {
     for (const { series, aggregate } of list) {

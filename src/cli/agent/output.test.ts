@@ -134,7 +134,7 @@ suite('agent output', () => {
     const { printed, output } = make(true)
     output.sink(record({}))
     output.banner(INFO)
-    output.say('for people')
+    output.status('for people')
     assert.equal(printed.length, 1)
     assert.match(printed[0]!, /^\{/)
     assert.equal(JSON.parse(printed[0]!)['@message'], 'Adding LAN server')

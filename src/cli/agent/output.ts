@@ -38,7 +38,7 @@ export interface TlsInfo {
 export interface AgentOutput {
   sink: Sink
   /** Prints a status line prefixed with an arrow. Suppressed with JSON logs. */
-  say(text: string): void
+  status(text: string): void
   /** Prints the banner and flushes the buffered log. */
   banner(info: BannerInfo): void
 }
@@ -58,27 +58,27 @@ export function makeAgentOutput(options: {
   clock(): number
   print(line: string): void
   /** Additional log destination, which receives each record immediately as one line. */
-  also?(line: string, level: Level): void
+  tee?(line: string, level: Level): void
 }): AgentOutput {
-  const { json, clock, print, also } = options
+  const { json, clock, print, tee } = options
   const format = json ? jsonLine : textLine
   let buffered: string[] | null = []
-  const say = (text: string) => {
+  const status = (text: string) => {
     if (!json) print(text === '' ? '' : ARROW + text)
   }
   return {
-    say,
+    status,
     sink(record) {
       const text = format(record, clock())
-      also?.(text, record.level)
+      tee?.(text, record.level)
       if (buffered === null) print(text)
       else if (buffered.push(text) > BUFFERED_MAX) buffered.shift()
     },
     banner(info) {
-      say('Starting Consul agent...')
+      status('Starting Consul agent...')
       if (!json) for (const line of bannerLines(info)) print(INDENT + line)
-      say('')
-      say('Log data will now stream in as it occurs:\n')
+      status('')
+      status('Log data will now stream in as it occurs:\n')
       for (const line of buffered ?? []) print(line)
       buffered = null
     },

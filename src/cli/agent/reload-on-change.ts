@@ -9,7 +9,7 @@ import { join } from 'node:path'
 /** Polling interval. A change is detected after half of it on average, and reported one interval later. */
 const POLL_INTERVAL_MS = 700
 
-export interface ChangeParts {
+export interface ReloadOnChangeOptions {
   /** Files and directories, as given on the command line. */
   paths: readonly string[]
   /** Called once the files are unchanged between two polls, so that no partly written file is read. */
@@ -19,7 +19,7 @@ export interface ChangeParts {
 }
 
 /** @returns a function that stops polling */
-export function reloadOnChange({ paths, changed, after }: ChangeParts): () => void {
+export function reloadOnChange({ paths, changed, after }: ReloadOnChangeOptions): () => void {
   let stopped = false
   let cancel = () => {}
   let known: string | undefined

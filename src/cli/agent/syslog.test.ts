@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../../host/net/unix-datagram.ts'
+import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
 import { openSyslog } from './syslog.ts'
 
 const MSG_DONTWAIT = 0x40
 /** Priority base of local3: local0 is facility 16, and each facility has eight severities. */
 const LOCAL3 = (16 + 3) * 8
-const library = systemLibrary()
+const library = loadLibc()
 
 suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C library' }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-syslog-'))
@@ -39,7 +39,7 @@ suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C
     let wake = () => {}
     const log = openSyslog({
       facility: 'local3',
-      failed: (why) => errors.push(why),
+      onError: (why) => errors.push(why),
       clock: () => new Date(2026, 0, 2, 15, 4, 5).getTime(),
       after(_, run) {
         wake = run
@@ -108,7 +108,7 @@ suite('syslog', { skip: library === undefined && 'this Node.js cannot call the C
   })
 
   test('rejects an unknown facility', () => {
-    const deps = { failed() {}, clock: () => 0, after: () => () => {} }
+    const deps = { onError() {}, clock: () => 0, after: () => () => {} }
     assert.throws(() => openSyslog({ ...deps, facility: 'LOCAL9' }), /^Error: invalid syslog facility: LOCAL9$/)
   })
 })

@@ -4,7 +4,7 @@
  */
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { openDatagrams, systemLibrary } from '../../host/net/unix-datagram.ts'
+import { loadLibc, openDatagrams } from '../../host/net/unix-datagram.ts'
 import { openLogger } from './syslog-program.ts'
 
 const FACILITIES: Record<string, number> = Object.fromEntries(
@@ -26,10 +26,10 @@ export interface Syslog {
   close(): void
 }
 
-export interface SyslogParts {
+export interface SyslogOptions {
   facility: string
   /** Called when the queue is stalled or lines cannot be sent at all. */
-  failed(reason: string): void
+  onError(reason: string): void
   clock(): number
   /** @returns a function that cancels the timer */
   after(ms: number, run: () => void): () => void
@@ -38,16 +38,16 @@ export interface SyslogParts {
 }
 
 /** @throws Error if the facility is unknown */
-export function openSyslog(options: SyslogParts): Syslog {
+export function openSyslog(options: SyslogOptions): Syslog {
   const facility = FACILITIES[options.facility.toUpperCase()]
   if (facility === undefined) throw new Error(`invalid syslog facility: ${options.facility}`)
-  const library = systemLibrary()
-  if (library === undefined) return openLogger(options.facility, `${TAG}[${process.pid}]`, options.failed)
+  const library = loadLibc()
+  if (library === undefined) return openLogger(options.facility, `${TAG}[${process.pid}]`, options.onError)
   return openSender({ ...options, number: facility, socket: openDatagrams(library) })
 }
 
-function openSender(options: SyslogParts & { number: number; socket: ReturnType<typeof openDatagrams> }): Syslog {
-  const { number, socket, sockets = SOCKETS, failed, clock, after } = options
+function openSender(options: SyslogOptions & { number: number; socket: ReturnType<typeof openDatagrams> }): Syslog {
+  const { number, socket, sockets = SOCKETS, onError, clock, after } = options
   const queue: Uint8Array[] = []
   let queuedBytes = 0
   let retry: (() => void) | undefined
@@ -65,7 +65,7 @@ function openSender(options: SyslogParts & { number: number; socket: ReturnType<
     // Report only if nothing was sent: a full socket buffer still makes progress.
     const stuck = queue.length === before
     if (stuck && !reported)
-      failed(`syslog is not reachable at ${sockets.join(', ')}; queueing recent log lines until it is`)
+      onError(`syslog is not reachable at ${sockets.join(', ')}; queueing recent log lines until it is`)
     reported = stuck
   }
 
@@ -76,7 +76,7 @@ function openSender(options: SyslogParts & { number: number; socket: ReturnType<
       try {
         if (retry === undefined && trySend(bytes)) return
       } catch (error) {
-        return failed(messageOf(error))
+        return onError(messageOf(error))
       }
       queue.push(bytes)
       queuedBytes += bytes.length

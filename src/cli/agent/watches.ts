@@ -10,7 +10,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { withoutPassword } from '../../base/without-password.ts'
 import { nodeTransport } from '../../client/transport.ts'
 import { runChild } from '../../host/process/run-child.ts'
-import { childFault } from '../child.ts'
+import { exitError } from '../child.ts'
 
 type Handler =
   | { kind: 'program'; args: string[]; shown: string }
@@ -169,7 +169,7 @@ async function runProgram(
   const run = async () => {
     try {
       const { ended } = await runChild(args, { env, input: `${writePlain(value)}\n` }, output.add)
-      const failure = childFault(await ended)
+      const failure = exitError(await ended)
       if (failure !== undefined) failed(failure)
       log.debug('watch handler output', { watch_handler: shown, output: output.text() })
     } catch (error) {

@@ -3,29 +3,29 @@ import type { AclAuthMethod } from '../../api/acl.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { asking, during, existing, Failure } from '../acl/ask.ts'
+import { CommandError, requireFound, runWithAgent, withContext } from '../acl/ask.ts'
 import { showAuthMethod, showAuthMethods } from '../acl/login-text.ts'
-import { givenText } from '../acl/source.ts'
+import { readTextArgument } from '../acl/source.ts'
 import { command, group, type Io } from '../command.ts'
-import { duration, FORMAT, text, yes } from '../flag-kinds.ts'
+import { boolFlag, durationFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Also show each auth method's Raft indexes.")
+const META = boolFlag('meta', "Also show each auth method's Raft indexes.")
 const SETTINGS = [
-  text('config', 'Auth method configuration as JSON. Use @FILE to read it from a file, or - for standard input.'),
-  text('description', 'Description of the auth method.'),
-  text('display-name', 'Name to display in user interfaces instead of the auth method name.'),
-  text(
+  stringFlag('config', 'Auth method configuration as JSON. Use @FILE to read it from a file, or - for standard input.'),
+  stringFlag('description', 'Description of the auth method.'),
+  stringFlag('display-name', 'Name to display in user interfaces instead of the auth method name.'),
+  stringFlag(
     'kubernetes-ca-cert',
     'CA certificate of the Kubernetes API server, as PEM text or @FILE. Required for -type=kubernetes.',
   ),
-  text('kubernetes-host', 'Address of the Kubernetes API server. Required for -type=kubernetes.'),
-  text(
+  stringFlag('kubernetes-host', 'Address of the Kubernetes API server. Required for -type=kubernetes.'),
+  stringFlag(
     'kubernetes-service-account-jwt',
     'JWT of a Kubernetes service account that is allowed to call the TokenReview API. Required for -type=kubernetes.',
   ),
-  duration('max-token-ttl', 'Lifetime of tokens created by this auth method.'),
-  text(
+  durationFlag('max-token-ttl', 'Lifetime of tokens created by this auth method.'),
+  stringFlag(
     'token-locality',
     "Scope of tokens created by this auth method: 'local' (this datacenter, the default) or 'global'.",
   ),
@@ -47,7 +47,7 @@ interface Settings {
 function kubernetesConfig(io: Io, flags: Settings): Record<string, string> {
   const certificate = flags['kubernetes-ca-cert'] ?? ''
   const CACert = certificate === '' ? '' : readValue(io, certificate, "Invalid '-kubernetes-ca-cert' value")
-  if (certificate !== '' && CACert === '') throw new Failure('Kubernetes CA Cert is empty')
+  if (certificate !== '' && CACert === '') throw new CommandError('Kubernetes CA Cert is empty')
   const settings = {
     Host: flags['kubernetes-host'],
     CACert,
@@ -69,20 +69,21 @@ const REQUIRED = {
 function configFromFlags(io: Io, flags: Settings, type: string): AclAuthMethod['Config'] | undefined {
   const fromFlags = kubernetesConfig(io, flags)
   if (flags.config) {
-    if (Object.keys(fromFlags).length > 0) throw new Failure("Cannot use command line arguments with '-config' flags")
+    if (Object.keys(fromFlags).length > 0)
+      throw new CommandError("Cannot use command line arguments with '-config' flags")
     return parseConfig(readValue(io, flags.config, 'Error loading configuration file'))
   }
   if (type !== 'kubernetes') return undefined
   const missing = Object.entries(REQUIRED).find(([name]) => fromFlags[name] === undefined)
-  if (missing !== undefined) throw new Failure(`Missing required '-${missing[1]}' flag`)
+  if (missing !== undefined) throw new CommandError(`Missing required '-${missing[1]}' flag`)
   return fromFlags
 }
 
 function readValue(io: Io, text: string, errorPrefix: string): string {
   try {
-    return givenText(io, text)
+    return readTextArgument(io, text)
   } catch (error) {
-    throw new Failure(`${errorPrefix}: ${messageOf(error)}`)
+    throw new CommandError(`${errorPrefix}: ${messageOf(error)}`)
   }
 }
 
@@ -92,9 +93,10 @@ function parseConfig(text: string): AclAuthMethod['Config'] {
   try {
     config = JSON.parse(text)
   } catch (error) {
-    throw new Failure(`${errorPrefix}: ${messageOf(error)}`)
+    throw new CommandError(`${errorPrefix}: ${messageOf(error)}`)
   }
-  if (typeof config !== 'object' || Array.isArray(config)) throw new Failure(`${errorPrefix}: expected a JSON object`)
+  if (typeof config !== 'object' || Array.isArray(config))
+    throw new CommandError(`${errorPrefix}: expected a JSON object`)
   return config as AclAuthMethod['Config']
 }
 
@@ -108,8 +110,8 @@ const create = command({
     ...SETTINGS,
     FORMAT,
     META,
-    text('name', `${NAME}. Required.`),
-    text('type', 'Type of the auth method: kubernetes, jwt or oidc. Required.'),
+    stringFlag('name', `${NAME}. Required.`),
+    stringFlag('type', 'Type of the auth method: kubernetes, jwt or oidc. Required.'),
   ],
   async run(io, flags, _args, help) {
     const { type: Type = '', name: Name = '', description: Description } = flags
@@ -117,7 +119,7 @@ const create = command({
       io.err(`Missing required '-${Type === '' ? 'type' : 'name'}' flag`)
       return help()
     }
-    return asking(io, flags, async ({ acl }) => {
+    return runWithAgent(io, flags, async ({ acl }) => {
       const request = {
         ...{ Name, Type, Description, DisplayName: flags['display-name'] },
         MaxTokenTTL: ttlOf(flags['max-token-ttl']),
@@ -127,7 +129,7 @@ const create = command({
       return showAuthMethod(
         io,
         flags,
-        await during('Failed to create new auth method', acl.authMethods.create(request)),
+        await withContext('Failed to create new auth method', acl.authMethods.create(request)),
       )
     })
   },
@@ -138,28 +140,28 @@ const list = command({
   about: 'Lists all auth methods.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META],
   run: (io, flags) =>
-    asking(io, flags, async ({ acl }) => {
+    runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.authMethods.list({ stale: flags.stale })
-      return showAuthMethods(io, flags, (await during('Failed to retrieve the auth method list', found)).value)
+      return showAuthMethods(io, flags, (await withContext('Failed to retrieve the auth method list', found)).value)
     }),
 })
 
 const read = command({
   usage: 'consul acl auth-method read -name NAME [options]',
   about: 'Shows one auth method.',
-  flags: [...ALL_HTTP_FLAGS, FORMAT, META, text('name', `${NAME} to show.`)],
+  flags: [...ALL_HTTP_FLAGS, FORMAT, META, stringFlag('name', `${NAME} to show.`)],
   async run(io, flags) {
     const { name = '', stale } = flags
     if (name === '') {
       io.err('Must specify the -name parameter')
       return 1
     }
-    return asking(io, flags, async ({ acl }) => {
+    return runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name, { stale })
       return showAuthMethod(
         io,
         flags,
-        await existing(`Error reading auth method ${quoteGo(name)}`, notFound(name), found),
+        await requireFound(`Error reading auth method ${quoteGo(name)}`, notFound(name), found),
       )
     })
   },
@@ -175,8 +177,8 @@ const update = command({
     ...SETTINGS,
     FORMAT,
     META,
-    text('name', `${NAME} to update.`),
-    yes('no-merge', 'Clear the fields that are not specified. Only the name and type are kept.'),
+    stringFlag('name', `${NAME} to update.`),
+    boolFlag('no-merge', 'Clear the fields that are not specified. Only the name and type are kept.'),
   ],
   async run(io, flags) {
     const { name = '', description = '', 'display-name': display = '', 'token-locality': locality = '' } = flags
@@ -184,9 +186,9 @@ const update = command({
       io.err('Cannot update an auth method without specifying the -name parameter')
       return 1
     }
-    return asking(io, flags, async ({ acl }) => {
+    return runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name)
-      const before = await existing('Error when retrieving current auth method', notFound(name), found)
+      const before = await requireFound('Error when retrieving current auth method', notFound(name), found)
       const { Name, Type } = before
       const noMerge = flags['no-merge']
       const base: Partial<AclAuthMethod> = noMerge ? {} : before
@@ -200,7 +202,7 @@ const update = command({
             : { ...before.Config, ...kubernetesConfig(io, flags) },
       }
       const updated = acl.authMethods.update(name, request)
-      return showAuthMethod(io, flags, await during(`Error updating auth method ${quoteGo(name)}`, updated))
+      return showAuthMethod(io, flags, await withContext(`Error updating auth method ${quoteGo(name)}`, updated))
     })
   },
 })
@@ -208,15 +210,15 @@ const update = command({
 const remove = command({
   usage: 'consul acl auth-method delete -name NAME [options]',
   about: 'Deletes an auth method and all tokens created by it.',
-  flags: [...ALL_HTTP_FLAGS, text('name', `${NAME} to delete.`)],
+  flags: [...ALL_HTTP_FLAGS, stringFlag('name', `${NAME} to delete.`)],
   async run(io, flags) {
     const { name = '' } = flags
     if (name === '') {
       io.err('Must specify the -name parameter')
       return 1
     }
-    return asking(io, flags, async ({ acl }) => {
-      await during(`Error deleting auth method ${quoteGo(name)}`, acl.authMethods.delete(name))
+    return runWithAgent(io, flags, async ({ acl }) => {
+      await withContext(`Error deleting auth method ${quoteGo(name)}`, acl.authMethods.delete(name))
       io.out(`Auth method ${quoteGo(name)} deleted successfully`)
       return 0
     })

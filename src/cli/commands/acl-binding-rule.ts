@@ -2,29 +2,32 @@
 import type { AclBindingRule } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { asking, during, existing } from '../acl/ask.ts'
+import { requireFound, runWithAgent, withContext } from '../acl/ask.ts'
 import { bindingRuleId } from '../acl/ids.ts'
 import { showBindingRule, showBindingRules } from '../acl/login-text.ts'
 import { command, group } from '../command.ts'
-import { FORMAT, text, yes } from '../flag-kinds.ts'
+import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Also show each binding rule's Raft indexes.")
+const META = boolFlag('meta', "Also show each binding rule's Raft indexes.")
 const RULE = [
-  text(
+  stringFlag(
     'bind-name',
     `Name of the service identity or role to bind. \${var} is replaced with an identity attribute from the auth method. Required.`,
   ),
-  text('bind-type', 'What to bind to the token: a "service" identity or a "role".', '"service"'),
-  text('description', 'Description of the binding rule.'),
-  text('selector', 'Expression over the identity attributes from the auth method. The rule applies if it matches.'),
+  stringFlag('bind-type', 'What to bind to the token: a "service" identity or a "role".', '"service"'),
+  stringFlag('description', 'Description of the binding rule.'),
+  stringFlag(
+    'selector',
+    'Expression over the identity attributes from the auth method. The rule applies if it matches.',
+  ),
 ] as const
-const id = (what: string) => text('id', `ID of the binding rule to ${what}. A unique prefix is accepted.`)
+const id = (what: string) => stringFlag('id', `ID of the binding rule to ${what}. A unique prefix is accepted.`)
 
 type BindTypeName = AclBindingRule['BindType']
 
 const idOf = (consul: Consul, prefix: string) =>
-  during('Error determining binding rule ID', bindingRuleId(consul, prefix))
+  withContext('Error determining binding rule ID', bindingRuleId(consul, prefix))
 
 const create = command({
   usage: 'consul acl binding-rule create [options]',
@@ -34,7 +37,7 @@ const create = command({
     ...RULE,
     FORMAT,
     META,
-    text('method', 'Name of the auth method that the rule belongs to. Required.'),
+    stringFlag('method', 'Name of the auth method that the rule belongs to. Required.'),
   ],
   async run(io, flags, _args, help) {
     const { method: AuthMethod = '', description: Description = '', selector: Selector = '' } = flags
@@ -44,10 +47,10 @@ const create = command({
       io.err(`Missing required '-${missing}' flag`)
       return help()
     }
-    return asking(io, flags, async ({ acl }) => {
+    return runWithAgent(io, flags, async ({ acl }) => {
       const request = { AuthMethod, Description, Selector, BindType: BindType as BindTypeName, BindName }
       const created = acl.bindingRules.create(request)
-      return showBindingRule(io, flags, await during('Failed to create new binding rule', created))
+      return showBindingRule(io, flags, await withContext('Failed to create new binding rule', created))
     })
   },
 })
@@ -59,11 +62,11 @@ function missingBinding(type: string, name: string): string | undefined {
 const list = command({
   usage: 'consul acl binding-rule list [options]',
   about: 'Lists binding rules.',
-  flags: [...ALL_HTTP_FLAGS, FORMAT, META, text('method', 'Show only the rules of this auth method.')],
+  flags: [...ALL_HTTP_FLAGS, FORMAT, META, stringFlag('method', 'Show only the rules of this auth method.')],
   run: (io, flags) =>
-    asking(io, flags, async ({ acl }) => {
+    runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.bindingRules.list({ authMethod: flags.method, stale: flags.stale })
-      return showBindingRules(io, flags, (await during('Failed to retrieve the binding rule list', found)).value)
+      return showBindingRules(io, flags, (await withContext('Failed to retrieve the binding rule list', found)).value)
     }),
 })
 
@@ -77,11 +80,11 @@ const read = command({
       io.err('Must specify the -id parameter.')
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, prefix)
       const found = consul.acl.bindingRules.read(ID, { stale })
       const missing = `Binding rule not found with ID ${quoteGo(ID)}`
-      return showBindingRule(io, flags, await existing(`Error reading binding rule ${quoteGo(ID)}`, missing, found))
+      return showBindingRule(io, flags, await requireFound(`Error reading binding rule ${quoteGo(ID)}`, missing, found))
     })
   },
 })
@@ -96,7 +99,7 @@ const update = command({
     FORMAT,
     META,
     id('update'),
-    yes('no-merge', 'Clear the fields that are not specified. Only the ID and auth method are kept.'),
+    boolFlag('no-merge', 'Clear the fields that are not specified. Only the ID and auth method are kept.'),
   ],
   async run(io, flags, _args, help) {
     const { id: prefix = '', description = '', selector } = flags
@@ -105,11 +108,11 @@ const update = command({
       io.err('Cannot update a binding rule without specifying the -id parameter')
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { bindingRules } = consul.acl
       const ID = await idOf(consul, prefix)
       const missing = `Binding rule not found with ID ${quoteGo(ID)}`
-      const before = await existing('Error when retrieving current binding rule', missing, bindingRules.read(ID))
+      const before = await requireFound('Error when retrieving current binding rule', missing, bindingRules.read(ID))
       const missingFlag = noMerge ? missingBinding(type ?? 'service', name) : undefined
       if (missingFlag !== undefined) {
         io.err(`Missing required '-${missingFlag}' flag`)
@@ -124,7 +127,7 @@ const update = command({
         Selector: selector ?? (noMerge ? '' : before.Selector),
       }
       const updated = bindingRules.update(ID, request)
-      return showBindingRule(io, flags, await during(`Error updating binding rule ${quoteGo(ID)}`, updated))
+      return showBindingRule(io, flags, await withContext(`Error updating binding rule ${quoteGo(ID)}`, updated))
     })
   },
 })
@@ -139,9 +142,9 @@ const remove = command({
       io.err('Must specify the -id parameter')
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, prefix)
-      await during(`Error deleting binding rule ${quoteGo(ID)}`, consul.acl.bindingRules.delete(ID))
+      await withContext(`Error deleting binding rule ${quoteGo(ID)}`, consul.acl.bindingRules.delete(ID))
       io.out(`Binding rule ${quoteGo(ID)} deleted successfully`)
       return 0
     })

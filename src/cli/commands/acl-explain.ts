@@ -1,11 +1,11 @@
 /** `consul acl explain`: shows whether a token is allowed an action, and which rule decides. A Proconsul extension. */
 import type { AclExplained, AclReason } from '../../api/acl.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { asking, during } from '../acl/ask.ts'
+import { runWithAgent, withContext } from '../acl/ask.ts'
 import { tokenAccessor } from '../acl/ids.ts'
 import { show } from '../acl/output.ts'
 import { command } from '../command.ts'
-import { FORMAT, text } from '../flag-kinds.ts'
+import { FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 /** Exit code for a denied action, distinct from 1 for errors. */
@@ -43,7 +43,7 @@ RESOURCE is an ACL resource type (key, service, node, session, operator, …) an
     flags: [
       ...ALL_HTTP_FLAGS,
       FORMAT,
-      text('accessor-id', 'Accessor ID of the token to check. A unique prefix is accepted.'),
+      stringFlag('accessor-id', 'Accessor ID of the token to check. A unique prefix is accepted.'),
     ],
     async run(io, flags, args) {
       const [permission = '', Segment = '', more] = args
@@ -52,11 +52,11 @@ RESOURCE is an ACL resource type (key, service, node, session, operator, …) an
         io.err('Expected a permission such as service:write, optionally followed by a resource name')
         return 1
       }
-      return asking(io, flags, async (consul) => {
+      return runWithAgent(io, flags, async (consul) => {
         const prefix = flags['accessor-id'] ?? ''
-        const accessor = prefix && (await during('Error determining token ID', tokenAccessor(consul, prefix)))
+        const accessor = prefix && (await withContext('Error determining token ID', tokenAccessor(consul, prefix)))
         const pending = consul.acl.explain({ Resource, Access, Segment }, { accessor, stale: flags.stale })
-        const found = await during('Error explaining the permission', pending)
+        const found = await withContext('Error explaining the permission', pending)
         const code = show(
           io,
           flags,

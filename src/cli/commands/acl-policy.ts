@@ -1,29 +1,29 @@
 /** `consul acl policy`: manages named sets of ACL rules. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { asking, during, existing } from '../acl/ask.ts'
+import { requireFound, runWithAgent, withContext } from '../acl/ask.ts'
 import { policyId } from '../acl/ids.ts'
 import { showPolicies, showPolicy } from '../acl/policy-text.ts'
-import { givenText } from '../acl/source.ts'
+import { readTextArgument } from '../acl/source.ts'
 import { command, group } from '../command.ts'
-import { FORMAT, text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, FORMAT, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Also show each policy's hash and Raft indexes.")
-const RULES = text('rules', 'Policy rules. Use @FILE to read them from a file, or - for standard input.')
-const DATACENTERS = texts('valid-datacenter', 'Datacenter in which the policy applies. May be repeated.')
-const DESCRIPTION = text('description', 'Description of the policy.')
-const id = (what: string) => text('id', `ID of the policy to ${what}. A unique prefix is accepted.`)
+const META = boolFlag('meta', "Also show each policy's hash and Raft indexes.")
+const RULES = stringFlag('rules', 'Policy rules. Use @FILE to read them from a file, or - for standard input.')
+const DATACENTERS = stringsFlag('valid-datacenter', 'Datacenter in which the policy applies. May be repeated.')
+const DESCRIPTION = stringFlag('description', 'Description of the policy.')
+const id = (what: string) => stringFlag('id', `ID of the policy to ${what}. A unique prefix is accepted.`)
 const MISSING_ID_OR_NAME = 'Must specify either the -id or -name parameters'
 
 /** @throws Failure */
 async function idOf(consul: Consul, { id: prefix = '', name = '' }: { id?: string; name?: string }): Promise<string> {
-  return during('Error determining policy ID', prefix === '' ? idByName(consul, name) : policyId(consul, prefix))
+  return withContext('Error determining policy ID', prefix === '' ? idByName(consul, name) : policyId(consul, prefix))
 }
 
 async function idByName({ acl }: Consul, name: string): Promise<string> {
   const found = acl.policies.readByName(name)
-  return (await existing(`Failed to find policy with name ${name}`, `No such policy with name: ${name}`, found)).ID
+  return (await requireFound(`Failed to find policy with name ${name}`, `No such policy with name: ${name}`, found)).ID
 }
 
 const create = command({
@@ -36,7 +36,7 @@ const create = command({
     RULES,
     DATACENTERS,
     DESCRIPTION,
-    text('name', 'Name of the policy. Required.'),
+    stringFlag('name', 'Name of the policy. Required.'),
   ],
   async run(io, flags, _args, help) {
     const { name: Name = '', description: Description = '', 'valid-datacenter': Datacenters } = flags
@@ -44,10 +44,10 @@ const create = command({
       io.err("Missing require '-name' flag")
       return help()
     }
-    return asking(io, flags, async ({ acl }) => {
-      const Rules = await during('Error loading rules', (async () => givenText(io, flags.rules))())
+    return runWithAgent(io, flags, async ({ acl }) => {
+      const Rules = await withContext('Error loading rules', (async () => readTextArgument(io, flags.rules))())
       const created = acl.policies.create({ Name, Description, Rules, Datacenters })
-      return showPolicy(io, flags, await during('Failed to create new policy', created))
+      return showPolicy(io, flags, await withContext('Failed to create new policy', created))
     })
   },
 })
@@ -57,32 +57,32 @@ const list = command({
   about: 'Lists all policies.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META],
   run: (io, flags) =>
-    asking(io, flags, async ({ acl }) => {
+    runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.policies.list({ stale: flags.stale })
-      return showPolicies(io, flags, (await during('Failed to retrieve the policy list', found)).value)
+      return showPolicies(io, flags, (await withContext('Failed to retrieve the policy list', found)).value)
     }),
 })
 
 const read = command({
   usage: 'consul acl policy read [options] POLICY',
   about: 'Shows one policy.',
-  flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), text('name', 'Name of the policy to show.')],
+  flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), stringFlag('name', 'Name of the policy to show.')],
   async run(io, flags) {
     const { id: prefix = '', name = '' } = flags
     if (prefix === '' && name === '') {
       io.err(MISSING_ID_OR_NAME)
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { policies } = consul.acl
       const options = { stale: flags.stale }
       const found = async () => {
         if (prefix === '') {
           const step = `Error reading policy ${quoteGo(`name:${name}`)}: Failed to find policy with name ${name}`
-          return existing(step, `Error policy not found: ${name}`, policies.readByName(name, options))
+          return requireFound(step, `Error policy not found: ${name}`, policies.readByName(name, options))
         }
         const ID = await idOf(consul, flags)
-        return during(`Error reading policy ${quoteGo(`id:${ID}`)}`, policies.read(ID, options))
+        return withContext(`Error reading policy ${quoteGo(`id:${ID}`)}`, policies.read(ID, options))
       }
       return showPolicy(io, flags, await found())
     })
@@ -100,8 +100,8 @@ const update = command({
     DATACENTERS,
     DESCRIPTION,
     id('update'),
-    text('name', "Name of the policy to update. With -id, the policy's new name."),
-    yes('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
+    stringFlag('name', "Name of the policy to update. With -id, the policy's new name."),
+    boolFlag('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
   ],
   async run(io, flags) {
     const { id: prefix = '', name = '', description, 'valid-datacenter': Datacenters } = flags
@@ -109,14 +109,14 @@ const update = command({
       io.err(MISSING_ID_OR_NAME)
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { policies } = consul.acl
       const ID = await idOf(consul, flags)
-      const Rules = await during('Error loading data source', (async () => givenText(io, flags.rules))())
+      const Rules = await withContext('Error loading data source', (async () => readTextArgument(io, flags.rules))())
       const given = { ID, Name: name, Description: description ?? '', Rules, Datacenters }
       const wanted = async () => {
         if (flags['no-merge']) return given
-        const before = await during(`Error reading policy ${quoteGo(ID)}`, policies.read(ID))
+        const before = await withContext(`Error reading policy ${quoteGo(ID)}`, policies.read(ID))
         return {
           ID,
           Name: flags.name ?? before.Name,
@@ -126,7 +126,7 @@ const update = command({
         }
       }
       const updated = policies.update(ID, await wanted())
-      return showPolicy(io, flags, await during(`Error updating policy ${quoteGo(ID)}`, updated))
+      return showPolicy(io, flags, await withContext(`Error updating policy ${quoteGo(ID)}`, updated))
     })
   },
 })
@@ -134,15 +134,15 @@ const update = command({
 const remove = command({
   usage: 'consul acl policy delete [options] -id POLICY',
   about: 'Deletes a policy.',
-  flags: [...ALL_HTTP_FLAGS, id('delete'), text('name', 'Name of the policy to delete.')],
+  flags: [...ALL_HTTP_FLAGS, id('delete'), stringFlag('name', 'Name of the policy to delete.')],
   async run(io, flags) {
     if (!flags.id && !flags.name) {
       io.err(MISSING_ID_OR_NAME)
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, flags)
-      await during(`Error deleting policy ${quoteGo(ID)}`, consul.acl.policies.delete(ID))
+      await withContext(`Error deleting policy ${quoteGo(ID)}`, consul.acl.policies.delete(ID))
       io.out(`Policy ${quoteGo(ID)} deleted successfully`)
       return 0
     })

@@ -1,26 +1,26 @@
 /** `consul acl role`: manages named sets of policies and identities. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { asking, during, existing } from '../acl/ask.ts'
+import { requireFound, runWithAgent, withContext } from '../acl/ask.ts'
 import {
   grantFlags,
-  joinedLinks,
-  joinedNodes,
-  joinedServices,
+  mergeLinks,
+  mergeNodeIdentities,
+  mergeServiceIdentities,
   nodeIdentities,
   policyLinks,
   serviceIdentities,
 } from '../acl/grants.ts'
-import { roleId, roleIdNamed } from '../acl/ids.ts'
+import { roleId, roleIdByName } from '../acl/ids.ts'
 import { showRole, showRoles } from '../acl/role-text.ts'
 import { command, group } from '../command.ts'
-import { FORMAT, text, yes } from '../flag-kinds.ts'
+import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
-const META = yes('meta', "Also show each role's hash and Raft indexes.")
-const DESCRIPTION = text('description', 'Description of the role.')
+const META = boolFlag('meta', "Also show each role's hash and Raft indexes.")
+const DESCRIPTION = stringFlag('description', 'Description of the role.')
 const GRANTS = grantFlags('role')
-const id = (what: string) => text('id', `ID of the role to ${what}. A unique prefix is accepted.`)
+const id = (what: string) => stringFlag('id', `ID of the role to ${what}. A unique prefix is accepted.`)
 
 interface GrantValues {
   'policy-name'?: string[]
@@ -41,7 +41,7 @@ async function granted(consul: Consul, flags: GrantValues) {
 const create = command({
   usage: 'consul acl role create -name NAME [options]',
   about: 'Creates a role.',
-  flags: [...ALL_HTTP_FLAGS, ...GRANTS, FORMAT, META, DESCRIPTION, text('name', 'Name of the role. Required.')],
+  flags: [...ALL_HTTP_FLAGS, ...GRANTS, FORMAT, META, DESCRIPTION, stringFlag('name', 'Name of the role. Required.')],
   async run(io, flags, _args, help) {
     const { name: Name = '', description: Description = '' } = flags
     if (Name === '') {
@@ -54,9 +54,9 @@ const create = command({
       )
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const request = { Name, Description, ...(await granted(consul, flags)) }
-      return showRole(io, flags, await during('Failed to create new role', consul.acl.roles.create(request)))
+      return showRole(io, flags, await withContext('Failed to create new role', consul.acl.roles.create(request)))
     })
   },
 })
@@ -66,32 +66,32 @@ const list = command({
   about: 'Lists all roles.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, META],
   run: (io, flags) =>
-    asking(io, flags, async ({ acl }) => {
+    runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.roles.list({ stale: flags.stale })
-      return showRoles(io, flags, (await during('Failed to retrieve the role list', found)).value)
+      return showRoles(io, flags, (await withContext('Failed to retrieve the role list', found)).value)
     }),
 })
 
 const read = command({
   usage: 'consul acl role read [options] ROLE',
   about: 'Shows one role.',
-  flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), text('name', 'Name of the role to show.')],
+  flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), stringFlag('name', 'Name of the role to show.')],
   async run(io, flags) {
     const { id: prefix = '', name = '', stale } = flags
     if (prefix === '' && name === '') {
       io.err('Must specify either the -id or -name parameters')
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { roles } = consul.acl
       const found = async () => {
         if (prefix === '') {
           const missing = `Role not found with name ${quoteGo(name)}`
-          return existing(`Error reading role ${quoteGo(name)}`, missing, roles.readByName(name, { stale }))
+          return requireFound(`Error reading role ${quoteGo(name)}`, missing, roles.readByName(name, { stale }))
         }
-        const ID = await during('Error determining role ID', roleId(consul, prefix))
+        const ID = await withContext('Error determining role ID', roleId(consul, prefix))
         const missing = `Role not found with ID ${quoteGo(ID)}`
-        return existing(`Error reading role ${quoteGo(ID)}`, missing, roles.read(ID, { stale }))
+        return requireFound(`Error reading role ${quoteGo(ID)}`, missing, roles.read(ID, { stale }))
       }
       return showRole(io, flags, await found())
     })
@@ -109,8 +109,8 @@ const update = command({
     META,
     DESCRIPTION,
     id('update'),
-    text('name', "The role's new name."),
-    yes('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
+    stringFlag('name', "The role's new name."),
+    boolFlag('no-merge', 'Clear the fields that are not specified. Only the ID is kept.'),
   ],
   async run(io, flags) {
     const { id: prefix = '', name = '', description = '' } = flags
@@ -118,23 +118,23 @@ const update = command({
       io.err('Cannot update a role without specifying the -id parameter')
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { roles } = consul.acl
-      const ID = await during('Error determining role ID', roleId(consul, prefix))
+      const ID = await withContext('Error determining role ID', roleId(consul, prefix))
       const more = await granted(consul, flags)
       const missing = `Role not found with ID ${quoteGo(ID)}`
-      const before = await existing('Error when retrieving current role', missing, roles.read(ID))
+      const before = await requireFound('Error when retrieving current role', missing, roles.read(ID))
       const request = flags['no-merge']
         ? { ID, Name: name, Description: description, ...more }
         : {
             ...before,
             Name: name || before.Name,
             Description: description || before.Description,
-            Policies: joinedLinks(before.Policies, more.Policies),
-            ServiceIdentities: joinedServices(before.ServiceIdentities, more.ServiceIdentities),
-            NodeIdentities: joinedNodes(before.NodeIdentities, more.NodeIdentities),
+            Policies: mergeLinks(before.Policies, more.Policies),
+            ServiceIdentities: mergeServiceIdentities(before.ServiceIdentities, more.ServiceIdentities),
+            NodeIdentities: mergeNodeIdentities(before.NodeIdentities, more.NodeIdentities),
           }
-      return showRole(io, flags, await during(`Error updating role ${quoteGo(ID)}`, roles.update(ID, request)))
+      return showRole(io, flags, await withContext(`Error updating role ${quoteGo(ID)}`, roles.update(ID, request)))
     })
   },
 })
@@ -142,17 +142,17 @@ const update = command({
 const remove = command({
   usage: 'consul acl role delete [options] -id ROLE',
   about: 'Deletes a role.',
-  flags: [...ALL_HTTP_FLAGS, id('delete'), text('name', 'Name of the role to delete.')],
+  flags: [...ALL_HTTP_FLAGS, id('delete'), stringFlag('name', 'Name of the role to delete.')],
   async run(io, flags) {
     const { id: prefix = '', name = '' } = flags
     if (prefix === '' && name === '') {
       io.err('Must specify the -id or -name parameters')
       return 1
     }
-    return asking(io, flags, async (consul) => {
-      const found = prefix === '' ? roleIdNamed(consul, name) : roleId(consul, prefix)
-      const ID = await during('Error determining role ID', found)
-      await during(`Error deleting role ${quoteGo(ID)}`, consul.acl.roles.delete(ID))
+    return runWithAgent(io, flags, async (consul) => {
+      const found = prefix === '' ? roleIdByName(consul, name) : roleId(consul, prefix)
+      const ID = await withContext('Error determining role ID', found)
+      await withContext(`Error deleting role ${quoteGo(ID)}`, consul.acl.roles.delete(ID))
       io.out(`Role ${quoteGo(ID)} deleted successfully`)
       return 0
     })

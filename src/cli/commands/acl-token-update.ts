@@ -4,22 +4,22 @@
  */
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
-import { asking, during, Failure } from '../acl/ask.ts'
+import { CommandError, runWithAgent, withContext } from '../acl/ask.ts'
 import {
   grantFlags,
-  joinedLinks,
-  joinedNodes,
-  joinedServices,
+  mergeLinks,
+  mergeNodeIdentities,
+  mergeServiceIdentities,
   nodeIdentities,
   policyLinks,
   roleLinks,
   serviceIdentities,
 } from '../acl/grants.ts'
 import { tokenAccessor } from '../acl/ids.ts'
-import { accessorFlags, namedToken, ROLE_FLAGS, TOKEN_META } from '../acl/token-flags.ts'
+import { accessorFlags, accessorFromFlags, ROLE_FLAGS, TOKEN_META } from '../acl/token-flags.ts'
 import { showToken } from '../acl/token-text.ts'
 import { command, type Io } from '../command.ts'
-import { FORMAT, text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, FORMAT, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 const MERGE_FLAGS = {
@@ -46,37 +46,37 @@ export const update = command({
     FORMAT,
     TOKEN_META,
     ...accessorFlags('update'),
-    texts('append-node-identity', 'Node identity to add to the token. May be repeated.'),
-    texts('append-policy-id', 'ID of a policy to add to the token. May be repeated.'),
-    texts('append-policy-name', 'Name of a policy to add to the token. May be repeated.'),
-    texts('append-role-id', 'ID of a role to add to the token. May be repeated.'),
-    texts('append-role-name', 'Name of a role to add to the token. May be repeated.'),
-    texts('append-service-identity', 'Service identity to add to the token. May be repeated.'),
-    text('description', 'Description of the token.'),
-    yes(
+    stringsFlag('append-node-identity', 'Node identity to add to the token. May be repeated.'),
+    stringsFlag('append-policy-id', 'ID of a policy to add to the token. May be repeated.'),
+    stringsFlag('append-policy-name', 'Name of a policy to add to the token. May be repeated.'),
+    stringsFlag('append-role-id', 'ID of a role to add to the token. May be repeated.'),
+    stringsFlag('append-role-name', 'Name of a role to add to the token. May be repeated.'),
+    stringsFlag('append-service-identity', 'Service identity to add to the token. May be repeated.'),
+    stringFlag('description', 'Description of the token.'),
+    boolFlag(
       'merge-node-identities',
       'Deprecated: use -append-node-identity. Adds the given node identities instead of replacing the existing ones.',
     ),
-    yes(
+    boolFlag(
       'merge-policies',
       'Deprecated: use -append-policy-id or -append-policy-name. Adds the given policies instead of replacing the existing ones.',
     ),
-    yes(
+    boolFlag(
       'merge-roles',
       'Deprecated: use -append-role-id or -append-role-name. Adds the given roles instead of replacing the existing ones.',
     ),
-    yes(
+    boolFlag(
       'merge-service-identities',
       'Deprecated: use -append-service-identity. Adds the given service identities instead of replacing the existing ones.',
     ),
   ],
   async run(io, flags) {
-    const prefix = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
+    const prefix = accessorFromFlags(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
     if (prefix === undefined) return 1
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { tokens } = consul.acl
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
-      const before = await during('Error when retrieving current token', tokens.read(accessor))
+      const accessor = await withContext('Error determining token ID', tokenAccessor(consul, prefix))
+      const before = await withContext('Error when retrieving current token', tokens.read(accessor))
       rejectConflictingFlags(flags)
       warnDeprecatedFlags(io, flags)
       const request = {
@@ -85,7 +85,11 @@ export const update = command({
         ...(await updatedLinks(consul, before, flags)),
         ...updatedIdentities(before, flags),
       }
-      return showToken(io, flags, await during(`Failed to update token ${accessor}`, tokens.update(accessor, request)))
+      return showToken(
+        io,
+        flags,
+        await withContext(`Failed to update token ${accessor}`, tokens.update(accessor, request)),
+      )
     })
   },
 })
@@ -107,7 +111,7 @@ function rejectConflictingFlags(flagValues: GrantFlags): void {
     if (!isSet || !isAppended || (mergeFlag !== undefined && flagValues[mergeFlag])) continue
     const flags = names.map((name) => `-${name}`).join(' or ')
     const appending = names.map((name) => `-append-${name}`).join(' or ')
-    throw new Failure(
+    throw new CommandError(
       `Cannot combine ${flags}, which replaces what the token has, with ${appending}, which adds to it.`,
     )
   }
@@ -129,7 +133,7 @@ async function updatedLinks(consul: Consul, before: AclToken, flagValues: GrantF
     const set = await find(consul, flagValues[`${noun}-name`], flagValues[`${noun}-id`])
     const appended = await find(consul, flagValues[`append-${noun}-name`], flagValues[`append-${noun}-id`])
     const isReplaced = set.length > 0 && !flagValues[mergeFlag]
-    return isReplaced ? set : joinedLinks(before[field], [...set, ...appended])
+    return isReplaced ? set : mergeLinks(before[field], [...set, ...appended])
   }
   return { Policies: await links('Policies'), Roles: await links('Roles') }
 }
@@ -140,7 +144,7 @@ function updatedIdentities(before: AclToken, flagValues: GrantFlags) {
   const keepsServices = flagValues['merge-service-identities'] || flagValues['append-service-identity'] !== undefined
   const keepsNodes = flagValues['merge-node-identities'] || flagValues['append-node-identity'] !== undefined
   return {
-    ServiceIdentities: keepsServices ? joinedServices(before.ServiceIdentities, services) : services,
-    NodeIdentities: keepsNodes ? joinedNodes(before.NodeIdentities, nodes) : nodes,
+    ServiceIdentities: keepsServices ? mergeServiceIdentities(before.ServiceIdentities, services) : services,
+    NodeIdentities: keepsNodes ? mergeNodeIdentities(before.NodeIdentities, nodes) : nodes,
   }
 }

@@ -1,13 +1,13 @@
 /** `consul acl token`: manages ACL tokens. The `update` subcommand is in acl-token-update.ts. */
 import { quoteGo } from '../../base/go-quote.ts'
-import { asking, during, Failure } from '../acl/ask.ts'
+import { CommandError, runWithAgent, withContext } from '../acl/ask.ts'
 import { showExpanded } from '../acl/expanded-text.ts'
 import { grantFlags, nodeIdentities, policyLinks, roleLinks, serviceIdentities } from '../acl/grants.ts'
 import { tokenAccessor } from '../acl/ids.ts'
-import { accessorFlags, namedToken, ROLE_FLAGS, TOKEN_META } from '../acl/token-flags.ts'
+import { accessorFlags, accessorFromFlags, ROLE_FLAGS, TOKEN_META } from '../acl/token-flags.ts'
 import { showToken, showTokens } from '../acl/token-text.ts'
 import { command, group } from '../command.ts'
-import { duration, FORMAT, text, yes } from '../flag-kinds.ts'
+import { boolFlag, durationFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { update } from './acl-token-update.ts'
 
@@ -21,11 +21,11 @@ const create = command({
     ...GRANTS,
     FORMAT,
     TOKEN_META,
-    text('accessor', 'Accessor ID of the new token, as a UUID. Generated if omitted.'),
-    text('description', 'Description of the token.'),
-    duration('expires-ttl', 'Time until the token expires.'),
-    yes('local', 'Create a local token, which is valid only in this datacenter.'),
-    text('secret', 'Secret ID of the new token, as a UUID. Generated if omitted.'),
+    stringFlag('accessor', 'Accessor ID of the new token, as a UUID. Generated if omitted.'),
+    stringFlag('description', 'Description of the token.'),
+    durationFlag('expires-ttl', 'Time until the token expires.'),
+    boolFlag('local', 'Create a local token, which is valid only in this datacenter.'),
+    stringFlag('secret', 'Secret ID of the new token, as a UUID. Generated if omitted.'),
   ],
   async run(io, flags) {
     if (!GRANTS.some(({ name }) => flags[name] !== undefined)) {
@@ -34,7 +34,7 @@ const create = command({
       )
       return 1
     }
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { accessor: AccessorID, secret: SecretID, description: Description, local: Local } = flags
       const ttl = flags['expires-ttl'] ?? 0
       const request = {
@@ -45,7 +45,7 @@ const create = command({
         Policies: await policyLinks(consul, flags['policy-name'], flags['policy-id']),
         Roles: await roleLinks(consul, flags['role-name'], flags['role-id']),
       }
-      return showToken(io, flags, await during('Failed to create new token', consul.acl.tokens.create(request)))
+      return showToken(io, flags, await withContext('Failed to create new token', consul.acl.tokens.create(request)))
     })
   },
 })
@@ -56,16 +56,16 @@ const clone = command({
   flags: [
     ...ALL_HTTP_FLAGS,
     FORMAT,
-    text('description', 'Description of the new token.'),
+    stringFlag('description', 'Description of the new token.'),
     ...accessorFlags('clone, or "anonymous"'),
   ],
   async run(io, flags) {
-    const prefix = namedToken(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
+    const prefix = accessorFromFlags(io, flags, 'Cannot update a token without specifying the -accessor-id parameter')
     if (prefix === undefined) return 1
-    return asking(io, flags, async (consul) => {
-      const accessor = await during('Error determining token Accessor ID', tokenAccessor(consul, prefix))
+    return runWithAgent(io, flags, async (consul) => {
+      const accessor = await withContext('Error determining token Accessor ID', tokenAccessor(consul, prefix))
       const request = flags.description ? { Description: flags.description } : {}
-      return showToken(io, flags, await during('Error cloning token', consul.acl.tokens.clone(accessor, request)))
+      return showToken(io, flags, await withContext('Error cloning token', consul.acl.tokens.clone(accessor, request)))
     })
   },
 })
@@ -75,9 +75,9 @@ const list = command({
   about: 'Lists all tokens.',
   flags: [...ALL_HTTP_FLAGS, FORMAT, TOKEN_META],
   run: (io, flags) =>
-    asking(io, flags, async ({ acl }) => {
+    runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.tokens.list({ stale: flags.stale })
-      return showTokens(io, flags, (await during('Failed to retrieve the token list', found)).value)
+      return showTokens(io, flags, (await withContext('Failed to retrieve the token list', found)).value)
     }),
 })
 
@@ -89,27 +89,27 @@ const read = command({
     FORMAT,
     TOKEN_META,
     ...accessorFlags('show'),
-    yes(
+    boolFlag(
       'expanded',
       "Also show the rules of the token's policies, roles and identities. Cannot be combined with -self.",
     ),
-    yes('self', 'Show the token that this command runs with.'),
+    boolFlag('self', 'Show the token that this command runs with.'),
   ],
   async run(io, flags) {
     const { self, expanded, stale } = flags
-    const prefix = self ? '' : namedToken(io, flags, 'Must specify the -accessor-id parameter')
+    const prefix = self ? '' : accessorFromFlags(io, flags, 'Must specify the -accessor-id parameter')
     if (prefix === undefined) return 1
-    return asking(io, flags, async (consul) => {
+    return runWithAgent(io, flags, async (consul) => {
       const { tokens } = consul.acl
       if (self) {
-        if (expanded) throw new Failure('Cannot use both -expanded and -self. Use -accessor-id to expand a token.')
-        return showToken(io, flags, await during('Error reading token', tokens.self({ stale })))
+        if (expanded) throw new CommandError('Cannot use both -expanded and -self. Use -accessor-id to expand a token.')
+        return showToken(io, flags, await withContext('Error reading token', tokens.self({ stale })))
       }
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
+      const accessor = await withContext('Error determining token ID', tokenAccessor(consul, prefix))
       const errorPrefix = `Error reading token ${quoteGo(accessor)}`
       return expanded
-        ? showExpanded(io, flags, await during(errorPrefix, tokens.readExpanded(accessor, { stale })))
-        : showToken(io, flags, await during(errorPrefix, tokens.read(accessor, { stale })))
+        ? showExpanded(io, flags, await withContext(errorPrefix, tokens.readExpanded(accessor, { stale })))
+        : showToken(io, flags, await withContext(errorPrefix, tokens.read(accessor, { stale })))
     })
   },
 })
@@ -119,11 +119,11 @@ const remove = command({
   about: 'Deletes a token.',
   flags: [...ALL_HTTP_FLAGS, ...accessorFlags('delete')],
   async run(io, flags) {
-    const prefix = namedToken(io, flags, 'Must specify the -accessor-id parameter')
+    const prefix = accessorFromFlags(io, flags, 'Must specify the -accessor-id parameter')
     if (prefix === undefined) return 1
-    return asking(io, flags, async (consul) => {
-      const accessor = await during('Error determining token ID', tokenAccessor(consul, prefix))
-      await during(`Error deleting token ${quoteGo(accessor)}`, consul.acl.tokens.delete(accessor))
+    return runWithAgent(io, flags, async (consul) => {
+      const accessor = await withContext('Error determining token ID', tokenAccessor(consul, prefix))
+      await withContext(`Error deleting token ${quoteGo(accessor)}`, consul.acl.tokens.delete(accessor))
       io.out(`Token ${quoteGo(accessor)} deleted successfully`)
       return 0
     })

@@ -2,8 +2,8 @@
 import type { AgentTokenKind } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { asking, during, Failure } from '../acl/ask.ts'
-import { givenText } from '../acl/source.ts'
+import { CommandError, runWithAgent, withContext } from '../acl/ask.ts'
+import { readTextArgument } from '../acl/source.ts'
 import { showToken } from '../acl/token-text.ts'
 import { type Command, command, group, type Io } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
@@ -21,18 +21,19 @@ const bootstrap = command({
       io.err('This command takes up to one argument')
       return 1
     }
-    return asking(io, flags, async ({ acl }) => {
+    return runWithAgent(io, flags, async ({ acl }) => {
       const [source] = args
-      const secret = source === undefined ? '' : await during('Error reading provided token', readSecret(io, source))
-      return showToken(io, flags, await during('Failed ACL bootstrapping', acl.bootstrap({ secret })))
+      const secret =
+        source === undefined ? '' : await withContext('Error reading provided token', readSecret(io, source))
+      return showToken(io, flags, await withContext('Failed ACL bootstrapping', acl.bootstrap({ secret })))
     })
   },
 })
 
 /** Reads the secret from a file or stdin. It is never an argument, which other users could see in the process list. */
 async function readSecret(io: Io, source: string): Promise<string> {
-  if (source === '') throw new Failure("Failed to load data: must specify a file path or '-' for stdin")
-  return givenText(io, source === '-' ? source : `@${source}`).trim()
+  if (source === '') throw new CommandError("Failed to load data: must specify a file path or '-' for stdin")
+  return readTextArgument(io, source === '-' ? source : `@${source}`).trim()
 }
 
 /** Maps the command's token types to the names in the agent API. */
@@ -66,15 +67,15 @@ const setAgentToken = command({
     }
     let secret: string
     try {
-      secret = givenText(io, token)
+      secret = readTextArgument(io, token)
     } catch (error) {
       io.err(`Error! ${messageOf(error)}`)
       return 1
     }
-    return asking(io, flags, async ({ agent }) => {
+    return runWithAgent(io, flags, async ({ agent }) => {
       const kind = Object.hasOwn(AGENT_TOKENS, type) ? AGENT_TOKENS[type] : undefined
-      if (kind === undefined) throw new Failure('Unknown token type')
-      await during(`Failed to set ACL token ${quoteGo(type)}`, agent.setToken(kind, secret))
+      if (kind === undefined) throw new CommandError('Unknown token type')
+      await withContext(`Failed to set ACL token ${quoteGo(type)}`, agent.setToken(kind, secret))
       io.out(`ACL token ${quoteGo(type)} set successfully`)
       return 0
     })

@@ -16,7 +16,7 @@ import { openError } from '../../base/system-words.ts'
 import { makeWallClock } from '../../base/wall-clock.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
-import { live, type RunningAgent, type Signal } from '../agent/life.ts'
+import { type RunningAgent, runLifecycle, type Signal } from '../agent/life.ts'
 import { openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput } from '../agent/output.ts'
 import { openSyslog } from '../agent/syslog.ts'
@@ -72,7 +72,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   const logWriters = openLogWriters(config, io)
   if (logWriters === undefined) return 1
   const output = makeAgentOutput({
-    also: logWriters.write,
+    tee: logWriters.write,
     json: config.logJson,
     clock: wallClock,
     print(line) {
@@ -87,8 +87,8 @@ async function run(io: Io, argv: string[]): Promise<number> {
   // Without handlers, Node would start its inspector on SIGUSR1 and exit on SIGUSR2.
   process.on('SIGUSR1', () => void showMetrics(io, latestMetrics))
   process.on('SIGUSR2', () => {})
-  if (process.pid === 1) (await import('../../host/process/reap.ts')).reapAsFirst()
-  return live({
+  if (process.pid === 1) (await import('../../host/process/reap.ts')).reapIfPid1()
+  return runLifecycle({
     log: host.log,
     leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
     async start() {
@@ -142,8 +142,8 @@ async function run(io: Io, argv: string[]): Promise<number> {
         throw error
       }
     },
-    callOff: () => starting.abort(),
-    running() {
+    cancelStart: () => starting.abort(),
+    onRunning() {
       host.log.info('Consul agent running!')
       setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache(), CACHE_FLUSH_MS).unref()
     },
@@ -232,7 +232,7 @@ function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine | und
     if (config.syslogFacility !== undefined) {
       const syslog = openSyslog({
         facility: config.syslogFacility,
-        failed: (reason) => io.err(`==> failed to write to syslog: ${reason}`),
+        onError: (reason) => io.err(`==> failed to write to syslog: ${reason}`),
         clock: wallClock,
         after(ms, run) {
           const timer = setTimeout(run, ms).unref()
@@ -311,7 +311,7 @@ export const commands = { agent }
 /** Sends the systemd readiness notification. The module is loaded only if NOTIFY_SOCKET is set. */
 async function notifyReady(socket: string | undefined, log: Log): Promise<void> {
   const ready = await import('../../host/process/ready.ts')
-  ready.tellReady(socket, (error) => log.debug('systemd notify failed', { error }))
+  ready.notifyReady(socket, (error) => log.debug('systemd notify failed', { error }))
 }
 
 async function showMetrics(io: Io, latestMetrics: (() => Interval) | undefined): Promise<void> {

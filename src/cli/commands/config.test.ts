@@ -21,7 +21,7 @@ const file = (name: string, text: string) => {
 const written = async (name: string, text: string) => {
   const { code, err } = await config('write', file(name, text))
   assert.deepEqual([code, err], [0, ''])
-  return JSON.parse(agent.asked.at(-1)!.body)
+  return JSON.parse(agent.requests.at(-1)!.body)
 }
 
 test('JSON keeps booleans in lists, and the last of duplicate keys wins', async () => {
@@ -32,13 +32,13 @@ test('JSON keeps booleans in lists, and the last of duplicate keys wins', async 
 
 test('trailing text after the entry is rejected and nothing is written', async () => {
   const one = '{"Kind":"service-defaults","Name":"web"}'
-  const before = agent.asked.length
+  const before = agent.requests.length
   for (const [name, rest] of ['}', one, 'x'].entries()) {
     const { code, err } = await config('write', file(`${name}.json`, `${one}\n${rest}`))
     assert.equal(code, 1)
     assert.match(err, /^Failed to decode config entry input: /)
   }
-  assert.equal(agent.asked.length, before)
+  assert.equal(agent.requests.length, before)
 })
 
 test('HCL supports repeated blocks and lowercase keys', async () => {

@@ -9,12 +9,12 @@ import { openError } from '../../base/system-words.ts'
 import { isConfigKind, MESH_NAME } from '../../model/config-entries/config-entry.ts'
 import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
-import { index, text, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag, uint64Flag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { InputError, readStdin } from '../input.ts'
 
-const KIND = text('kind', 'Kind of the config entry, such as service-defaults.')
-const NAME = text('name', 'Name of the config entry.')
+const KIND = stringFlag('kind', 'Kind of the config entry, such as service-defaults.')
+const NAME = stringFlag('name', 'Name of the config entry.')
 /** The typo is Consul's, in these commands only. */
 const CONNECT_ERROR = 'Error connect to Consul agent'
 
@@ -36,8 +36,8 @@ const write = command({
     'Creates or replaces a config entry. The argument is the path of an HCL or JSON file, or - for standard input.',
   flags: [
     ...ALL_HTTP_FLAGS,
-    yes('cas', "Check-and-set: write only if the entry's ModifyIndex equals -modify-index."),
-    index('modify-index', 'Expected ModifyIndex for -cas.'),
+    boolFlag('cas', "Check-and-set: write only if the entry's ModifyIndex equals -modify-index."),
+    uint64Flag('modify-index', 'Expected ModifyIndex for -cas.'),
   ],
   async run(io, flags, args) {
     if (args.length !== 1) {
@@ -154,7 +154,10 @@ const list = command({
   flags: [
     ...ALL_HTTP_FLAGS,
     KIND,
-    text('filter', 'Show only entries that match this filter expression. Supported for the kind service-defaults.'),
+    stringFlag(
+      'filter',
+      'Show only entries that match this filter expression. Supported for the kind service-defaults.',
+    ),
   ],
   async run(io, flags) {
     const { kind = '', filter } = flags
@@ -180,9 +183,9 @@ const remove = command({
     ...ALL_HTTP_FLAGS,
     KIND,
     NAME,
-    text('filename', 'HCL or JSON file that defines the entry to delete.'),
-    yes('cas', "Check-and-set: delete only if the entry's ModifyIndex equals -modify-index."),
-    index('modify-index', 'Expected ModifyIndex for -cas.'),
+    stringFlag('filename', 'HCL or JSON file that defines the entry to delete.'),
+    boolFlag('cas', "Check-and-set: delete only if the entry's ModifyIndex equals -modify-index."),
+    uint64Flag('modify-index', 'Expected ModifyIndex for -cas.'),
   ],
   async run(io, flags) {
     const { filename = '', kind = '', name = '' } = flags

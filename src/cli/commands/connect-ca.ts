@@ -4,7 +4,7 @@ import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, group } from '../command.ts'
-import { named, yes } from '../flag-kinds.ts'
+import { boolFlag, namedFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { InputError, readFileBytes } from '../input.ts'
 
@@ -35,13 +35,13 @@ Each subcommand has its own help.`,
     about: 'Updates the CA configuration. Changing the provider rotates the root certificate.',
     flags: [
       ...HTTP,
-      named('config-file', 'value', 'JSON file with the new configuration.'),
-      yes(
+      namedFlag('config-file', 'value', 'JSON file with the new configuration.'),
+      boolFlag(
         'force-without-cross-signing',
         'Rotate even if the old root cannot cross-sign the new one. Proxies then reject new certificates until they receive the new root.',
       ),
     ],
-    unparsed: 'Failed to parse args',
+    parseErrorPrefix: 'Failed to parse args',
     run: (io, flags) =>
       withAgent(
         io,

@@ -3,7 +3,7 @@ import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command } from '../command.ts'
-import { text, texts, whole } from '../flag-kinds.ts'
+import { intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 interface Listener {
@@ -21,13 +21,13 @@ const expose = command({
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    texts('host', 'Additional host name that the gateway routes to the service. May be repeated.'),
-    text('ingress-gateway', 'Name of the ingress gateway. Required.'),
-    whole('port', 'Port that the gateway listens on. Required.'),
-    text('protocol', 'Protocol of the service.', '"tcp"'),
-    text('service', 'Name of the service to expose. Required.'),
+    stringsFlag('host', 'Additional host name that the gateway routes to the service. May be repeated.'),
+    stringFlag('ingress-gateway', 'Name of the ingress gateway. Required.'),
+    intFlag('port', 'Port that the gateway listens on. Required.'),
+    stringFlag('protocol', 'Protocol of the service.', '"tcp"'),
+    stringFlag('service', 'Name of the service to expose. Required.'),
   ],
-  unparsed: 'Failed to parse args',
+  parseErrorPrefix: 'Failed to parse args',
   run: (io, flags) =>
     withAgent(
       io,

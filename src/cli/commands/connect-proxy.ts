@@ -7,7 +7,7 @@ import { makeProxy } from '../../mesh/proxy.ts'
 import { hostAndPort, type ProxySettings, publicListener, settingsOf, upstreamTo } from '../../mesh/proxy-settings.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { PROXY_ID, SIDECAR_FOR } from './connect.ts'
@@ -20,7 +20,7 @@ interface ConfigSource {
   /** Lines for the startup banner. */
   lines: string[]
   /** Configures the proxy, and reconfigures it on every change until the signal aborts. */
-  follow(set: (settings: ProxySettings) => Promise<void>, log: Log, signal: AbortSignal): Promise<void>
+  watch(set: (settings: ProxySettings) => Promise<void>, log: Log, signal: AbortSignal): Promise<void>
 }
 
 const proxy = command({
@@ -34,18 +34,21 @@ const proxy = command({
     ...SERVER_FLAGS,
     PROXY_ID,
     SIDECAR_FOR,
-    text('listen', 'Address of the public listener for inbound mesh connections. Requires -service and -service-addr.'),
-    yes('log-json', 'Write the log as JSON.'),
-    text('log-level', 'Minimum log level.', '"INFO"'),
-    text('pprof-addr', 'Accepted for compatibility with Consul, and ignored.'),
-    yes('register', 'Register the proxy with the agent while it runs. Requires -listen.'),
-    text('register-id', 'Suffix for the registered service ID, to distinguish multiple proxies.'),
-    text('service', 'Name of the service that the proxy represents.'),
-    text(
+    stringFlag(
+      'listen',
+      'Address of the public listener for inbound mesh connections. Requires -service and -service-addr.',
+    ),
+    boolFlag('log-json', 'Write the log as JSON.'),
+    stringFlag('log-level', 'Minimum log level.', '"INFO"'),
+    stringFlag('pprof-addr', 'Accepted for compatibility with Consul, and ignored.'),
+    boolFlag('register', 'Register the proxy with the agent while it runs. Requires -listen.'),
+    stringFlag('register-id', 'Suffix for the registered service ID, to distinguish multiple proxies.'),
+    stringFlag('service', 'Name of the service that the proxy represents.'),
+    stringFlag(
       'service-addr',
       'Address of the local service that inbound connections are forwarded to. Used with -listen and -service.',
     ),
-    texts(
+    stringsFlag(
       'upstream',
       "Upstream service and its local port, as name:port. For example, 'db:8181' makes db available on local port 8181. May be repeated.",
     ),
@@ -80,7 +83,7 @@ const proxy = command({
       await interruptible(async (signal) => {
         const running = makeProxy(consul, log)
         const registered = flags.register ? await register(consul, options, log) : undefined
-        await Promise.race([source.follow(running.set, log, signal), aborted(signal)])
+        await Promise.race([source.watch(running.set, log, signal), aborted(signal)])
         await aborted(signal)
         await registered?.stop().catch((error) => log.warn('service deregister failed', { error: messageOf(error) }))
         await running.stop()
@@ -130,7 +133,7 @@ async function sidecarOf(consul: Consul, id: string): Promise<string> {
 function registeredSource(consul: Consul, id: string, about: string[]): ConfigSource {
   return {
     lines: ['Configuration mode: Agent API', ...about, `          Proxy ID: ${id}`],
-    async follow(set, log, signal) {
+    async watch(set, log, signal) {
       for (let hash: string | undefined; !signal.aborted; ) {
         try {
           const found = await consul.agent.service(id, { hash, signal })
@@ -166,7 +169,7 @@ function flagSource(options: ProxyFlags): ConfigSource {
       ...upstreams.map((each) => `          Upstream: ${each.name} => ${each.host}:${each.port}`),
       `   Public listener: ${listen ? `${host}:${port} => ${target}` : 'Disabled'}`,
     ],
-    follow: (set) => set(settings),
+    watch: (set) => set(settings),
   }
 }
 

@@ -15,7 +15,7 @@ import { makeFolders } from '../../host/disk/folders.ts'
 import { startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { duration, text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const TARGETS = ['metrics', 'logs', 'pprof', 'host', 'agent', 'members'] as const
@@ -28,7 +28,7 @@ const GRACE_MS = 2_000
 const EXTENSION = '.tar.gz'
 const PACKAGE_VERSION = 1
 
-export interface DebugWish {
+export interface DebugOptions {
   interval: Nanos
   duration: Nanos
   output: string
@@ -43,27 +43,27 @@ export const commands = {
       "Captures an agent's metrics, logs, profiles and configuration over a period of time and saves them in an archive. Review the archive before sharing it: it may contain host names and addresses.",
     flags: [
       ...CLIENT_FLAGS,
-      yes('archive', 'Pack the files into an archive. If false, they are left in a directory.', 'true'),
-      texts(
+      boolFlag('archive', 'Pack the files into an archive. If false, they are left in a directory.', 'true'),
+      stringsFlag(
         'capture',
         'What to capture: metrics, logs, pprof, host, agent or members. May be repeated. Defaults to all.',
       ),
-      duration('duration', 'Total duration of the capture.', '5m0s'),
-      duration('interval', 'Interval between captures of metrics and profiles.', '30s'),
-      text(
+      durationFlag('duration', 'Total duration of the capture.', '5m0s'),
+      durationFlag('interval', 'Interval between captures of metrics and profiles.', '30s'),
+      stringFlag(
         'since',
         'Collect data from this far in the past, such as "1h", instead of capturing live. Requires the hcdiag program.',
       ),
-      text('output', 'Output path. Defaults to a name with the current timestamp.'),
+      stringFlag('output', 'Output path. Defaults to a name with the current timestamp.'),
     ],
-    unparsed: '==> Error parsing flags',
+    parseErrorPrefix: '==> Error parsing flags',
     async run(io, flags, args) {
       if (args.length > 0) {
         io.err('==> debug: Too many arguments provided, expected 0')
         return 1
       }
       if (flags.since) return runHcdiag(io, flags.since)
-      const options: DebugWish = {
+      const options: DebugOptions = {
         interval: flags.interval ?? 30 * NANOS_PER_SECOND,
         duration: flags.duration ?? 300 * NANOS_PER_SECOND,
         output: flags.output ?? `consul-debug-${Math.floor(Date.now() / 1000)}`,
@@ -97,14 +97,14 @@ export const commands = {
 async function runHcdiag(io: Io, since: string): Promise<number> {
   try {
     const child = await startChild({ args: ['hcdiag', '-consul', `-since=${since}`], shell: false, env: io.env })
-    return (await child.ended).code ?? 1
+    return (await child.exited).code ?? 1
   } catch (error) {
     io.err(`==> -since needs the program hcdiag: ${messageOf(error)}`)
     return 1
   }
 }
 
-function checkTiming({ duration: total, interval }: DebugWish): void {
+function checkTiming({ duration: total, interval }: DebugOptions): void {
   if (total < DURATION_MIN) throw new Error(`duration must be longer than ${formatGoDuration(DURATION_MIN)}`)
   // Consul also names the minimum duration here, not the minimum interval.
   if (interval < INTERVAL_MIN) throw new Error(`interval must be longer than ${formatGoDuration(DURATION_MIN)}`)
@@ -113,7 +113,7 @@ function checkTiming({ duration: total, interval }: DebugWish): void {
 }
 
 /** @throws Error if the capture cannot start; later failures are printed and do not stop it */
-export async function gather(io: Io, consul: Consul, options: DebugWish, stop: AbortSignal): Promise<number> {
+export async function gather(io: Io, consul: Consul, options: DebugOptions, stop: AbortSignal): Promise<number> {
   const { version, targets } = await prepare(io, consul, options)
   const saved = options.archive ? `${options.output}${EXTENSION}` : options.output
   const [interval, total] = [formatGoDuration(options.interval), formatGoDuration(options.duration)]
@@ -151,7 +151,7 @@ export async function gather(io: Io, consul: Consul, options: DebugWish, stop: A
   return 0
 }
 
-async function prepare(io: Io, consul: Consul, options: DebugWish): Promise<{ version: string; targets: Target[] }> {
+async function prepare(io: Io, consul: Consul, options: DebugOptions): Promise<{ version: string; targets: Target[] }> {
   const self = await consul.agent.self().catch((error: unknown) => {
     throw new Error(`error querying target agent: ${messageOf(error)}. verify connectivity and agent address`)
   })
@@ -206,21 +206,21 @@ async function captureStatic({ agent }: Consul, folder: string, targets: Target[
 async function captureDynamic(
   io: Io,
   consul: Consul,
-  options: DebugWish,
+  options: DebugOptions,
   targets: Target[],
   stop: AbortSignal,
 ): Promise<void> {
-  const over = AbortSignal.any([stop, AbortSignal.timeout(options.duration / NANOS_PER_MS + GRACE_MS)])
-  const tell = (error: unknown) => {
-    if (!over.aborted) io.err(`==> Capture failure ${messageOf(error)}`)
+  const done = AbortSignal.any([stop, AbortSignal.timeout(options.duration / NANOS_PER_MS + GRACE_MS)])
+  const onError = (error: unknown) => {
+    if (!done.aborted) io.err(`==> Capture failure ${messageOf(error)}`)
   }
-  const context = { consul, folder: options.output, over, tell }
+  const context = { consul, folder: options.output, done, onError }
   const seconds = (time: Nanos) => Math.max(1, Math.floor(time / NANOS_PER_SECOND))
   io.out(`==> Beginning capture interval ${formatTime(Date.now())} (0)`)
   await Promise.all([
     targets.includes('metrics') ? captureMetrics(context) : undefined,
     targets.includes('logs')
-      ? captureStream(context, 'consul.log', () => consul.agent.monitor({ level: 'TRACE' }, { signal: over }))
+      ? captureStream(context, 'consul.log', () => consul.agent.monitor({ level: 'TRACE' }, { signal: done }))
       : undefined,
     targets.includes('pprof')
       ? captureProfile(context, 'profile', 'profile.prof', seconds(options.duration))
@@ -230,12 +230,17 @@ async function captureDynamic(
   ])
 }
 
-async function captureIntervals(io: Io, context: CaptureContext, options: DebugWish, targets: Target[]): Promise<void> {
-  const { over } = context
-  for (let count = 0; !over.aborted; count++) {
+async function captureIntervals(
+  io: Io,
+  context: CaptureContext,
+  options: DebugOptions,
+  targets: Target[],
+): Promise<void> {
+  const { done } = context
+  for (let count = 0; !done.aborted; count++) {
     const at = Date.now()
     // Start the timer first, so that intervals stay regular even if captures fail immediately.
-    const intervalOver = pause(options.interval / NANOS_PER_MS, undefined, { signal: over }).catch(() => {})
+    const intervalOver = pause(options.interval / NANOS_PER_MS, undefined, { signal: done }).catch(() => {})
     if (targets.includes('pprof')) {
       const folder = join(options.output, folderName(at))
       await makeFolders(folder)
@@ -245,7 +250,7 @@ async function captureIntervals(io: Io, context: CaptureContext, options: DebugW
         captureProfile(inside, 'goroutine', 'goroutine.prof'),
       ])
     }
-    if (over.aborted) return
+    if (done.aborted) return
     io.out(`==> Capture successful ${formatTime(at)} (${count})`)
     await intervalOver
   }
@@ -254,13 +259,13 @@ async function captureIntervals(io: Io, context: CaptureContext, options: DebugW
 interface CaptureContext {
   consul: Consul
   folder: string
-  over: AbortSignal
-  tell(error: unknown): void
+  done: AbortSignal
+  onError(error: unknown): void
 }
 
 /** Writes a stream to a file until the capture ends. */
 async function captureStream(
-  { folder, over, tell }: CaptureContext,
+  { folder, done, onError }: CaptureContext,
   name: string,
   source: () => Promise<AsyncIterable<Uint8Array>>,
 ) {
@@ -269,7 +274,7 @@ async function captureStream(
   try {
     for await (const bytes of await source()) appendFileSync(file, bytes)
   } catch (error) {
-    if (!over.aborted) tell(error)
+    if (!done.aborted) onError(error)
   }
 }
 
@@ -279,7 +284,7 @@ async function captureStream(
  */
 async function captureMetrics(context: CaptureContext): Promise<void> {
   const { agent } = context.consul
-  const signal = context.over
+  const signal = context.done
   await captureStream(context, 'metrics.json', async () => {
     try {
       return await agent.metricsStream({ signal })
@@ -296,16 +301,16 @@ async function* once(bytes: Uint8Array): AsyncIterable<Uint8Array> {
 
 /** @param seconds duration of a CPU profile or trace */
 async function captureProfile(
-  { consul, folder, over, tell }: CaptureContext,
+  { consul, folder, done, onError }: CaptureContext,
   kind: 'heap' | 'goroutine' | 'profile' | 'trace',
   name: string,
   seconds?: number,
 ): Promise<void> {
   try {
-    const profile = await consul.agent.profile(kind, { signal: over, ...(seconds !== undefined && { seconds }) })
+    const profile = await consul.agent.profile(kind, { signal: done, ...(seconds !== undefined && { seconds }) })
     writeFileSync(join(folder, name), profile)
   } catch (error) {
-    tell(error)
+    onError(error)
   }
 }
 

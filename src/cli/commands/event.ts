@@ -3,7 +3,7 @@ import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const event: Command = command({
@@ -11,10 +11,10 @@ const event: Command = command({
   about: 'Fires a user event with a name and an optional payload to the agents of the datacenter.',
   flags: [
     ...CLIENT_FLAGS,
-    text('name', 'Name of the event. Required.'),
-    text('node', 'Deliver only to nodes whose name matches this regular expression.'),
-    text('service', 'Deliver only to nodes with a service that matches this regular expression.'),
-    text(
+    stringFlag('name', 'Name of the event. Required.'),
+    stringFlag('node', 'Deliver only to nodes whose name matches this regular expression.'),
+    stringFlag('service', 'Deliver only to nodes with a service that matches this regular expression.'),
+    stringFlag(
       'tag',
       'Deliver only to nodes whose service has a tag that matches this regular expression. Requires -service.',
     ),

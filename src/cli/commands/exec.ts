@@ -9,7 +9,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
-import { duration, text, yes } from '../flag-kinds.ts'
+import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { readStdin } from '../input.ts'
 import { aborted, interruptible } from '../interrupt.ts'
@@ -29,14 +29,17 @@ const exec: Command = command({
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    text('node', 'Run only on nodes whose name matches this regular expression.'),
-    text('prefix', 'KV prefix for the job and its results.', '"_rexec"'),
-    text('service', 'Run only on nodes with a service that matches this regular expression.'),
-    yes('shell', 'Run the command in a shell.', 'true'),
-    text('tag', 'Run only on nodes whose service has a tag that matches this regular expression. Requires -service.'),
-    yes('verbose', 'Print progress messages.'),
-    duration('wait', 'Stop after no node has responded for this long.', '2s'),
-    duration('wait-repl', 'Time to let the job replicate before nodes are notified.', '200ms'),
+    stringFlag('node', 'Run only on nodes whose name matches this regular expression.'),
+    stringFlag('prefix', 'KV prefix for the job and its results.', '"_rexec"'),
+    stringFlag('service', 'Run only on nodes with a service that matches this regular expression.'),
+    boolFlag('shell', 'Run the command in a shell.', 'true'),
+    stringFlag(
+      'tag',
+      'Run only on nodes whose service has a tag that matches this regular expression. Requires -service.',
+    ),
+    boolFlag('verbose', 'Print progress messages.'),
+    durationFlag('wait', 'Stop after no node has responded for this long.', '2s'),
+    durationFlag('wait-repl', 'Time to let the job replicate before nodes are notified.', '200ms'),
   ],
   async run(io, flags, args) {
     const { node = '', service = '', tag = '', shell = true } = flags
@@ -76,7 +79,8 @@ const exec: Command = command({
         prefix: flags.prefix || PREFIX,
         filters: { node, service, tag },
         waitMs,
-        spreadMs: flags['wait-repl'] === undefined ? REPLICATION_WAIT_MS : Number(flags['wait-repl']) / NANOS_PER_MS,
+        replicationWaitMs:
+          flags['wait-repl'] === undefined ? REPLICATION_WAIT_MS : Number(flags['wait-repl']) / NANOS_PER_MS,
         verbose: flags.verbose ?? false,
         foreign: isForeign
           ? { datacenter: flags.datacenter!, by: `${Config?.NodeName}@${Config?.Datacenter}` }
@@ -104,7 +108,7 @@ interface JobOptions {
   prefix: string
   filters: { node: string; service: string; tag: string }
   waitMs: number
-  spreadMs: number
+  replicationWaitMs: number
   verbose: boolean
   /** Set if the target datacenter is not the agent's own. */
   foreign: { datacenter: string; by: string } | undefined
@@ -138,7 +142,7 @@ async function runJob(io: Io, consul: Consul, options: JobOptions, signal: Abort
       return 1
     }
     logVerbose('Uploaded remote execution spec')
-    await Promise.race([new Promise((done) => setTimeout(done, options.spreadMs)), aborted(signal)])
+    await Promise.race([new Promise((done) => setTimeout(done, options.replicationWaitMs)), aborted(signal)])
     if (signal.aborted) return 1
     const payload = JSON.stringify({ Prefix: options.prefix, Session: session })
     const event = await step('fire event', consul.event.fire({ name: '_rexec', payload, ...options.filters }))

@@ -1,7 +1,7 @@
 /** `consul force-leave`: marks a failed member as left. */
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
-import { yes } from '../flag-kinds.ts'
+import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
 const forceLeave: Command = command({
@@ -11,8 +11,8 @@ const forceLeave: Command = command({
   flags: [
     ...CLIENT_FLAGS,
     PARTITION_FLAG,
-    yes('prune', 'Remove the member from the member list entirely.'),
-    yes('wan', "Apply only to the WAN pool, not to the member's own datacenter."),
+    boolFlag('prune', 'Remove the member from the member list entirely.'),
+    boolFlag('wan', "Apply only to the WAN pool, not to the member's own datacenter."),
   ],
   async run(io, flags, names) {
     const [name] = names

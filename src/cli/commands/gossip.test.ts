@@ -52,10 +52,10 @@ test('force-leave takes exactly one node', async () => {
 
 test('event prints the ID, sends filters and payload, and validates flags first', async () => {
   assert.deepEqual(await runCli('event', '-name=deploy', 'v2'), { code: 0, out: `Event ID: ${EVENT.ID}\n`, err: '' })
-  assert.equal(agent.asked.at(-1)!.body, 'v2')
+  assert.equal(agent.requests.at(-1)!.body, 'v2')
   assert.equal((await runCli('event', '-name=deploy', '-node=^web', '-service=s', '-tag=t')).code, 0)
-  assert.equal(agent.asked.at(-1)!.body, '')
-  const before = agent.asked.length
+  assert.equal(agent.requests.at(-1)!.body, '')
+  const before = agent.requests.length
   for (const [argv, expected] of [
     [[], /^Event name must be specified\n/],
     [['-name=x', '-node=('], /^Failed to compile node filter regexp: /],
@@ -66,7 +66,7 @@ test('event prints the ID, sends filters and payload, and validates flags first'
     assert.equal(code, 1)
     assert.match(err, expected)
   }
-  assert.equal(agent.asked.length, before)
+  assert.equal(agent.requests.length, before)
 })
 
 const KEYS = { b2xk: 3, bmV3: 2 }
@@ -117,14 +117,14 @@ dc1 (LAN):
     out: '==> Installing new gossip encryption key...\n',
     err: '',
   })
-  assert.equal(rings.asked.at(-1)!.body, '{"Key":"bmV3"}')
+  assert.equal(rings.requests.at(-1)!.body, '{"Key":"bmV3"}')
   assert.equal((await keyring('-use=bmV3', '-relay-factor=5')).out, '==> Changing primary gossip encryption key...\n')
   assert.deepEqual(await keyring('-remove=b2xk'), {
     code: 1,
     out: '==> Removing gossip encryption key...\n',
     err: 'error: Unexpected response code: 500 (1 error occurred:\n\t* no)\n',
   })
-  const before = rings.asked.length
+  const before = rings.requests.length
   for (const [argv, expected] of [
     [[], /^Usage: consul keyring/],
     [['-list', '-use=x'], /^Only a single action is allowed\n$/],
@@ -135,7 +135,7 @@ dc1 (LAN):
     assert.equal(code, 1)
     assert.match(err, expected)
   }
-  assert.equal(rings.asked.length, before)
+  assert.equal(rings.requests.length, before)
 })
 
 test('rtt compares coordinates within one area, and reports unknown nodes', async () => {

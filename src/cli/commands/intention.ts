@@ -9,7 +9,7 @@ import { openError } from '../../base/system-words.ts'
 import { withAgent } from '../client.ts'
 import { columnize } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
-import { pairs, yes } from '../flag-kinds.ts'
+import { boolFlag, pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 const HTTP = ALL_HTTP_FLAGS
@@ -54,11 +54,11 @@ const create = command({
   about: 'Creates an intention that allows or denies connections from service SRC to service DST.',
   flags: [
     ...HTTP,
-    yes('allow', 'Allow the connections. This is the default.'),
-    yes('deny', 'Deny the connections.'),
-    yes('file', 'Treat the arguments as JSON files that each contain an intention.'),
-    pairs('meta', 'Metadata of the intention, as key=value. May be repeated.'),
-    yes('replace', 'Replace an existing intention with the same source and destination.'),
+    boolFlag('allow', 'Allow the connections. This is the default.'),
+    boolFlag('deny', 'Deny the connections.'),
+    boolFlag('file', 'Treat the arguments as JSON files that each contain an intention.'),
+    pairsFlag('meta', 'Metadata of the intention, as key=value. May be repeated.'),
+    boolFlag('replace', 'Replace an existing intention with the same source and destination.'),
   ],
   async run(io, flags, args) {
     if (flags.allow && flags.deny) {
@@ -282,8 +282,8 @@ const match = command({
   about: 'Lists the intentions that match a service, in order of evaluation.',
   flags: [
     ...HTTP,
-    yes('destination', 'Match the service as the destination. This is the default.'),
-    yes('source', 'Match the service as the source.'),
+    boolFlag('destination', 'Match the service as the destination. This is the default.'),
+    boolFlag('source', 'Match the service as the source.'),
   ],
   async run(io, flags, args) {
     const [name] = args

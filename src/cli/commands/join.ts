@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
-import { yes } from '../flag-kinds.ts'
+import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
 const join: Command = command({
@@ -12,7 +12,7 @@ const join: Command = command({
   flags: [
     ...CLIENT_FLAGS,
     PARTITION_FLAG,
-    yes('wan', 'Join the WAN pool, which connects the servers of different datacenters.'),
+    boolFlag('wan', 'Join the WAN pool, which connects the servers of different datacenters.'),
   ],
   async run(io, flags, addresses) {
     if (addresses.length === 0) {

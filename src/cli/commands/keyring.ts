@@ -2,7 +2,7 @@
 import type { KeyringResponse } from '../../api/keyring.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
-import { text, whole, yes } from '../flag-kinds.ts'
+import { boolFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const RELAY_FACTOR_MAX = 5
@@ -13,13 +13,13 @@ const keyring: Command = command({
     'Lists and changes the gossip encryption keys of all members. To rotate keys, install a new key, use it as the primary key, and remove the old one.',
   flags: [
     ...CLIENT_FLAGS,
-    text('install', 'Install this key on all members.'),
-    yes('list', 'List the installed keys and how many members have each.'),
-    yes('list-primary', 'List the primary keys, which members encrypt with.'),
-    yes('local-only', 'Query only the local datacenter. Valid only with -list.'),
-    whole('relay-factor', 'Number of other members, at most 5, through which each member also relays its response.'),
-    text('remove', 'Remove this key from all members. The primary key cannot be removed.'),
-    text('use', 'Make this key the primary key on all members. It must already be installed.'),
+    stringFlag('install', 'Install this key on all members.'),
+    boolFlag('list', 'List the installed keys and how many members have each.'),
+    boolFlag('list-primary', 'List the primary keys, which members encrypt with.'),
+    boolFlag('local-only', 'Query only the local datacenter. Valid only with -list.'),
+    intFlag('relay-factor', 'Number of other members, at most 5, through which each member also relays its response.'),
+    stringFlag('remove', 'Remove this key from all members. The primary key cannot be removed.'),
+    stringFlag('use', 'Make this key the primary key on all members. It must already be installed.'),
   ],
   async run(io, flags) {
     const { list, install, use, remove, 'list-primary': primary } = flags

@@ -5,7 +5,7 @@ import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { oneKey } from './kv.ts'
@@ -37,7 +37,7 @@ const importTree = command({
 Use -prefix to import the keys under another path:
 
     $ consul kv import -prefix=backup @tree.json`,
-  flags: [...ALL_HTTP_FLAGS, text('prefix', 'Prefix to add to every key, separated by a slash.')],
+  flags: [...ALL_HTTP_FLAGS, stringFlag('prefix', 'Prefix to add to every key, separated by a slash.')],
   async run(io, flags, args) {
     let entries: Entry[]
     try {

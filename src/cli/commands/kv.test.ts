@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { cannedAgent, type Ran, run } from '../canned.suite.ts'
+import { cannedAgent, type RunResult, run } from '../canned.suite.ts'
 
 const row = (key: string, value: string | null, more = {}) => ({
   LockIndex: 0,
@@ -35,7 +35,7 @@ suite('get', () => {
   })
   const details = (key: string, value: string, session = '-', lock = 0) =>
     `CreateIndex      15\nFlags            0\nKey              ${key}\nLockIndex        ${lock}\nModifyIndex      16\nSession          ${session}\nValue${value === '' ? '' : `            ${value}`}\n`
-  const cases: [string[], Partial<Ran>][] = [
+  const cases: [string[], Partial<RunResult>][] = [
     [['a/b'], { out: 'hello world\n' }],
     [['/a/b'], { out: 'hello world\n' }],
     [['-stale', 'a/b'], { out: 'stale\n' }],
@@ -104,7 +104,7 @@ suite('put', () => {
   const written = { out: 'Success! Data written to: a\n' }
   const failed = (err: string) => ({ code: 1, err: `${err}\n` })
   /** Arguments, expected output, and expected request body. */
-  const cases: [string[], Partial<Ran>, string?][] = [
+  const cases: [string[], Partial<RunResult>, string?][] = [
     [['a'], written, ''],
     [['a', 'v'], written, 'v'],
     [['a', '-5'], written, '-5'],
@@ -139,22 +139,22 @@ suite('put', () => {
   ]
   for (const [argv, expected, body] of cases) {
     test(`kv put ${argv.join(' ')}`, async () => {
-      const { env, asked } = await agent
-      const before = asked.length
+      const { env, requests } = await agent
+      const before = requests.length
       const result = await run(['kv', 'put', ...argv], { env, stdin: 'from stdin' })
       assert.deepEqual(result, { code: 0, out: '', err: '', ...expected })
       if (body !== undefined)
         assert.deepEqual(
-          asked.slice(before).map((each) => each.body),
+          requests.slice(before).map((each) => each.body),
           [body],
         )
     })
   }
   test('a file is sent byte for byte', async () => {
-    const { env, asked } = await agent
+    const { env, requests } = await agent
     const { code } = await run(['kv', 'put', 'a', `@${join(folder, 'value')}`], { env })
     assert.equal(code, 0)
-    assert.equal(asked.at(-1)!.body, '\xff\n')
+    assert.equal(requests.at(-1)!.body, '\xff\n')
   })
   test('rejects a directory as input', async () => {
     const { code, err } = await run(['kv', 'put', 'a', `@${folder}`])
@@ -174,7 +174,7 @@ suite('delete', () => {
     'DELETE /v1/kv/refused?recurse=': { status: 403, body: 'no' },
   })
   const failed = (err: string) => ({ code: 1, err: `${err}\n` })
-  const cases: [string[], Partial<Ran>][] = [
+  const cases: [string[], Partial<RunResult>][] = [
     [['a'], { out: 'Success! Deleted key: a\n' }],
     [['/a'], { out: 'Success! Deleted key: a\n' }],
     [['-recurse', 'a'], { out: 'Success! Deleted keys with prefix: a\n' }],
@@ -215,32 +215,32 @@ suite('export and import', () => {
     assert.deepEqual(await run(['kv', 'export', 'none'], { env }), { code: 0, out: '[]\n', err: '' })
   })
   test('imports its own export', async () => {
-    const { env, asked } = await agent
-    const before = asked.length
+    const { env, requests } = await agent
+    const before = requests.length
     const result = await run(['kv', 'import', '-'], { env, stdin: exported })
     assert.deepEqual(result, { code: 0, out: 'Imported: a<b>\nImported: b\n', err: '' })
     assert.deepEqual(
-      asked.slice(before).map(({ body }) => body),
+      requests.slice(before).map(({ body }) => body),
       ['hi', ''],
     )
   })
   test('imports UTF-16 files with a BOM and CRLF', async () => {
-    const { env, asked } = await agent
-    const before = asked.length
+    const { env, requests } = await agent
+    const before = requests.length
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-import-'))
     const path = join(folder, 'tree.json')
     writeFileSync(path, Buffer.from(`\ufeff${exported.replaceAll('\n', '\r\n')}`, 'utf16le'))
     const { code } = await run(['kv', 'import', `@${path}`], { env })
     rmSync(folder, { recursive: true })
-    assert.deepEqual([code, asked.length - before], [0, 2])
+    assert.deepEqual([code, requests.length - before], [0, 2])
   })
   test('field names are case-insensitive, and null means omitted', async () => {
-    const { env, asked } = await agent
+    const { env, requests } = await agent
     const stdin = '[{"KEY":"a<b>","Flags":18446744073709551615,"VALUE":"aGk="},{"Key":"b","flags":null,"value":null}]'
     const { code } = await run(['kv', 'import', '-'], { env, stdin })
     assert.equal(code, 0)
     assert.deepEqual(
-      asked.slice(-2).map(({ url, body }) => [url, body]),
+      requests.slice(-2).map(({ url, body }) => [url, body]),
       [
         ['/v1/kv/a%3Cb%3E?flags=18446744073709551615', 'hi'],
         ['/v1/kv/b', ''],

@@ -1,10 +1,10 @@
 /** Commands that print lists from the agent. Expected output was recorded from Consul 1.8.7. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { cannedAgent, type Ran, run } from '../canned.suite.ts'
+import { cannedAgent, type RunResult, run } from '../canned.suite.ts'
 
 /** Defines a test per command line that compares the complete output. */
-function prints(agent: ReturnType<typeof cannedAgent>, cases: [string, Partial<Ran>][]): void {
+function prints(agent: ReturnType<typeof cannedAgent>, cases: [string, Partial<RunResult>][]): void {
   for (const [line, expected] of cases) {
     test(line, async () => {
       const { env } = await agent

@@ -5,14 +5,14 @@ import type { Consul } from '../../api/index.ts'
 import { LOCK_KEY } from '../../api/lock-format.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
-import { type Child, childFault, startChild } from '../child.ts'
+import { type Child, exitError, startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { allEnded, familyOf, signalFamily } from '../family.ts'
-import { duration, text, whole, yes } from '../flag-kinds.ts'
+import { processTree, signalTree, waitForExit } from '../family.ts'
+import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
-import { type Held, InUseError, joinPath, makeLock } from '../locking.ts'
+import { type HeldLock, InUseError, joinPath, makeLock } from '../locking.ts'
 
 /** Time between SIGTERM and SIGKILL. */
 const KILL_GRACE_MS = 5_000
@@ -26,15 +26,15 @@ export const commands = {
     flags: [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
-      yes('child-exit-code', 'Exit with 2 when the command failed.'),
-      whole('monitor-retry', 'Number of consecutive errors to retry while monitoring the lock, one per second.', '3'),
-      whole('n', 'Maximum number of concurrent holders. More than one creates a semaphore.', '1'),
-      text('name', "Name of the lock's session. Derived from the command by default."),
-      yes('pass-stdin', 'Pass standard input to the command.'),
-      yes('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
-      duration('timeout', 'Maximum time to wait for the lock, such as "1s" or "3h". 0 waits forever.'),
-      duration('try', 'Deprecated alias of -timeout.'),
-      yes('verbose', 'Print progress messages.'),
+      boolFlag('child-exit-code', 'Exit with 2 when the command failed.'),
+      intFlag('monitor-retry', 'Number of consecutive errors to retry while monitoring the lock, one per second.', '3'),
+      intFlag('n', 'Maximum number of concurrent holders. More than one creates a semaphore.', '1'),
+      stringFlag('name', "Name of the lock's session. Derived from the command by default."),
+      boolFlag('pass-stdin', 'Pass standard input to the command.'),
+      boolFlag('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
+      durationFlag('timeout', 'Maximum time to wait for the lock, such as "1s" or "3h". 0 waits forever.'),
+      durationFlag('try', 'Deprecated alias of -timeout.'),
+      boolFlag('verbose', 'Print progress messages.'),
     ],
     async run(io, flags, args) {
       const limit = flags.n ?? 1
@@ -105,7 +105,7 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   }
   const lock = makeLock(consul, { ...options, path })
   logVerbose('Attempting lock acquisition')
-  let held: Held | null
+  let held: HeldLock | null
   try {
     held = await lock.acquire(signal)
   } catch (error) {
@@ -142,7 +142,7 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
 async function runChild(
   io: Io,
   { child: args, shell, passStdin }: LockCommandOptions,
-  held: Held,
+  held: HeldLock,
   shutdown: AbortSignal,
   logVerbose: (line: string) => void,
 ): Promise<number> {
@@ -157,7 +157,7 @@ async function runChild(
     logVerbose('Child terminated, releasing lock')
     return 2
   }
-  const exited = child.ended.then(childFault)
+  const exited = child.exited.then(exitError)
   const first = await Promise.race([
     exited.then((failure) => ({ kind: 'ended' as const, failure })),
     aborted(held.lost).then(() => ({ kind: 'lost' as const })),
@@ -181,8 +181,8 @@ async function killChild(
 ): Promise<void> {
   logVerbose(`Terminating child pid ${child.pid}`)
   // Signal the whole tree: a shell's children outlive it and would run alongside the next lock holder.
-  const tree = familyOf(child.pid)
-  signalFamily(tree, 'SIGTERM')
+  const tree = processTree(child.pid)
+  signalTree(tree, 'SIGTERM')
   let timer: NodeJS.Timeout | undefined
   const grace = new Promise<'late'>((resolve) => {
     timer = setTimeout(() => resolve('late'), KILL_GRACE_MS)
@@ -190,14 +190,14 @@ async function killChild(
   const result = await Promise.race([exited.then((failure) => ({ failure })), grace])
   if (result !== 'late') {
     if (result.failure !== undefined) io.err(`Error running handler: ${result.failure}`)
-    await Promise.race([allEnded(tree), grace])
+    await Promise.race([waitForExit(tree), grace])
     clearTimeout(timer)
-    signalFamily(tree, 'SIGKILL')
+    signalTree(tree, 'SIGKILL')
     logVerbose('Child terminated')
     return
   }
   logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
   logVerbose(`Killing child pid ${child.pid}`)
-  signalFamily(tree, 'SIGKILL')
+  signalTree(tree, 'SIGKILL')
   await exited
 }

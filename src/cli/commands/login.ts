@@ -5,25 +5,25 @@
 import { randomBytes } from 'node:crypto'
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
-import { openError, systemWords } from '../../base/system-words.ts'
+import { openError, systemErrorMessage } from '../../base/system-words.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { pairs, text, yes } from '../flag-kinds.ts'
+import { boolFlag, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
 
 const AWS_FLAGS = [
-  text('aws-access-key-id', 'AWS access key ID for signing the request. Requires -aws-secret-access-key.'),
-  yes('aws-auto-bearer-token', 'Build the bearer token from AWS credentials. For aws-iam auth methods.'),
-  yes('aws-include-entity', 'Include a signed request for the IAM role or user in the bearer token.'),
-  text('aws-region', 'AWS region for API calls. Must match the region of -aws-sts-endpoint.'),
-  text('aws-secret-access-key', 'Secret key that belongs to -aws-access-key-id.'),
-  text(
+  stringFlag('aws-access-key-id', 'AWS access key ID for signing the request. Requires -aws-secret-access-key.'),
+  boolFlag('aws-auto-bearer-token', 'Build the bearer token from AWS credentials. For aws-iam auth methods.'),
+  boolFlag('aws-include-entity', 'Include a signed request for the IAM role or user in the bearer token.'),
+  stringFlag('aws-region', 'AWS region for API calls. Must match the region of -aws-sts-endpoint.'),
+  stringFlag('aws-secret-access-key', 'Secret key that belongs to -aws-access-key-id.'),
+  stringFlag(
     'aws-server-id-header-value',
     'Server ID header value that the auth method expects in the signed request, to prevent replay attacks.',
   ),
-  text('aws-session-token', 'AWS session token. Requires both AWS key flags.'),
-  text('aws-sts-endpoint', 'URL of the AWS STS endpoint.'),
+  stringFlag('aws-session-token', 'AWS session token. Requires both AWS key flags.'),
+  stringFlag('aws-sts-endpoint', 'URL of the AWS STS endpoint.'),
 ] as const
 const CALLBACK_ADDRESS = 'localhost:8550'
 
@@ -39,16 +39,16 @@ With -type=oidc, you log in to your OIDC provider in a browser instead of supply
   flags: [
     ...ALL_HTTP_FLAGS,
     ...AWS_FLAGS,
-    text('bearer-token-file', 'File containing the bearer token.'),
-    pairs('meta', 'Metadata of the new token, as key=value. May be repeated.'),
-    text('method', 'Name of the auth method.'),
-    text(
+    stringFlag('bearer-token-file', 'File containing the bearer token.'),
+    pairsFlag('meta', 'Metadata of the new token, as key=value. May be repeated.'),
+    stringFlag('method', 'Name of the auth method.'),
+    stringFlag(
       'oidc-callback-listen-addr',
       'Listen address for the browser redirect, with -type=oidc. The auth method must allow the redirect URI http://ADDRESS/oidc/callback.',
       `"${CALLBACK_ADDRESS}"`,
     ),
-    text('token-sink-file', "File to write the new token's secret ID to."),
-    text('type', 'Type of the auth method. Only "oidc", for a browser login, needs to be specified.'),
+    stringFlag('token-sink-file', "File to write the new token's secret ID to."),
+    stringFlag('type', 'Type of the auth method. Only "oidc", for a browser login, needs to be specified.'),
   ],
   async run(io, flags, rest) {
     const { method = '', meta, type = '' } = flags
@@ -140,7 +140,7 @@ async function writeSecret(path: string, secret: string): Promise<void> {
 
 function fileErrorMessage(error: unknown, file: string): string {
   const { syscall = 'write', path = file, dest } = error as NodeJS.ErrnoException & { dest?: string }
-  return `${syscall} ${path}${dest === undefined ? '' : ` ${dest}`}: ${systemWords(error)}`
+  return `${syscall} ${path}${dest === undefined ? '' : ` ${dest}`}: ${systemErrorMessage(error)}`
 }
 
 async function loginWithBrowser(
@@ -150,17 +150,17 @@ async function loginWithBrowser(
   AuthMethod: string,
   Meta: Record<string, string> | undefined,
 ): Promise<AclToken> {
-  const { awaitBrowser, openBrowser } = await import('../browser.ts')
+  const { listenForCallback, openBrowser } = await import('../browser.ts')
   const { interruptible } = await import('../interrupt.ts')
   const ClientNonce = randomBytes(20).toString('hex')
   return interruptible(async (signal) => {
-    const callback = await awaitBrowser(address, signal)
+    const callback = await listenForCallback(address, signal)
     try {
       const request = { AuthMethod, RedirectURI: callback.url, ClientNonce, ...(Meta !== undefined && { Meta }) }
       const url = await consul.acl.oidcAuthUrl(request)
       io.out(`\nComplete the login via your OIDC provider. Launching browser to:\n\n    ${url}\n`)
       openBrowser(url, io.env)
-      const { State, Code } = await callback.answer
+      const { State, Code } = await callback.result
       return await consul.acl.oidcCallback({ AuthMethod, State, Code, ClientNonce })
     } finally {
       callback.close()

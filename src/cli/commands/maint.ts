@@ -4,7 +4,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { text, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 export const commands = {
@@ -15,10 +15,10 @@ export const commands = {
 Without -enable or -disable, lists what is currently in maintenance mode.`,
     flags: [
       ...CLIENT_FLAGS,
-      yes('disable', 'Disable maintenance mode.'),
-      yes('enable', 'Enable maintenance mode.'),
-      text('reason', "Reason for the maintenance, stored in the check's notes."),
-      text('service', 'ID of the service to act on, instead of the node.'),
+      boolFlag('disable', 'Disable maintenance mode.'),
+      boolFlag('enable', 'Enable maintenance mode.'),
+      stringFlag('reason', "Reason for the maintenance, stored in the check's notes."),
+      stringFlag('service', 'ID of the service to act on, instead of the node.'),
     ],
     async run(io, flags) {
       const { enable = false, disable = false, reason = '', service = '' } = flags

@@ -5,7 +5,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, group } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import type { Finding } from '../migrate/finding.ts'
 
@@ -28,8 +28,8 @@ Each directory contains the configuration of one agent. The token must be able t
 The exit code is 0 if no feature in use would be lost, and 2 if one would be or if something could not be checked. The command changes nothing.`,
     flags: [
       ...ALL_HTTP_FLAGS,
-      text('format', 'Output format: "pretty" or "json".', '"pretty"'),
-      text('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
+      stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
+      stringFlag('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
     ],
     async run(io, flags, paths) {
       const format = flags.format ?? 'pretty'
@@ -43,22 +43,24 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
         return 1
       }
       return withAgent(io, flags, 'Error querying the agent', async (consul) => {
-        const { inDatacenter } = await import('../migrate/datacenter.ts')
-        const { isSafe, told } = await import('../migrate/finding.ts')
+        const { checkDatacenter } = await import('../migrate/datacenter.ts')
+        const { isSafe, formatFindings } = await import('../migrate/finding.ts')
         // Report an unreachable agent once instead of once per feature, and still check the files.
         const findings: Finding[] = await consul.agent.members().then(
-          () => inDatacenter(consul),
+          () => checkDatacenter(consul),
           (error: unknown) => {
             if (paths.length === 0) throw error
             return [{ standing: 'unseen', subject: 'datacenter', says: messageOf(error) }]
           },
         )
         if (paths.length > 0) {
-          const { inConfiguration } = await import('../migrate/configuration.ts')
-          findings.push(...paths.flatMap((path) => inConfiguration(path, configFormat)))
+          const { checkConfiguration } = await import('../migrate/configuration.ts')
+          findings.push(...paths.flatMap((path) => checkConfiguration(path, configFormat)))
         }
         io.out(
-          format === 'json' ? JSON.stringify({ Safe: isSafe(findings), Findings: findings }, null, 2) : told(findings),
+          format === 'json'
+            ? JSON.stringify({ Safe: isSafe(findings), Findings: findings }, null, 2)
+            : formatFindings(findings),
         )
         return isSafe(findings) ? 0 : 2
       })
@@ -82,8 +84,8 @@ The new directory must be empty or not exist. Run this command as root or as the
         return 1
       }
       const { interruptible } = await import('../interrupt.ts')
-      const { progressLines, takenOver } = await import('../migrate/data.ts')
-      const { takeOver } = await import('../../agent/takeover/takeover.ts')
+      const { progressLines, migrationSummary } = await import('../migrate/data.ts')
+      const { migrateDataDir } = await import('../../agent/takeover/takeover.ts')
       const { makeLog } = await import('../../base/log.ts')
       const log = makeLog(
         'migrate',
@@ -95,9 +97,9 @@ The new directory must be empty or not exist. Run this command as root or as the
       try {
         const result = await interruptible((signal) => {
           interrupted = () => signal.aborted
-          return takeOver({ from, to, log, progress, signal })
+          return migrateDataDir({ from, to, log, progress, signal })
         })
-        io.out(takenOver(result, from, to))
+        io.out(migrationSummary(result, from, to))
         return 0
       } catch (error) {
         io.err(

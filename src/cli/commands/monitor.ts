@@ -1,7 +1,7 @@
 /** `consul monitor`: streams an agent's log. */
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { text, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const ENDED = 'Remote side ended the monitor! This usually means that the\nremote side has exited or crashed.'
@@ -12,8 +12,12 @@ export const commands = {
     about: "Streams the agent's log until interrupted.",
     flags: [
       ...CLIENT_FLAGS,
-      yes('log-json', 'Print the log as JSON.'),
-      text('log-level', "Minimum log level to show. It can be more verbose than the agent's own log level.", '"INFO"'),
+      boolFlag('log-json', 'Print the log as JSON.'),
+      stringFlag(
+        'log-level',
+        "Minimum log level to show. It can be more verbose than the agent's own log level.",
+        '"INFO"',
+      ),
     ],
     async run(io, flags) {
       const json = flags['log-json'] ?? false

@@ -11,7 +11,7 @@ export const commands = {
     usage: 'consul operator autopilot state [options]',
     about: 'Shows the Autopilot state: server health, voters and failure tolerance.',
     flags: [...CLIENT_FLAGS, ...SERVER_FLAGS, FORMAT],
-    unparsed: 'Failed to parse args',
+    parseErrorPrefix: 'Failed to parse args',
     async run(io, flags) {
       const { format = 'pretty' } = flags
       if (format !== 'pretty' && format !== 'json') {

@@ -6,7 +6,7 @@ import type { ServiceUsage } from '../../api/operator.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, group } from '../command.ts'
-import { yes } from '../flag-kinds.ts'
+import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 type Usage = [datacenter: string, usage: ServiceUsage][]
@@ -26,9 +26,9 @@ Each subcommand has its own help.`,
     flags: [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
-      yes('all-datacenters', 'Include all datacenters.'),
-      yes('billable', 'Omit service mesh instances. Cannot be combined with -connect.'),
-      yes('connect', 'Show only service mesh instances. Cannot be combined with -billable.'),
+      boolFlag('all-datacenters', 'Include all datacenters.'),
+      boolFlag('billable', 'Omit service mesh instances. Cannot be combined with -connect.'),
+      boolFlag('connect', 'Show only service mesh instances. Cannot be combined with -billable.'),
     ],
     async run(io, flags, args) {
       const { billable, connect, 'all-datacenters': allDatacenters = false } = flags

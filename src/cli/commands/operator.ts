@@ -5,7 +5,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { columnize } from '../columns.ts'
 import { command, group } from '../command.ts'
-import { named, text } from '../flag-kinds.ts'
+import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 const PARSE_ERROR = 'Failed to parse args'
@@ -36,7 +36,7 @@ Each subcommand has its own help.`,
     usage: 'consul operator autopilot get-config [options]',
     about: 'Shows the Autopilot configuration.',
     flags: HTTP,
-    unparsed: PARSE_ERROR,
+    parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -60,7 +60,7 @@ Each subcommand has its own help.`,
   'operator autopilot set-config': command({
     usage: 'consul operator autopilot set-config [options]',
     about: 'Updates the Autopilot configuration. Settings that are not specified keep their values.',
-    unparsed: PARSE_ERROR,
+    parseErrorPrefix: PARSE_ERROR,
     flags: [
       ...HTTP,
       {
@@ -98,7 +98,11 @@ Each subcommand has its own help.`,
         valueName: 'value',
         help: 'Minimum number of servers to keep when removing failed ones.',
       },
-      named('redundancy-zone-tag', 'value', `Node metadata key that holds a server's redundancy zone. ${ENTERPRISE}`),
+      namedFlag(
+        'redundancy-zone-tag',
+        'value',
+        `Node metadata key that holds a server's redundancy zone. ${ENTERPRISE}`,
+      ),
       {
         name: 'server-stabilization-time',
         kind: 'duration',
@@ -106,7 +110,7 @@ Each subcommand has its own help.`,
         valueName: '10s',
         help: 'How long a new server must be healthy before it is promoted to voter.',
       },
-      named(
+      namedFlag(
         'upgrade-version-tag',
         'value',
         `Node metadata key that holds a server's version for upgrades. ${ENTERPRISE}`,
@@ -159,7 +163,7 @@ Each subcommand has its own help.`,
     about:
       'Lists the Raft peers with their name, ID, address, state, voter status, protocol version and last log index.',
     flags: HTTP,
-    unparsed: PARSE_ERROR,
+    parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -198,8 +202,8 @@ Each subcommand has its own help.`,
     usage: 'consul operator raft transfer-leader [options]',
     about:
       'Transfers Raft leadership to another server, for example before stopping the leader. This is faster than waiting for an election.',
-    flags: [...HTTP, text('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
-    unparsed: PARSE_ERROR,
+    flags: [...HTTP, stringFlag('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
+    parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,
@@ -221,8 +225,12 @@ Each subcommand has its own help.`,
     usage: 'consul operator raft remove-peer [options]',
     about:
       'Removes a permanently failed server from the Raft configuration. If the server still appears in "consul members", use "consul force-leave" instead.',
-    flags: [...HTTP, text('address', 'Address of the server, as IP:port.'), text('id', 'ID of the server.')],
-    unparsed: PARSE_ERROR,
+    flags: [
+      ...HTTP,
+      stringFlag('address', 'Address of the server, as IP:port.'),
+      stringFlag('id', 'ID of the server.'),
+    ],
+    parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(
         io,

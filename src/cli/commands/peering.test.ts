@@ -1,7 +1,7 @@
 /** Output of `consul peering`. Expected output was recorded from Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { cannedAgent, type Ran, run } from '../canned.suite.ts'
+import { cannedAgent, type RunResult, run } from '../canned.suite.ts'
 
 const west = {
   ID: 'd5241bd6',
@@ -42,7 +42,7 @@ Modify Index: 110
 
 `
 
-const CASES: [string, Partial<Ran>][] = [
+const CASES: [string, Partial<RunResult>][] = [
   [
     'peering list',
     {

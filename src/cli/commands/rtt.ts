@@ -6,14 +6,14 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
-import { yes } from '../flag-kinds.ts'
+import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const rtt: Command = command({
   usage: 'consul rtt [options] node1 [node2]',
   about:
     "Estimates the round-trip time between two nodes from their network coordinates. If node2 is omitted, the agent's own node is used.",
-  flags: [...CLIENT_FLAGS, yes('wan', 'Use WAN coordinates. Specify each server as name.datacenter.')],
+  flags: [...CLIENT_FLAGS, boolFlag('wan', 'Use WAN coordinates. Specify each server as name.datacenter.')],
   async run(io, flags, names) {
     if (names.length < 1 || names.length > 2) {
       const { commandHelp } = await import('../help.ts')

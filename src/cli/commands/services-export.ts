@@ -3,7 +3,7 @@ import { ApiError } from '../../api/client.ts'
 import type { ConfigEntries } from '../../api/config.ts'
 import { withAgent } from '../client.ts'
 import { command } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, NAMESPACE_FLAG, PARTITION_FLAG } from '../http-flags.ts'
 
 const KIND = 'exported-services'
@@ -29,9 +29,9 @@ const exportService = command({
     ...CLIENT_FLAGS,
     NAMESPACE_FLAG,
     PARTITION_FLAG,
-    text('consumer-partitions', 'Comma-separated partitions to export to. Consul Enterprise only.'),
-    text('consumer-peers', 'Comma-separated peers to export to.'),
-    text('name', 'Name of the service. Required.'),
+    stringFlag('consumer-partitions', 'Comma-separated partitions to export to. Consul Enterprise only.'),
+    stringFlag('consumer-peers', 'Comma-separated peers to export to.'),
+    stringFlag('name', 'Name of the service. Required.'),
   ],
   async run(io, flags) {
     const { name = '', 'consumer-peers': peers = '', 'consumer-partitions': partitions = '' } = flags

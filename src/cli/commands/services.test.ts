@@ -35,7 +35,7 @@ test('registers from flags', async () => {
     '-tagged-address=wan=[::1]:81',
   ])
   assert.deepEqual([code, out, err], [0, 'Registered service: web\n', ''])
-  assert.deepEqual(JSON.parse(agent.asked.at(-1)!.body), {
+  assert.deepEqual(JSON.parse(agent.requests.at(-1)!.body), {
     Name: 'web',
     ID: 'web-1',
     Kind: '',
@@ -51,7 +51,7 @@ test('registers all services and fields of a JSON file', async () => {
   const { code, out } = await services(['register', both()])
   assert.deepEqual([code, out], [0, 'Registered service: db\nRegistered service: web\n'])
   assert.deepEqual(
-    agent.asked.slice(-2).map(({ body }) => JSON.parse(body)),
+    agent.requests.slice(-2).map(({ body }) => JSON.parse(body)),
     [
       { Name: 'db', Weights: { Passing: 1, Warning: 1 } },
       {
@@ -72,7 +72,7 @@ test('registers from an HCL file, with a sidecar', async () => {
   const { code, out } = await services(['register', file('api.hcl', text)])
   assert.deepEqual([code, out], [0, 'Registered service: api\n'])
   const weights = { Weights: { Passing: 1, Warning: 1 } }
-  assert.deepEqual(JSON.parse(agent.asked.at(-1)!.body), {
+  assert.deepEqual(JSON.parse(agent.requests.at(-1)!.body), {
     Name: 'api',
     Tags: ['a'],
     ...weights,
@@ -85,7 +85,7 @@ test('registers the socket path of a service and the upstreams of its sidecar', 
   const proxy = { upstreams: [{ destination_name: 'db', local_bind_port: 9191 }] }
   const service = { name: 'api', socket_path: '/run/api.sock', connect: { sidecar_service: { proxy } } }
   assert.equal((await services(['register', file('socket.json', { service })])).code, 0)
-  const { SocketPath, Connect } = JSON.parse(agent.asked.at(-1)!.body)
+  const { SocketPath, Connect } = JSON.parse(agent.requests.at(-1)!.body)
   assert.equal(SocketPath, '/run/api.sock')
   assert.deepEqual(Connect.SidecarService.Proxy.Upstreams, [
     { DestinationType: 'service', DestinationName: 'db', LocalBindPort: 9191, MeshGateway: {} },
@@ -136,7 +136,7 @@ test("reports the agent's error for a service without a name", async () => {
 test('registers a service on a Unix socket', async () => {
   const { code } = await services(['register', '-name=web', '-socket=/run/web.sock'])
   assert.equal(code, 0)
-  assert.deepEqual(JSON.parse(agent.asked.at(-1)!.body), { Name: 'web', SocketPath: '/run/web.sock' })
+  assert.deepEqual(JSON.parse(agent.requests.at(-1)!.body), { Name: 'web', SocketPath: '/run/web.sock' })
 })
 
 test('export adds to the existing consumers', async () => {
@@ -148,21 +148,21 @@ test('export adds to the existing consumers', async () => {
     'GET /v1/config/exported-services/default': { body: entry },
     'PUT /v1/config?cas=12': { body: 'true' },
   }
-  const { env, asked } = await cannedAgent(responses)
+  const { env, requests } = await cannedAgent(responses)
   const result = await run(['services', 'export', '-name=db', '-consumer-peers=west,east'], { env })
   assert.deepEqual(result, { code: 0, out: 'Exported service "db" to cluster peers "west,east"\n', err: '' })
-  assert.deepEqual(JSON.parse(asked.at(-1)!.body).Services, [
+  assert.deepEqual(JSON.parse(requests.at(-1)!.body).Services, [
     { Name: 'db', Consumers: [{ Peer: 'east' }, { Peer: 'west' }] },
     { Name: 'web' },
   ])
 })
 
 test('the first export creates the entry, and reports a concurrent write', async () => {
-  const { env, asked } = await cannedAgent({ 'PUT /v1/config?cas=0': { body: 'false' } })
+  const { env, requests } = await cannedAgent({ 'PUT /v1/config?cas=0': { body: 'false' } })
   const { code, err } = await run(['services', 'export', '-name=db', '-consumer-peers=west'], { env })
   assert.equal(code, 1)
   assert.match(err, /was modified concurrently/)
-  assert.deepEqual(JSON.parse(asked.at(-1)!.body), {
+  assert.deepEqual(JSON.parse(requests.at(-1)!.body), {
     ...{ Kind: 'exported-services', Name: 'default' },
     Services: [{ Name: 'db', Consumers: [{ Peer: 'west' }] }],
   })

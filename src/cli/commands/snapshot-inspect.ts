@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { openError } from '../../base/system-words.ts'
 import { tabbed } from '../columns.ts'
 import { command } from '../command.ts'
-import { FORMAT, text, whole, yes } from '../flag-kinds.ts'
+import { boolFlag, FORMAT, intFlag, stringFlag } from '../flag-kinds.ts'
 import { oneFile } from './snapshot.ts'
 
 const DEPTH = 2
@@ -33,9 +33,9 @@ Data from a newer Consul version that this version does not understand is listed
 FILE may also be a state.bin in a server's data directory, with its meta.json in the same directory.`,
   flags: [
     FORMAT,
-    yes('kvdetails', 'Also show the space used by each KV prefix.'),
-    whole('kvdepth', 'Number of key segments to group by. Used with -kvdetails.', String(DEPTH)),
-    text('kvfilter', 'Include only keys with this prefix. Used with -kvdetails.'),
+    boolFlag('kvdetails', 'Also show the space used by each KV prefix.'),
+    intFlag('kvdepth', 'Number of key segments to group by. Used with -kvdetails.', String(DEPTH)),
+    stringFlag('kvfilter', 'Include only keys with this prefix. Used with -kvdetails.'),
   ],
   async run(io, flags, args) {
     const file = oneFile(io, args)

@@ -9,7 +9,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { openError } from '../../base/system-words.ts'
 import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
@@ -25,7 +25,10 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
     $ consul snapshot save -append-filename=version,dc backup.snap`,
   flags: [
     ...HTTP,
-    text('append-filename', 'Comma-separated values to insert before the file extension: version, dc, node, status.'),
+    stringFlag(
+      'append-filename',
+      'Comma-separated values to insert before the file extension: version, dc, node, status.',
+    ),
   ],
   async run(io, flags, args) {
     const path = oneFile(io, args)

@@ -4,8 +4,8 @@ import { messageOf } from '../../base/message-of.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
 import { newKey, pemOfKey } from '../../host/x509/keys.ts'
 import { command } from '../command.ts'
-import { text, texts, whole, yes } from '../flag-kinds.ts'
-import { isThere, saveNew } from '../new-files.ts'
+import { boolFlag, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
+import { createFiles, fileExists } from '../new-files.ts'
 import { daysAfter } from '../signing.ts'
 
 const DAYS = 1825
@@ -16,24 +16,24 @@ const create = command({
   usage: 'consul tls ca create [options]',
   about: 'Creates a certificate authority (CA) and writes its certificate and private key to the current directory.',
   flags: [
-    texts(
+    stringsFlag(
       'additional-name-constraint',
       'Additional domain that the CA may sign certificates for. Used with -name-constraint. May be repeated.',
     ),
-    text('cluster-id', 'Cluster ID. If set, the CA certificate gets a SPIFFE URI built from it and -domain.'),
-    text('common-name', 'Common name of the CA.'),
-    whole('days', 'Number of days the certificate is valid.', String(DAYS)),
-    text('domain', 'Consul domain of the cluster. Used in the file names and by -name-constraint.', '"consul"'),
-    yes(
+    stringFlag('cluster-id', 'Cluster ID. If set, the CA certificate gets a SPIFFE URI built from it and -domain.'),
+    stringFlag('common-name', 'Common name of the CA.'),
+    intFlag('days', 'Number of days the certificate is valid.', String(DAYS)),
+    stringFlag('domain', 'Consul domain of the cluster. Used in the file names and by -name-constraint.', '"consul"'),
+    boolFlag(
       'name-constraint',
       'Restrict the CA to localhost, -domain and any -additional-name-constraint. The constraint cannot be extended later.',
     ),
   ],
-  unparsed: 'Failed to parse args',
+  parseErrorPrefix: 'Failed to parse args',
   async run(io, flags) {
     const domain = flags.domain ?? 'consul'
     const [certificateFile, keyFile] = [`${domain}-agent-ca.pem`, `${domain}-agent-ca-key.pem`]
-    const existing = [certificateFile, keyFile].find(isThere)
+    const existing = [certificateFile, keyFile].find(fileExists)
     if (existing !== undefined) {
       io.err(`${existing} already exists.`)
       return 1
@@ -54,7 +54,7 @@ const create = command({
           ? [...(flags['additional-name-constraint'] ?? []), domain, 'localhost']
           : [],
       })
-      saveNew([
+      createFiles([
         { path: certificateFile, text: certificate },
         { path: keyFile, text: pemOfKey(key), secret: true },
       ])

@@ -6,9 +6,9 @@ import { messageOf } from '../../base/message-of.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
 import { newKey, pemOfKey } from '../../host/x509/keys.ts'
 import { command } from '../command.ts'
-import { text, texts, whole, yes } from '../flag-kinds.ts'
+import { boolFlag, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { readFileBytes } from '../input.ts'
-import { isThere, saveNew } from '../new-files.ts'
+import { createFiles, fileExists } from '../new-files.ts'
 import { daysAfter, signerOf, verificationError } from '../signing.ts'
 
 const DAYS = 365
@@ -47,7 +47,7 @@ function namesOf({ role, datacenter, domain, node, dnsNames, addresses }: Certif
 function freeFiles(prefix: string): { certificate: string; key: string } {
   for (let i = 0; i <= FILES_MAX; i++) {
     const files = { certificate: `${prefix}-${i}.pem`, key: `${prefix}-${i}-key.pem` }
-    if (!isThere(files.certificate) && !isThere(files.key)) return files
+    if (!fileExists(files.certificate) && !fileExists(files.key)) return files
   }
   throw new Error("Could not find a filename that doesn't already exist")
 }
@@ -59,19 +59,25 @@ const create = command({
   about:
     'Creates a certificate and private key for a server, a client agent or the CLI, signed by the CA in the current directory.',
   flags: [
-    texts('additional-dnsname', 'Additional DNS name for the certificate, besides localhost. May be repeated.'),
-    texts('additional-ipaddress', 'Additional IP address for the certificate, besides 127.0.0.1. May be repeated.'),
-    text('ca', 'CA certificate file.', '"#DOMAIN#-agent-ca.pem"'),
-    yes('cli', 'Create a CLI certificate.'),
-    yes('client', 'Create a client agent certificate.'),
-    whole('days', 'Number of days the certificate is valid.', String(DAYS)),
-    text('dc', "Datacenter to use in the certificate's name.", '"dc1"'),
-    text('domain', "Consul domain to use in the certificate's name.", '"consul"'),
-    text('key', 'CA private key file.', '"#DOMAIN#-agent-ca-key.pem"'),
-    text('node', "Node name of the server. Adds <node>.server.<datacenter>.<domain> to the certificate's DNS names."),
-    yes('server', 'Create a server certificate.'),
+    stringsFlag('additional-dnsname', 'Additional DNS name for the certificate, besides localhost. May be repeated.'),
+    stringsFlag(
+      'additional-ipaddress',
+      'Additional IP address for the certificate, besides 127.0.0.1. May be repeated.',
+    ),
+    stringFlag('ca', 'CA certificate file.', '"#DOMAIN#-agent-ca.pem"'),
+    boolFlag('cli', 'Create a CLI certificate.'),
+    boolFlag('client', 'Create a client agent certificate.'),
+    intFlag('days', 'Number of days the certificate is valid.', String(DAYS)),
+    stringFlag('dc', "Datacenter to use in the certificate's name.", '"dc1"'),
+    stringFlag('domain', "Consul domain to use in the certificate's name.", '"consul"'),
+    stringFlag('key', 'CA private key file.', '"#DOMAIN#-agent-ca-key.pem"'),
+    stringFlag(
+      'node',
+      "Node name of the server. Adds <node>.server.<datacenter>.<domain> to the certificate's DNS names.",
+    ),
+    boolFlag('server', 'Create a server certificate.'),
   ],
-  unparsed: 'Failed to parse args',
+  parseErrorPrefix: 'Failed to parse args',
   async run(io, flags) {
     const fail = (reason: string) => {
       io.err(reason)
@@ -112,7 +118,7 @@ const create = command({
       })
       const reason = verificationError(signer, certificate, now)
       if (reason !== undefined) return fail(reason)
-      saveNew([
+      createFiles([
         { path: files.certificate, text: certificate },
         { path: files.key, text: pemOfKey(own), secret: true },
       ])

@@ -1,8 +1,8 @@
 /** `consul troubleshoot`: diagnoses connectivity problems. */
 import { connect } from 'node:net'
-import { systemWords } from '../../base/system-words.ts'
-import { command, group, notBuilt } from '../command.ts'
-import { text } from '../flag-kinds.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
+import { command, group, notImplemented } from '../command.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 /** DNS, HTTP, HTTPS, gRPC, gRPC with TLS, LAN gossip, WAN gossip, server RPC. */
@@ -10,7 +10,7 @@ const DEFAULT_PORTS = ['8600', '8500', '8501', '8502', '8503', '8301', '8302', '
 const TIMEOUT_MS = 5_000
 const NO_PROXIES = 'its service mesh has no proxies'
 
-const ENVOY_ADMIN = text(
+const ENVOY_ADMIN = stringFlag(
   'envoy-admin-endpoint',
   "Address of Envoy's admin server, as address:port. Environment variable: ENVOY_ADMIN_ENDPOINT.",
   '"localhost:19000"',
@@ -23,8 +23,8 @@ const ports = command({
     $ consul troubleshoot ports -host 10.0.0.5
     $ consul troubleshoot ports -host 10.0.0.5 -ports 8500,8501`,
   flags: [
-    text('host', 'Host name or address of the server. Defaults to the host in CONSUL_HTTP_ADDR.'),
-    text('ports', 'Comma-separated ports to check.'),
+    stringFlag('host', 'Host name or address of the server. Defaults to the host in CONSUL_HTTP_ADDR.'),
+    stringFlag('ports', 'Comma-separated ports to check.'),
   ],
   async run(io, flags) {
     const host = hostOf(flags.host || io.env.CONSUL_HTTP_ADDR || '')
@@ -66,7 +66,7 @@ function tryPort(host: string, port: number): Promise<string | undefined> {
     }
     socket.once('connect', () => end())
     socket.once('timeout', () => end('timed out'))
-    socket.once('error', (error) => end(systemWords(error)))
+    socket.once('error', (error) => end(systemErrorMessage(error)))
   })
 }
 
@@ -82,19 +82,19 @@ export const commands = {
 Each subcommand has its own help.`,
   ),
   'troubleshoot ports': ports,
-  'troubleshoot proxy': notBuilt(
+  'troubleshoot proxy': notImplemented(
     'consul troubleshoot proxy [options]',
     'Diagnoses the connection from an Envoy proxy to an upstream: certificates, routes and upstream health.',
     [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
       ENVOY_ADMIN,
-      text('upstream-envoy-id', 'Envoy ID of the upstream. For explicitly configured upstreams.'),
-      text('upstream-ip', 'IP address of the upstream. For transparent proxies.'),
+      stringFlag('upstream-envoy-id', 'Envoy ID of the upstream. For explicitly configured upstreams.'),
+      stringFlag('upstream-ip', 'IP address of the upstream. For transparent proxies.'),
     ],
     NO_PROXIES,
   ),
-  'troubleshoot upstreams': notBuilt(
+  'troubleshoot upstreams': notImplemented(
     'consul troubleshoot upstreams [options]',
     'Lists the upstreams of an Envoy proxy, with the IDs and addresses that "consul troubleshoot proxy" accepts.',
     [...CLIENT_FLAGS, ...SERVER_FLAGS, ENVOY_ADMIN],

@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import { command, type Io } from '../command.ts'
-import { text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 
 const VALID = 'Configuration is valid!'
 
@@ -15,8 +15,8 @@ export const commands = {
 
 Pass all the files that the agent is started with, since a setting missing from one may be in another. The exit code is 0 if the configuration is valid and 1 otherwise.`,
     flags: [
-      text('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
-      yes('quiet', 'Print nothing if the configuration is valid.'),
+      stringFlag('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
+      boolFlag('quiet', 'Print nothing if the configuration is valid.'),
     ],
     async run(io, flags, paths) {
       const format = flags['config-format'] ?? ''
@@ -33,8 +33,8 @@ Pass all the files that the agent is started with, since a setting missing from 
     usage: 'consul configtest [options]',
     about: 'Validates configuration files. Deprecated: use "consul validate".',
     flags: [
-      texts('config-dir', 'Directory of configuration files. May be repeated.'),
-      texts('config-file', 'Configuration file. May be repeated.'),
+      stringsFlag('config-dir', 'Directory of configuration files. May be repeated.'),
+      stringsFlag('config-file', 'Configuration file. May be repeated.'),
     ],
     async run(io, flags) {
       const paths = [...(flags['config-file'] ?? []), ...(flags['config-dir'] ?? [])]

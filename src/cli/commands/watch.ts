@@ -6,10 +6,10 @@ import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from 
 import { parseGoBool } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { textLine } from '../agent/output.ts'
-import { childFault, startChild } from '../child.ts'
+import { exitError, startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
-import { named, text, texts, yes } from '../flag-kinds.ts'
+import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
 const INDENT = '    '
@@ -21,16 +21,20 @@ const watchCommand: Command = command({
   flags: [
     ...CLIENT_FLAGS,
     ...SERVER_FLAGS,
-    text('filter', 'Filter expression for the results. For the types service, services, nodes and checks.'),
-    text('key', 'The key to watch. For the type key.'),
-    text('name', 'Name of the events to watch. For the type event.'),
-    named('passingonly', '[true|false]', 'Include only instances whose checks are all passing. For the type service.'),
-    text('prefix', 'Key prefix to watch. For the type keyprefix.'),
-    text('service', 'The service to watch. For the types service and checks.'),
-    yes('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
-    text('state', 'State of the checks to watch. For the type checks.'),
-    texts('tag', 'A tag that instances must have. For the type service. May be repeated.'),
-    text('type', 'What to watch: key, keyprefix, services, nodes, service, checks or event.'),
+    stringFlag('filter', 'Filter expression for the results. For the types service, services, nodes and checks.'),
+    stringFlag('key', 'The key to watch. For the type key.'),
+    stringFlag('name', 'Name of the events to watch. For the type event.'),
+    namedFlag(
+      'passingonly',
+      '[true|false]',
+      'Include only instances whose checks are all passing. For the type service.',
+    ),
+    stringFlag('prefix', 'Key prefix to watch. For the type keyprefix.'),
+    stringFlag('service', 'The service to watch. For the types service and checks.'),
+    boolFlag('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
+    stringFlag('state', 'State of the checks to watch. For the type checks.'),
+    stringsFlag('tag', 'A tag that instances must have. For the type service. May be repeated.'),
+    stringFlag('type', 'What to watch: key, keyprefix, services, nodes, service, checks or event.'),
   ],
   async run(io, flags, args) {
     if (!flags.type) {
@@ -115,7 +119,7 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
         try {
           const env = { ...io.env, CONSUL_INDEX: index }
           const child = await startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
-          const failure = childFault(await child.ended)
+          const failure = exitError(await child.exited)
           if (failure !== undefined) fail(`Error executing handler: ${failure}`)
         } catch (error) {
           fail(`Error starting handler: ${messageOf(error)}`)

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { command, group } from '../command.ts'
-import { text, yes } from '../flag-kinds.ts'
+import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { type Commands, complete, type Find, startingWith } from './complete.ts'
-import { asShellWord, takeLineApart } from './line.ts'
+import { asShellWord, splitLine } from './line.ts'
 
 const run = async () => 0
 const COMMANDS = {
@@ -12,12 +12,17 @@ const COMMANDS = {
   'kv get': command({
     usage: '',
     about: '',
-    flags: [yes('keys', ''), text('separator', ''), text('datacenter', ''), text('http-addr', '')],
+    flags: [
+      boolFlag('keys', ''),
+      stringFlag('separator', ''),
+      stringFlag('datacenter', ''),
+      stringFlag('http-addr', ''),
+    ],
     run,
   }),
   'kv put': command({ usage: '', about: '', flags: [], run }),
   keygen: command({ usage: '', about: '', flags: [], run }),
-  'config list': command({ usage: '', about: '', flags: [text('kind', '')], run }),
+  'config list': command({ usage: '', about: '', flags: [stringFlag('kind', '')], run }),
   config: group('', ''),
   'snapshot save': command({ usage: '', about: '', flags: [], run }),
   snapshot: group('', ''),
@@ -74,9 +79,9 @@ suite('shell completion', () => {
   }
 
   test('splits a line like a shell, and escaped words round-trip', () => {
-    assert.deepEqual(takeLineApart(`a  'b c'"d" e\\ f '' g`), { words: ['a', 'b cd', 'e f', ''], word: 'g' })
-    assert.deepEqual(takeLineApart('a "b '), { words: ['a'], word: 'b ' })
+    assert.deepEqual(splitLine(`a  'b c'"d" e\\ f '' g`), { words: ['a', 'b cd', 'e f', ''], word: 'g' })
+    assert.deepEqual(splitLine('a "b '), { words: ['a'], word: 'b ' })
     for (const word of ['plain/key-1', 'my key', `it's`, '$HOME`x`', 'größe', 'a;b&c|d>e*?[x]~#!', '\\', '"'])
-      assert.deepEqual(takeLineApart(asShellWord(word)), { words: [], word })
+      assert.deepEqual(splitLine(asShellWord(word)), { words: [], word })
   })
 })

@@ -3,7 +3,7 @@
  * such as keys and files, come from find.ts.
  */
 import type { Command, Flag } from '../command-types.ts'
-import { takeLineApart } from './line.ts'
+import { splitLine } from './line.ts'
 import { ofArgument, ofFlag, type Subject } from './subjects.ts'
 
 export interface Commands {
@@ -22,7 +22,7 @@ const TOP_FLAGS = ['-autocomplete-install', '-autocomplete-uninstall', '-help', 
  * @returns candidates that replace the current word
  */
 export async function complete(line: string, commands: Commands, find: Find): Promise<string[]> {
-  const { words, word } = takeLineApart(line)
+  const { words, word } = splitLine(line)
   const name = commandOf(words.slice(1), commands.names)
   const given = words.slice(1 + (name === '' ? 0 : name.split(' ').length))
   const children = given.length === 0 ? subcommands(name, commands.names) : []
@@ -30,9 +30,9 @@ export async function complete(line: string, commands: Commands, find: Find): Pr
   if (children.length > 0 && !word.startsWith('-')) return startingWith(children, word)
 
   const { flags } = await commands.load(name)
-  const { values, waiting, places, ended } = readFlags(flags, given)
-  if (waiting !== undefined) return ofSubject(ofFlag(name, waiting), word, '')
-  if (!word.startsWith('-') || ended) return ofSubject(ofArgument(name, places), word, '')
+  const { values, pendingFlag, argumentCount, ended } = readFlags(flags, given)
+  if (pendingFlag !== undefined) return ofSubject(ofFlag(name, pendingFlag), word, '')
+  if (!word.startsWith('-') || ended) return ofSubject(ofArgument(name, argumentCount), word, '')
   const equals = word.indexOf('=')
   if (equals >= 0) {
     const flag = word.slice(0, equals)
@@ -68,9 +68,9 @@ interface ParsedWords {
   /** Values of the flags that have one. */
   values: Record<string, string>
   /** The flag whose value is the next word. */
-  waiting: string | undefined
+  pendingFlag: string | undefined
   /** Number of positional arguments so far. */
-  places: number
+  argumentCount: number
   /** Whether flag parsing has ended. */
   ended: boolean
 }
@@ -80,16 +80,16 @@ function readFlags(flags: readonly Flag[], words: readonly string[]): ParsedWord
   const values: Record<string, string> = {}
   for (let at = 0; at < words.length; at++) {
     const word = words[at]!
-    if (word === '--') return { values, waiting: undefined, places: words.length - at - 1, ended: true }
-    if (!word.startsWith('-')) return { values, waiting: undefined, places: words.length - at, ended: true }
+    if (word === '--') return { values, pendingFlag: undefined, argumentCount: words.length - at - 1, ended: true }
+    if (!word.startsWith('-')) return { values, pendingFlag: undefined, argumentCount: words.length - at, ended: true }
     const [, flag = '', value] = /^--?([^=]*)(?:=(.*))?$/s.exec(word) ?? []
     if (value !== undefined) values[flag] = value
     else if (flags.some(({ name, kind }) => name === flag && kind !== 'bool')) {
-      if (at + 1 === words.length) return { values, waiting: flag, places: 0, ended: false }
+      if (at + 1 === words.length) return { values, pendingFlag: flag, argumentCount: 0, ended: false }
       values[flag] = words[++at]!
     }
   }
-  return { values, waiting: undefined, places: 0, ended: false }
+  return { values, pendingFlag: undefined, argumentCount: 0, ended: false }
 }
 
 export function startingWith(list: readonly string[], prefix: string): string[] {

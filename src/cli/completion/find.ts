@@ -5,7 +5,7 @@ import type { Consul } from '../../api/index.ts'
 import type { Io } from '../command-types.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { type Find, startingWith } from './complete.ts'
-import type { Asked } from './subjects.ts'
+import type { AgentNameKind } from './subjects.ts'
 
 /** Short timeout, because the user is waiting at the prompt. */
 const TIMEOUT_MS = 1000
@@ -35,7 +35,7 @@ export function finder(io: Io): Find {
   }
 }
 
-async function namesOf(consul: Consul, what: Asked, prefix: string, signal: AbortSignal): Promise<string[]> {
+async function namesOf(consul: Consul, what: AgentNameKind, prefix: string, signal: AbortSignal): Promise<string[]> {
   const options = { signal, stale: true }
   switch (what) {
     case 'keys':

@@ -1,13 +1,13 @@
 /** Splits a partial command line into words like a shell, without expansions. */
 
-export interface Typed {
+export interface PartialLine {
   /** The completed words, including the program name. */
   words: string[]
   /** The word being typed; "" after a space. */
   word: string
 }
 
-export function takeLineApart(line: string): Typed {
+export function splitLine(line: string): PartialLine {
   const words: string[] = []
   let word = ''
   let hasQuotes = false

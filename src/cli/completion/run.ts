@@ -8,7 +8,12 @@ import { asShellWord } from './line.ts'
  * Errors are ignored and yield no candidates.
  * @param argv bash's arguments: the command name, the text to be replaced, and the previous word
  */
-export async function answerShell(io: Io, line: string, argv: readonly string[], commands: Commands): Promise<number> {
+export async function runCompletion(
+  io: Io,
+  line: string,
+  argv: readonly string[],
+  commands: Commands,
+): Promise<number> {
   const point = Number(io.env.COMP_POINT ?? Number.NaN)
   const typed = Number.isInteger(point) && point >= 0 ? Buffer.from(line).subarray(0, point).toString() : line
   const found = await complete(typed, commands, finder(io)).catch((): string[] => [])

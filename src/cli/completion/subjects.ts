@@ -4,13 +4,16 @@
  */
 
 /** Kinds of names that are fetched from the agent. */
-export type Asked = 'keys' | 'nodes' | 'services' | 'datacenters' | 'policies' | 'roles' | 'auth-methods'
+export type AgentNameKind = 'keys' | 'nodes' | 'services' | 'datacenters' | 'policies' | 'roles' | 'auth-methods'
 
-export type Subject = { from: 'words'; words: readonly string[] } | { from: 'files' } | { from: 'agent'; what: Asked }
+export type Subject =
+  | { from: 'words'; words: readonly string[] }
+  | { from: 'files' }
+  | { from: 'agent'; what: AgentNameKind }
 
 const words = (...list: string[]): Subject => ({ from: 'words', words: list })
 const files: Subject = { from: 'files' }
-const agent = (what: Asked): Subject => ({ from: 'agent', what })
+const agent = (what: AgentNameKind): Subject => ({ from: 'agent', what })
 
 const LOG_LEVELS = words('trace', 'debug', 'info', 'warn', 'error')
 const OUTPUT_FORMATS = words('pretty', 'json')

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { inConfiguration } from './configuration.ts'
+import { checkConfiguration } from './configuration.ts'
 import { isSafe } from './finding.ts'
 
 suite('configuration check', () => {
@@ -11,7 +11,7 @@ suite('configuration check', () => {
   after(() => rmSync(folder, { recursive: true, force: true }))
   const read = (name: string, text: string, format = '') => {
     writeFileSync(join(folder, name), text)
-    const findings = inConfiguration(join(folder, name), format)
+    const findings = checkConfiguration(join(folder, name), format)
     return { safe: isSafe(findings), text: findings.map(({ standing, says }) => `${standing}: ${says}`).join('\n') }
   }
 
@@ -43,7 +43,7 @@ suite('configuration check', () => {
   })
 
   test('checks a directory, and reports a missing one', () => {
-    assert.equal(isSafe(inConfiguration(join(folder, 'none'))), false)
-    assert.match(inConfiguration(folder)[0]!.says, /did not|not start|license_path/)
+    assert.equal(isSafe(checkConfiguration(join(folder, 'none'))), false)
+    assert.match(checkConfiguration(folder)[0]!.says, /did not|not start|license_path/)
   })
 })

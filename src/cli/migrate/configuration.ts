@@ -4,7 +4,7 @@ import { loadConfig } from '../../agent/config/build.ts'
 import { ConfigError } from '../../agent/config/error.ts'
 import { nodeConfigDisk } from '../../agent/config/files.ts'
 import { gatherSettings } from '../../agent/config/sources.ts'
-import { withoutEffect } from '../../agent/config/support.ts'
+import { inactiveKeys } from '../../agent/config/support.ts'
 import { interfaces } from '../../host/net/interfaces.ts'
 import type { Finding } from './finding.ts'
 
@@ -25,14 +25,14 @@ const ENABLE_ONLY = new Set(['gRPC', 'cluster peering'])
  * @param path a file, or a directory with an agent's configuration
  * @param format `json` or `hcl` for all files; "" to go by the extension
  */
-export function inConfiguration(path: string, format = ''): Finding[] {
+export function checkConfiguration(path: string, format = ''): Finding[] {
   const subject = path
   const args = [`-config-file=${path}`, ...(format === '' ? [] : [`-config-format=${format}`])]
   const findings: Finding[] = []
   try {
     statSync(path)
     const { settings, given } = gatherSettings({ args }, nodeConfigDisk)
-    for (const { part, keys } of withoutEffect(given, settings)) {
+    for (const { part, keys } of inactiveKeys(given, settings)) {
       if (keys.every((key) => Object.hasOwn(DIFFERENCES, key.split('.')[0]!))) continue
       const standing = ENABLE_ONLY.has(part ?? '') ? 'differs' : 'missing'
       const says =

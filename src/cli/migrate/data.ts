@@ -1,5 +1,5 @@
 /** Progress and summary output of `consul migrate data`. */
-import type { Progress, Takeover } from '../../agent/takeover/takeover.ts'
+import type { MigrationResult, Progress } from '../../agent/takeover/takeover.ts'
 
 /** Minimum interval between progress lines. Small directories finish before the first one. */
 const PROGRESS_INTERVAL_MS = 2000
@@ -22,7 +22,11 @@ export function progressLines(print: (line: string) => void, now: () => number):
 
 const plural = (count: number, one: string) => `${count} ${one}${count === 1 ? '' : 's'}`
 
-export function takenOver({ state, registrations, files, left }: Takeover, from: string, to: string): string {
+export function migrationSummary(
+  { state, registrations, files, left }: MigrationResult,
+  from: string,
+  to: string,
+): string {
   const { counts, unreadable } = registrations
   const rows = [
     ['state', state === undefined ? 'none: it was a client agent' : describeState(state)],
@@ -43,7 +47,7 @@ ${rows.map(([what, says]) => `  ${what!.padEnd(width)}  ${says}`).join('\n')}
 Proconsul can start with data_dir = ${JSON.stringify(to)} now. ${from} is unchanged.${rollbackNote}`
 }
 
-function describeState({ last, snapshot, entries }: NonNullable<Takeover['state']>): string {
+function describeState({ last, snapshot, entries }: NonNullable<MigrationResult['state']>): string {
   const log = `${plural(entries, 'entry').replace('entrys', 'entries')} of the Raft log`
   return `up to index ${last}: ${snapshot === 0 ? log : `the snapshot of index ${snapshot}, and ${log}`}`
 }

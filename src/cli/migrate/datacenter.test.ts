@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { connect } from '../../api/index.ts'
-import { inDatacenter } from './datacenter.ts'
-import { isSafe, told } from './finding.ts'
+import { checkDatacenter } from './datacenter.ts'
+import { formatFindings, isSafe } from './finding.ts'
 
 type Responses = Record<string, unknown>
 
@@ -35,9 +35,15 @@ async function check(responses: Responses) {
       } as never
     },
   })
-  const findings = await inDatacenter(consul)
+  const findings = await checkDatacenter(consul)
   const of = (standing: string) => findings.filter((each) => each.standing === standing).map(({ subject }) => subject)
-  return { findings, safe: isSafe(findings), missing: of('missing'), unseen: of('unseen'), text: told(findings) }
+  return {
+    findings,
+    safe: isSafe(findings),
+    missing: of('missing'),
+    unseen: of('unseen'),
+    text: formatFindings(findings),
+  }
 }
 
 suite('datacenter check', () => {

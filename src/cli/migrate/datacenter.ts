@@ -125,7 +125,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
 }
 
 /** A check that fails is reported as `unseen`, with the reason. */
-export async function inDatacenter(consul: Consul): Promise<Finding[]> {
+export async function checkDatacenter(consul: Consul): Promise<Finding[]> {
   const findings: Finding[] = []
   for (const [subject, check] of Object.entries(CHECKS)) {
     const found = await check(consul).catch((error: unknown) => finding('unseen', reasonOf(error)))

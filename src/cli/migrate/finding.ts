@@ -25,7 +25,7 @@ export function isSafe(findings: readonly Finding[]): boolean {
   return findings.every(({ standing }) => standing === 'same' || standing === 'differs')
 }
 
-export function told(findings: readonly Finding[]): string {
+export function formatFindings(findings: readonly Finding[]): string {
   const width = Math.max(...findings.map(({ subject }) => subject.length))
   const parts = (Object.keys(HEADINGS) as Standing[]).flatMap((standing) => {
     const rows = findings.filter((each) => each.standing === standing)

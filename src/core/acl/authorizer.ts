@@ -42,7 +42,7 @@ export interface Authorizer {
    * False if connections between services are denied unless an intention allows them. Follows the datacenter's default
    * policy, not the token's rules.
    */
-  readonly connects?: boolean
+  readonly intentionDefaultAllow?: boolean
 }
 
 export const allowAll: Authorizer = { allowed: () => true, all: true }
@@ -54,7 +54,7 @@ const ACCESSES: Record<Resource, readonly Access[]> = {
 }
 
 /** @returns an error message for an unknown resource or access level */
-export function accessNamed(resource: string, access: string): { resource: Resource; access: Access } | string {
+export function parseAccess(resource: string, access: string): { resource: Resource; access: Access } | string {
   const found = RESOURCES.find((each) => each === resource)
   if (found === undefined) return `Invalid ACL resource requested: ${quoteGo(resource)}`
   const wanted = ACCESSES[found].find((each) => each === access.toLowerCase())

@@ -7,7 +7,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { AclLink, AclPolicy } from '../../model/acl.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
 import type { Access, Resource } from './authorizer.ts'
-import { countsIn, type Directory, type Granted } from './grants.ts'
+import { appliesIn, type Directory, type Grants } from './grants.ts'
 import { allowedByDefault, type DefaultPolicy, grants, Permissions } from './permissions.ts'
 import { parseRules, type Rule } from './rules.ts'
 
@@ -28,18 +28,18 @@ interface SourcedRule extends Rule {
   reason: Reason
 }
 
-export interface Question {
+export interface AccessRequest {
   resource: Resource
   access: Access
   segment: string
 }
 
 export function explain(
-  token: Granted & { Roles: AclLink[] | null },
+  token: Grants & { Roles: AclLink[] | null },
   directory: Directory,
   datacenter: string,
   defaultPolicy: DefaultPolicy,
-  { resource, access, segment }: Question,
+  { resource, access, segment }: AccessRequest,
 ): { allow: boolean; reason: Reason } {
   const rules = new Permissions(rulesOf(token, directory, datacenter))
   const rule = rules.rule(resource, access, segment)
@@ -54,7 +54,7 @@ export function reasonOf(Kind: Reason['Kind'], Name: string, ID = ''): Reason {
 
 /** Yields the token's own rules before those of its roles, since the first of several equal rules is reported. */
 function* rulesOf(
-  token: Granted & { Roles: AclLink[] | null },
+  token: Grants & { Roles: AclLink[] | null },
   directory: Directory,
   datacenter: string,
 ): Generator<SourcedRule> {
@@ -66,13 +66,13 @@ function* rulesOf(
 }
 
 function* rulesOfHolder(
-  holder: Granted,
+  holder: Grants,
   directory: Directory,
   datacenter: string,
   Role: AclLink | null,
 ): Generator<SourcedRule> {
   const sourced = (policy: AclPolicy, reason: Reason): SourcedRule[] =>
-    countsIn(policy, datacenter)
+    appliesIn(policy, datacenter)
       ? parseRules(policy.Rules).map((rule) => ({ ...rule, reason: { ...reason, Role, Rule: ruleText(rule) } }))
       : []
   for (const { ID } of holder.Policies ?? []) {

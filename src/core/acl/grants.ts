@@ -6,7 +6,7 @@ import type { AclLink, AclNodeIdentity, AclPolicy, AclServiceIdentity } from '..
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
 
 /** The fields that tokens and roles share. */
-export interface Granted {
+export interface Grants {
   Policies: AclLink[] | null
   ServiceIdentities: AclServiceIdentity[] | null
   NodeIdentities: AclNodeIdentity[] | null
@@ -14,7 +14,7 @@ export interface Granted {
 
 export interface Directory {
   policy(id: string): AclPolicy | undefined
-  role(id: string): Granted | undefined
+  role(id: string): Grants | undefined
 }
 
 /**
@@ -22,7 +22,7 @@ export interface Directory {
  * @returns the policies without duplicates, sorted by ID
  */
 export function policiesOf(
-  token: Granted & { Roles: AclLink[] | null },
+  token: Grants & { Roles: AclLink[] | null },
   directory: Directory,
   datacenter?: string,
 ): AclPolicy[] {
@@ -37,11 +37,11 @@ export function policiesOf(
     for (const identity of NodeIdentities ?? []) add(policies, nodeIdentityPolicy(identity))
   }
   return [...policies.values()]
-    .filter((policy) => datacenter === undefined || countsIn(policy, datacenter))
+    .filter((policy) => datacenter === undefined || appliesIn(policy, datacenter))
     .sort((a, b) => (a.ID < b.ID ? -1 : 1))
 }
 
-export function countsIn({ Datacenters }: AclPolicy, datacenter: string): boolean {
+export function appliesIn({ Datacenters }: AclPolicy, datacenter: string): boolean {
   return !Datacenters?.length || Datacenters.includes(datacenter)
 }
 

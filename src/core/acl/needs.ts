@@ -7,21 +7,21 @@
 import type { Method } from '../../model/rpc.ts'
 import type { Resource } from './authorizer.ts'
 
-export type Right = `${Resource}:${'read' | 'list' | 'write'}`
+export type Permission = `${Resource}:${'read' | 'list' | 'write'}`
 
 /** An empty object means that no permission is required. */
-export interface Needs {
+export interface RequiredPermissions {
   /** The request is denied without these. If there are several, only those relevant to the request are checked. */
-  refused?: readonly Right[]
+  refused?: readonly Permission[]
   /** Results that these do not cover are filtered out. */
-  filtered?: readonly Right[]
+  filtered?: readonly Permission[]
   /** Without these, token secrets are redacted in the response. */
-  secrets?: readonly Right[]
+  secrets?: readonly Permission[]
 }
 
-export const ANYBODY: Needs = {}
-const requires = (...refused: Right[]): Needs => ({ refused })
-const filters = (...filtered: Right[]): Needs => ({ filtered })
+export const NO_PERMISSIONS: RequiredPermissions = {}
+const requires = (...refused: Permission[]): RequiredPermissions => ({ refused })
+const filters = (...filtered: Permission[]): RequiredPermissions => ({ filtered })
 
 const INSTANCES = filters('node:read', 'service:read')
 const ACL_WRITE = requires('acl:write')
@@ -31,10 +31,10 @@ const OPERATOR_READ = requires('operator:read')
 /** Redirecting traffic requires read access to the target service. */
 const ENTRY_WRITE = requires('intention:write', 'mesh:write', 'service:read', 'service:write')
 /** A proxy of any service (`service:write`) may read the JWT providers that it must trust. */
-const ENTRY_READ: Right[] = ['intention:read', 'mesh:read', 'service:read', 'service:write']
+const ENTRY_READ: Permission[] = ['intention:read', 'mesh:read', 'service:read', 'service:write']
 
-export const METHOD_NEEDS: Record<Method, Needs> = {
-  'ACL.BootstrapTokens': ANYBODY,
+export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
+  'ACL.BootstrapTokens': NO_PERMISSIONS,
   // Reading a token by its secret requires no permission.
   'ACL.TokenRead': { ...ACL_READ, secrets: ['acl:write'] },
   'ACL.TokenSet': ACL_WRITE,
@@ -61,15 +61,15 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'ACL.AuthMethodDelete': ACL_WRITE,
   'ACL.AuthMethodList': ACL_READ,
   // These only return information about the request's own token.
-  'ACL.PolicyResolve': ANYBODY,
-  'ACL.RoleResolve': ANYBODY,
-  'ACL.Authorize': ANYBODY,
-  'ACL.Login': ANYBODY,
-  'ACL.Logout': ANYBODY,
-  'ACL.OIDCAuthURL': ANYBODY,
-  'ACL.OIDCCallback': ANYBODY,
-  'ACL.ReplicationStatus': ANYBODY,
-  'ACL.WatchChanges': ANYBODY,
+  'ACL.PolicyResolve': NO_PERMISSIONS,
+  'ACL.RoleResolve': NO_PERMISSIONS,
+  'ACL.Authorize': NO_PERMISSIONS,
+  'ACL.Login': NO_PERMISSIONS,
+  'ACL.Logout': NO_PERMISSIONS,
+  'ACL.OIDCAuthURL': NO_PERMISSIONS,
+  'ACL.OIDCCallback': NO_PERMISSIONS,
+  'ACL.ReplicationStatus': NO_PERMISSIONS,
+  'ACL.WatchChanges': NO_PERMISSIONS,
 
   'KVS.Apply': requires('key:write'),
   'KVS.Get': requires('key:read'),
@@ -79,7 +79,7 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
 
   'Catalog.Register': requires('node:write', 'service:write'),
   'Catalog.Deregister': requires('node:write', 'service:write'),
-  'Catalog.ListDatacenters': ANYBODY,
+  'Catalog.ListDatacenters': NO_PERMISSIONS,
   'Catalog.ListNodes': filters('node:read'),
   'Catalog.ListServices': filters('service:read'),
   'Catalog.ServiceNodes': INSTANCES,
@@ -100,10 +100,10 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'Session.NodeSessions': filters('session:read'),
   'Session.Renew': requires('session:write'),
 
-  'Status.Ping': ANYBODY,
-  'Status.Leader': ANYBODY,
-  'Status.Peers': ANYBODY,
-  'Status.RaftStats': ANYBODY,
+  'Status.Ping': NO_PERMISSIONS,
+  'Status.Leader': NO_PERMISSIONS,
+  'Status.Peers': NO_PERMISSIONS,
+  'Status.RaftStats': NO_PERMISSIONS,
 
   'Internal.AssignManualServiceVIPs': requires('mesh:write'),
   'Internal.EventFire': requires('event:write'),
@@ -122,7 +122,7 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'Intention.Match': requires('intention:read'),
   'Intention.Check': requires('service:read'),
 
-  'ConnectCA.Roots': ANYBODY,
+  'ConnectCA.Roots': NO_PERMISSIONS,
   'ConnectCA.ConfigurationGet': OPERATOR_WRITE,
   'ConnectCA.ConfigurationSet': OPERATOR_WRITE,
   // Depends on the identity in the CSR.
@@ -130,7 +130,7 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'ConnectCA.SignIntermediate': OPERATOR_WRITE,
   'AutoEncrypt.Sign': requires('node:write'),
   // Authorized by a JWT that the servers' configuration trusts.
-  'AutoConfig.InitialConfiguration': ANYBODY,
+  'AutoConfig.InitialConfiguration': NO_PERMISSIONS,
   'DiscoveryChain.Get': requires('service:read'),
 
   'Peering.List': requires('peering:read'),
@@ -142,7 +142,7 @@ export const METHOD_NEEDS: Record<Method, Needs> = {
   'FederationState.List': OPERATOR_READ,
   'FederationState.ListMeshGateways': INSTANCES,
 
-  'Coordinate.ListDatacenters': ANYBODY,
+  'Coordinate.ListDatacenters': NO_PERMISSIONS,
   'Coordinate.Update': requires('node:write'),
   'Coordinate.ListNodes': filters('node:read'),
   'Coordinate.Node': requires('node:read'),

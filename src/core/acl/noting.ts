@@ -1,39 +1,39 @@
 /** An authorizer that records whether it denied anything, which means that results were filtered by ACLs. */
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 
-export class Noting implements Authorizer {
+export class DenialTracker implements Authorizer {
   readonly all = false
-  refused = false
+  denied = false
   /** The wrapped authorizer. */
-  readonly beneath: Authorizer
+  readonly inner: Authorizer
 
   constructor(authorizer: Authorizer) {
-    this.beneath = authorizer
+    this.inner = authorizer
   }
 
   get accessor(): string | undefined {
-    return this.beneath.accessor
+    return this.inner.accessor
   }
 
-  get connects(): boolean | undefined {
-    return this.beneath.connects
+  get intentionDefaultAllow(): boolean | undefined {
+    return this.inner.intentionDefaultAllow
   }
 
   allowed(resource: Resource, access: Access, segment: string): boolean {
-    if (this.beneath.allowed(resource, access, segment)) return true
-    this.refused = true
+    if (this.inner.allowed(resource, access, segment)) return true
+    this.denied = true
     return false
   }
 }
 
 /** Unwraps the tracker, for checks that do not filter results. */
-export function quietly(authorizer: Authorizer): Authorizer {
-  return authorizer instanceof Noting ? authorizer.beneath : authorizer
+export function untracked(authorizer: Authorizer): Authorizer {
+  return authorizer instanceof DenialTracker ? authorizer.inner : authorizer
 }
 
 /** Evaluates a visibility rule made of several checks, and records a denial only if the overall result is false. */
-export function judged(authorizer: Authorizer, isVisible: (authorizer: Authorizer) => boolean): boolean {
-  const visible = isVisible(quietly(authorizer))
-  if (!visible && authorizer instanceof Noting) authorizer.refused = true
+export function trackVisibility(authorizer: Authorizer, isVisible: (authorizer: Authorizer) => boolean): boolean {
+  const visible = isVisible(untracked(authorizer))
+  if (!visible && authorizer instanceof DenialTracker) authorizer.denied = true
   return visible
 }

@@ -30,7 +30,7 @@ class RuleIndex<R extends Rule> {
     if (other === undefined || RANK[rule.level] > RANK[other.level]) rules.set(rule.name, rule)
   }
 
-  settle(): void {
+  seal(): void {
     if (this.prefixes.size <= LINEAR_SCAN_MAX) {
       this.#few = [...this.prefixes.values()].sort((a, b) => b.name.length - a.name.length)
       return
@@ -85,7 +85,7 @@ export class Permissions<R extends Rule = Rule> {
     for (const resource of RESOURCES) {
       const names = this.#names[resource]
       if (names.exact.size + names.prefixes.size === 0) this.#names[resource] = NO_RULES
-      else names.settle()
+      else names.seal()
     }
   }
 
@@ -173,5 +173,5 @@ export function allowedByDefault(resource: Resource, defaultPolicy: DefaultPolic
 
 export function makeAuthorizer(permissions: Permissions, defaultPolicy: DefaultPolicy, accessor: string): Authorizer {
   const { all, allowed } = permissions.decisions(defaultPolicy)
-  return { allowed, all, accessor, rules: permissions, connects: defaultPolicy === 'allow' }
+  return { allowed, all, accessor, rules: permissions, intentionDefaultAllow: defaultPolicy === 'allow' }
 }

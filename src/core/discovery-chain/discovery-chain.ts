@@ -27,7 +27,7 @@ import {
 import { ConsulError } from '../../model/errors.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'
 import { customizationHash } from './customization-hash.ts'
-import { dropUnused, flattenSplitters, type Graph, refuseCircles } from './discovery-graph.ts'
+import { dropUnused, flattenSplitters, type Graph, rejectCycles } from './discovery-graph.ts'
 
 export const DEFAULT_NAMESPACE = 'default'
 /** The only partition of the community edition. It appears in every ID. */
@@ -51,7 +51,7 @@ export interface ChainEntries {
   globalProxy: ProxyDefaults | undefined
 }
 
-export interface ChainQuestion {
+export interface CompileRequest {
   service: string
   namespace: string
   /** The datacenter that the chain is evaluated in, and the one that it will be used from. */
@@ -64,7 +64,7 @@ export interface ChainQuestion {
 }
 
 /** @throws ConsulError refused, if the entries are inconsistent */
-export function compileChain(request: ChainQuestion, entries: ChainEntries): CompiledDiscoveryChain {
+export function compileChain(request: CompileRequest, entries: ChainEntries): CompiledDiscoveryChain {
   if (request.service === '') throw graphError('serviceName is required')
   return new Compiler(request, entries).compile()
 }
@@ -91,7 +91,7 @@ function graphError(message: string): ConsulError {
 }
 
 class Compiler {
-  private readonly question: ChainQuestion
+  private readonly request: CompileRequest
   private readonly entries: ChainEntries
   private readonly resolvers: Map<string, ServiceResolver>
   private readonly splitterNodes = new Map<string, DiscoveryNode>()
@@ -100,23 +100,23 @@ class Compiler {
   private readonly targets = new Map<string, DiscoveryTarget>()
   private readonly retained = new Set<string>()
   /** The protocol override supports neither routing nor splitting, so routers and splitters are skipped. */
-  private readonly plain: boolean
+  private readonly skipsRouting: boolean
   private advanced = false
   private protocol = ''
   private customized = { meshGateway: false, protocol: false, connectTimeout: false }
 
-  constructor(request: ChainQuestion, entries: ChainEntries) {
-    this.question = request
+  constructor(request: CompileRequest, entries: ChainEntries) {
+    this.request = request
     this.entries = entries
     this.resolvers = new Map(entries.resolvers)
     const override = request.overrideProtocol ?? ''
-    this.plain = override !== '' && !ADVANCED_PROTOCOLS.has(override)
+    this.skipsRouting = override !== '' && !ADVANCED_PROTOCOLS.has(override)
   }
 
   compile(): CompiledDiscoveryChain {
-    const { question: request } = this
+    const { request } = this
     const start = this.assemble()
-    refuseCircles(this.nodes, start)
+    rejectCycles(this.nodes, start)
     flattenSplitters(this.nodes)
     dropUnused(this.nodes, start)
     for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
@@ -156,27 +156,27 @@ class Compiler {
     const resolver = this.nodes.get(start)?.Resolver ?? null
     if (resolver === null || !resolver.Default) return false
     const target = this.targets.get(resolver.Target)!
-    return target.Service === this.question.service && target.Namespace === this.question.namespace
+    return target.Service === this.request.service && target.Namespace === this.request.namespace
   }
 
   private hash(): string {
     const { meshGateway, protocol, connectTimeout } = this.customized
     if (!meshGateway && !protocol && !connectTimeout) return ''
     return customizationHash({
-      meshGateway: meshGateway ? (this.question.overrideMeshGateway?.Mode ?? '') : '',
-      protocol: protocol ? (this.question.overrideProtocol ?? '') : '',
-      connectTimeout: connectTimeout ? (this.question.overrideConnectTimeout ?? 0) : 0,
+      meshGateway: meshGateway ? (this.request.overrideMeshGateway?.Mode ?? '') : '',
+      protocol: protocol ? (this.request.overrideProtocol ?? '') : '',
+      connectTimeout: connectTimeout ? (this.request.overrideConnectTimeout ?? 0) : 0,
     })
   }
 
   private assemble(): string {
-    const { service } = this.question
+    const { service } = this.request
     const { routers, splitters } = this.entries
     if (routers.size === 0 && splitters.size === 0 && this.resolvers.size === 0) {
       this.resolvers.set(service, defaultResolver(service))
     }
     let router = routers.get(service)
-    if (router !== undefined && this.plain) {
+    if (router !== undefined && this.skipsRouting) {
       router = undefined
       this.customized.protocol = true
     }
@@ -219,13 +219,13 @@ class Compiler {
     if (this.protocol === '') this.protocol = protocol
     else if (this.protocol !== protocol) {
       throw graphError(
-        `discovery chain "${this.question.service}" uses inconsistent protocols; service "${service}" has "${protocol}" which is not "${this.protocol}"`,
+        `discovery chain "${this.request.service}" uses inconsistent protocols; service "${service}" has "${protocol}" which is not "${this.protocol}"`,
       )
     }
   }
 
   private target(service: string, subset: string, namespace: string, datacenter: string): DiscoveryTarget {
-    const { question: request } = this
+    const { request } = this
     const Namespace = namespace || request.namespace
     const Datacenter = datacenter || request.datacenter
     const name = `${subset === '' ? '' : `${subset}.`}${service}.${Namespace}`
@@ -268,12 +268,12 @@ class Compiler {
     if (known !== undefined) return known
     const entry = this.entries.splitters.get(service)
     if (entry === undefined) return undefined
-    if (this.plain) {
+    if (this.skipsRouting) {
       this.customized.protocol = true
       return undefined
     }
     if (this.splitterNodes.size >= SPLITTERS_MAX) {
-      throw graphError(`discovery chain "${this.question.service}" has more than ${SPLITTERS_MAX} splitters`)
+      throw graphError(`discovery chain "${this.request.service}" has more than ${SPLITTERS_MAX} splitters`)
     }
     const Splits: DiscoverySplit[] = []
     const node = withDefaults(discoveryNode, { Type: 'splitter', Name: name })
@@ -359,7 +359,7 @@ class Compiler {
 
   private connectTimeout(entry: ServiceResolver): Nanos {
     const own = entry.ConnectTimeout < 1 ? CONNECT_TIMEOUT : entry.ConnectTimeout
-    const override = this.question.overrideConnectTimeout ?? 0
+    const override = this.request.overrideConnectTimeout ?? 0
     if (override <= 0 || override === own) return own
     this.customized.connectTimeout = true
     return override
@@ -372,7 +372,7 @@ class Compiler {
     const DialedDirectly = [defaults, globalProxy].some((each) => each?.TransparentProxy.DialedDirectly === true)
     target.TransparentProxy = { OutboundListenerPort: 0, DialedDirectly }
     let Mode = defaults?.MeshGateway.Mode || (globalProxy?.MeshGateway.Mode ?? '')
-    const override = this.question.overrideMeshGateway?.Mode ?? ''
+    const override = this.request.overrideMeshGateway?.Mode ?? ''
     if (override !== '' && override !== Mode) {
       Mode = override
       this.customized.meshGateway = true

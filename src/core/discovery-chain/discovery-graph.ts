@@ -18,7 +18,7 @@ export function nodeIn(graph: Graph, key: string): DiscoveryNode {
 }
 
 /** @throws ConsulError refused */
-export function refuseCircles(graph: Graph, start: string): void {
+export function rejectCycles(graph: Graph, start: string): void {
   const path: string[] = []
   const onPath = new Set<string>()
   /** Nodes known to lead to no cycle. Skipping them matters, since the number of paths can be exponential. */

@@ -4,18 +4,18 @@
  */
 import { assert } from '../../base/assert.ts'
 import { CLASS_IN, type Question, type Resource, TYPE, typeNumber } from './message.ts'
-import { placeOf } from './name.ts'
-import { type Asking, emptyAnswer, type Query, type Task } from './task.ts'
+import { scopeOf } from './name.ts'
+import { emptyAnswer, type Query, type Resolution, type Task } from './task.ts'
 
 /** Maximum addresses returned for a CNAME target to clients without EDNS. */
 const ALIAS_ADDRESSES_MAX = 5
 
 /** Resolves an external service's host name, and gives the records the service's TTL. */
-export function* aliasRecords(task: Task, target: string, ttl: number): Asking<Resource[]> {
+export function* aliasRecords(task: Task, target: string, ttl: number): Resolution<Resource[]> {
   const { question, ednsBytes } = task.query
   const records: Resource[] = []
   let found = 0
-  for (const record of yield* follow(task, target)) {
+  for (const record of yield* resolveAlias(task, target)) {
     if (record.type === 'A' || record.type === 'AAAA') {
       if (ednsBytes === 0 && ++found > ALIAS_ADDRESSES_MAX) continue
     } else if (record.type !== 'CNAME' && typeNumber(record) !== question.type) continue
@@ -25,9 +25,9 @@ export function* aliasRecords(task: Task, target: string, ttl: number): Asking<R
 }
 
 /** Resolves a CNAME target for the question's type. */
-export function* follow(task: Task, target: string): Asking<Resource[]> {
+export function* resolveAlias(task: Task, target: string): Resolution<Resource[]> {
   const { zone, query } = task
-  const location = placeOf(target.toLowerCase(), zone.domain, zone.altDomain)
+  const location = scopeOf(target.toLowerCase(), zone.domain, zone.altDomain)
   const { type } = query.question
   if (location.kind === 'domain' && location.below !== '') {
     if (task.aliasDepth < 1) return []
@@ -35,7 +35,7 @@ export function* follow(task: Task, target: string): Asking<Resource[]> {
     const inner: Query = { ...query, question }
     const answer = emptyAnswer()
     const domain = target.slice(location.below.length)
-    yield* task.named({ ...task, query: inner, answer, domain, aliasDepth: task.aliasDepth - 1 }, location.below)
+    yield* task.lookUpName({ ...task, query: inner, answer, domain, aliasDepth: task.aliasDepth - 1 }, location.below)
     return answer.answers
   }
   if (!zone.hasRecursors) return []

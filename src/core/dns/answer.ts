@@ -109,7 +109,7 @@ export function addressRecord(
 }
 
 /** Appends the trailing dot if it is missing. */
-export function fullName(name: string): string {
+export function toFqdn(name: string): string {
   return name.endsWith('.') && !name.endsWith('\\.') ? name : `${name}.`
 }
 
@@ -133,13 +133,13 @@ export function endpointOf(
   const hostIp = parseIp(host)
   if (own === '') {
     if (host === '') return undefined
-    if (hostIp === undefined) return { kind: 'name', target: fullName(host) }
+    if (hostIp === undefined) return { kind: 'name', target: toFqdn(host) }
     const target = host === node.Address ? nodeName(domain, node, datacenter) : addrName(domain, hostIp, datacenter)
     return { kind: 'address', address: hostIp, target }
   }
   const ownIp = parseIp(own)
   if (ownIp !== undefined) return { kind: 'address', address: ownIp, target: addrName(domain, ownIp, datacenter) }
-  const target = fullName(own)
+  const target = toFqdn(own)
   // The service's address is the queried name itself: use the node's address to avoid a loop.
   if (target === question.name && hostIp !== undefined) {
     return { kind: 'address', address: hostIp, target: nodeName(domain, node, datacenter) }

@@ -4,14 +4,14 @@ import { nodeName } from './answer.ts'
 import { TYPE } from './message.ts'
 import { nodeRecords } from './node.ts'
 import { healthyInstances } from './service.ts'
-import { type Asking, rcodeOfError, soa, type Task } from './task.ts'
+import { type Resolution, rcodeOfError, soa, type Task } from './task.ts'
 
 /** Maximum number of NS records. */
 const NAME_SERVERS_MAX = 3
 const SERVERS_SERVICE = 'consul'
 const NOT_A_HOST_NAME = /[^A-Za-z0-9\\-]/
 
-export function* apex(task: Task): Asking<void> {
+export function* apex(task: Task): Resolution<void> {
   const { zone, answer, query, domain } = task
   const wantsSoa = query.question.type === TYPE.SOA
   // Use exactly the queried name: forwarding resolvers reject an answer with any other.

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { formatIp } from './ip.ts'
 import { TYPE } from './message.ts'
-import { addressOfReverse, isWithin, labelsOf, parseForm, placeOf } from './name.ts'
+import { addressOfReverse, isWithin, labelsOf, parseForm, scopeOf } from './name.ts'
 
 /** Summarizes a parsed name as a string. */
 function summarize(below: string, type: number = TYPE.A): string {
@@ -95,7 +95,7 @@ suite('query names', () => {
 
   test('the longer of the domain and the alternative domain matches', () => {
     const below = (name: string, domain: string, alt: string) => {
-      const scope = placeOf(name, domain, alt)
+      const scope = scopeOf(name, domain, alt)
       return scope.kind === 'domain' ? scope.below : scope.kind
     }
     assert.equal(below('a.node.consul.', 'consul.', ''), 'a.node.')

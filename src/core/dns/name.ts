@@ -18,7 +18,7 @@ export type Form =
   | { kind: 'address'; address: number | Uint8Array | undefined }
   | { kind: 'invalid' }
 
-export type Place =
+export type NameScope =
   /** In the domain or the alternative domain. `below` is the rest of the name, with a dot after each label. */
   { kind: 'domain'; below: string } | { kind: 'reverse' } | { kind: 'elsewhere' }
 
@@ -26,15 +26,15 @@ const INVALID: Form = { kind: 'invalid' }
 const BRANCH: Form = { kind: 'branch' }
 /** Labels that select the lookup type. */
 const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'ingress', 'virtual', 'addr'])
-const REVERSE: Place = { kind: 'reverse' }
-const ELSEWHERE: Place = { kind: 'elsewhere' }
+const REVERSE: NameScope = { kind: 'reverse' }
+const ELSEWHERE: NameScope = { kind: 'elsewhere' }
 
 /**
  * @param name lower case, with trailing dot
  * @param domain with trailing dot
  * @param altDomain with trailing dot, or ""
  */
-export function placeOf(name: string, domain: string, altDomain: string): Place {
+export function scopeOf(name: string, domain: string, altDomain: string): NameScope {
   const inDomain = isWithin(name, domain)
   if (altDomain !== '' && isWithin(name, altDomain) && !(inDomain && domain.length > altDomain.length)) {
     return { kind: 'domain', below: name.slice(0, -altDomain.length) }
@@ -144,11 +144,11 @@ function targetForm(kind: 'node' | 'query' | 'connect' | 'ingress', labels: stri
 /** Suffix that marks a peer where a datacenter is expected: `east.peer`. */
 const PEER = '.peer'
 
-export const peerPlace = (peer: string): string => peer + PEER
+export const peerLocality = (peer: string): string => peer + PEER
 export const isPeer = (datacenter: string): boolean => datacenter.endsWith(PEER)
 
 /** The RPC arguments that select a datacenter or peer. */
-export function whereIs(datacenter: string): { Datacenter: string } | { PeerName: string } {
+export function localityArgs(datacenter: string): { Datacenter: string } | { PeerName: string } {
   return isPeer(datacenter) ? { PeerName: datacenter.slice(0, -PEER.length) } : { Datacenter: datacenter }
 }
 
@@ -173,7 +173,7 @@ function localityOf(labels: string[]): string | undefined {
     found[kind] = labels[i]!
   }
   if (found.peer === '') return found.dc
-  return found.dc === '' ? peerPlace(found.peer) : undefined
+  return found.dc === '' ? peerLocality(found.peer) : undefined
 }
 
 /** A label of the wrong length gives a valid name without records; non-hex digits make it invalid. */

@@ -1,23 +1,23 @@
 /** Node lookups: address records, and node metadata as TXT records. */
 import type { Node } from '../../model/catalog.ts'
-import { follow } from './alias.ts'
-import { addressRecord, fullName, metaRecords, nodeAddress } from './answer.ts'
+import { resolveAlias } from './alias.ts'
+import { addressRecord, metaRecords, nodeAddress, toFqdn } from './answer.ts'
 import { parseIp } from './ip.ts'
 import { type Resource, TYPE } from './message.ts'
-import { whereIs } from './name.ts'
-import { type Asking, askFresh, failed, nameError, type Task } from './task.ts'
+import { localityArgs } from './name.ts'
+import { callWithMaxStale, nameError, type Resolution, setErrorCode, type Task } from './task.ts'
 
-export function* nodeLookup(task: Task, name: string, datacenter: string): Asking<void> {
+export function* nodeLookup(task: Task, name: string, datacenter: string): Resolution<void> {
   const { zone, answer, query } = task
   const { question } = query
   const { type } = question
   if (type !== TYPE.ANY && type !== TYPE.A && type !== TYPE.AAAA && type !== TYPE.TXT) return
   let node: Node | undefined
   try {
-    const args = { ...whereIs(datacenter), Node: name, Token: zone.token, AllowStale: zone.allowStale }
-    node = (yield* askFresh(task, 'Catalog.NodeServices', args)).NodeServices?.Node
+    const args = { ...localityArgs(datacenter), Node: name, Token: zone.token, AllowStale: zone.allowStale }
+    node = (yield* callWithMaxStale(task, 'Catalog.NodeServices', args)).NodeServices?.Node
   } catch (error) {
-    failed(task, error)
+    setErrorCode(task, error)
     return
   }
   if (node === undefined) {
@@ -33,12 +33,12 @@ export function* nodeLookup(task: Task, name: string, datacenter: string): Askin
 }
 
 /** The node's address record under `name`, or a CNAME and its targets if the address is a host name. */
-export function* nodeRecords(task: Task, node: Node, type: number, name: string): Asking<Resource[]> {
+export function* nodeRecords(task: Task, node: Node, type: number, name: string): Resolution<Resource[]> {
   const ttl = task.zone.nodeTtlSeconds
   const address = parseIp(nodeAddress(task.zone, type, node))
   if (address === undefined) {
-    const target = fullName(node.Address)
-    return [{ type: 'CNAME', name, ttl, target }, ...(yield* follow(task, target))]
+    const target = toFqdn(node.Address)
+    return [{ type: 'CNAME', name, ttl, target }, ...(yield* resolveAlias(task, target))]
   }
   const record = addressRecord(type, name, address, ttl)
   return record === undefined ? [] : [record]

@@ -8,7 +8,15 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { weightOf } from './answer.ts'
 import { formatIp } from './ip.ts'
 import { FLAG, RCODE, type Resource, rcodeOf, TYPE } from './message.ts'
-import { type Answer, type Answered, type Ask, DEFAULT_ZONE, makeServiceTtls, resolve, type Zone } from './resolve.ts'
+import {
+  type Answer,
+  DEFAULT_ZONE,
+  type DnsReply,
+  type DnsRequest,
+  makeServiceTtls,
+  resolve,
+  type Zone,
+} from './resolve.ts'
 import { serviceTtl } from './zone.ts'
 
 const META = { Index: 1, LastContact: 0, KnownLeader: true }
@@ -34,14 +42,14 @@ function instance(host: Node, service: Partial<Service> = {}, statuses: string[]
 }
 
 /** Runs a resolution to completion. `reply` serves its requests; errors it throws are passed to the resolver. */
-function answer(name: string, type: number, zone: Partial<Zone>, reply: (request: Ask) => Answered): Answer {
+function answer(name: string, type: number, zone: Partial<Zone>, reply: (request: DnsRequest) => DnsReply): Answer {
   const question = { name, type, class: 1 }
-  const query = { question, network: 'udp' as const, udpSize: 512, ednsBytes: 0, asker: '192.0.2.7' }
+  const query = { question, network: 'udp' as const, udpSize: 512, ednsBytes: 0, clientIp: '192.0.2.7' }
   const env = { random: seededRandom(1), measure: () => 100, unixTime: 1234 }
   const resolution = resolve(query, { ...DEFAULT_ZONE, ...zone }, env)
   let step = resolution.next()
   while (step.done !== true) {
-    let replied: Answered
+    let replied: DnsReply
     try {
       replied = reply(step.value)
     } catch (error) {
@@ -55,8 +63,8 @@ function answer(name: string, type: number, zone: Partial<Zone>, reply: (request
 
 const of =
   (...Nodes: CheckServiceNode[]) =>
-  (): Answered => ({ ...META, Nodes })
-const never = (request: Ask): Answered => assert.fail(`asked ${request.method}`)
+  (): DnsReply => ({ ...META, Nodes })
+const never = (request: DnsRequest): DnsReply => assert.fail(`asked ${request.method}`)
 const rcode = ({ flags }: Answer) => rcodeOf(flags)
 const format = (record: Resource) =>
   record.type === 'A' || record.type === 'AAAA'
@@ -69,8 +77,8 @@ const format = (record: Resource) =>
 
 suite('resolver', () => {
   test('uses the peer name in the RPC and in the targets of a peered service', () => {
-    const requests: Ask[] = []
-    const keep = (request: Ask) => {
+    const requests: DnsRequest[] = []
+    const keep = (request: DnsRequest) => {
       requests.push(request)
       return { ...META, Nodes: [instance(node('n1')), instance(node('n2'), { Address: '10.9.0.2' })] }
     }
@@ -82,8 +90,8 @@ suite('resolver', () => {
   })
 
   test('builds RPC arguments from the zone and the name', () => {
-    const requests: Ask[] = []
-    const keep = (request: Ask) => {
+    const requests: DnsRequest[] = []
+    const keep = (request: DnsRequest) => {
       requests.push(request)
       return { ...META, Nodes: [] }
     }
@@ -105,7 +113,7 @@ suite('resolver', () => {
 
   test('retries a read that is too stale against the leader', () => {
     const stale: (boolean | undefined)[] = []
-    const reply = (request: Ask): Answered => {
+    const reply = (request: DnsRequest): DnsReply => {
       if (request.method === 'Recurse') return never(request)
       stale.push(request.args.AllowStale)
       return { ...META, LastContact: request.args.AllowStale === true ? 2e9 : 0, Nodes: [], NodeServices: null }
@@ -117,7 +125,7 @@ suite('resolver', () => {
   })
 
   test('a failed RPC is SERVFAIL, an unknown datacenter NXDOMAIN, and other exceptions propagate', () => {
-    const failing = (error: Error) => (): Answered => {
+    const failing = (error: Error) => (): DnsReply => {
       throw error
     }
     for (const name of ['web.service.consul.', 'n1.node.consul.']) {
@@ -243,7 +251,7 @@ suite('resolver', () => {
 
   test('follows CNAMEs within the domain up to a maximum depth', () => {
     const requests: string[] = []
-    const reply = (request: Ask): Answered => {
+    const reply = (request: DnsRequest): DnsReply => {
       assert.ok(request.method === 'Catalog.NodeServices')
       requests.push(request.args.Node)
       const next = `n${Number(request.args.Node.slice(1)) + 1}.node.consul`
@@ -266,7 +274,7 @@ suite('resolver', () => {
       { type: 'TXT', name: 'x.example.com.', ttl: 300, texts: ['no address'] },
       ...Array.from({ length: 6 }, (_, i): Resource => ({ type: 'A', name: 'x.example.com.', ttl: 300, address: i })),
     ]
-    const reply = (request: Ask): Answered => {
+    const reply = (request: DnsRequest): DnsReply => {
       if (request.method !== 'Recurse') return { ...META, Nodes: [external] }
       assert.deepEqual(request.question, { name: 'db.example.com.', type: TYPE.A, class: 1 })
       return outside
@@ -338,7 +346,7 @@ suite('resolver', () => {
   })
 
   test('resolves virtual IPs, including those of peered services', () => {
-    const requests: Ask[] = []
+    const requests: DnsRequest[] = []
     const of = (name: string) =>
       answer(name, TYPE.A, {}, (request) => {
         requests.push(request)
@@ -348,7 +356,10 @@ suite('resolver', () => {
     of('web.virtual.east.peer.consul.')
     of('x.web.virtual.east.consul.')
     assert.deepEqual(
-      requests.map(({ method, args }: Ask & { args?: object }) => [method, { ...args, Token: '', AllowStale: true }]),
+      requests.map(({ method, args }: DnsRequest & { args?: object }) => [
+        method,
+        { ...args, Token: '', AllowStale: true },
+      ]),
       ['', 'east', 'east'].map((PeerName) => [
         'Catalog.VirtualIPForService',
         { ServiceName: 'web', PeerName, Token: '', AllowStale: true },
@@ -408,12 +419,12 @@ suite('resolver', () => {
     assert.equal(serviceTtl(DEFAULT_ZONE, 'constructor'), 0)
   })
 
-  const queryReply = (more: object) => (): Answered =>
-    ({ ...META, Service: 'web', Datacenter: 'dc1', DNS: { TTL: '' }, Failovers: 0, Nodes: null, ...more }) as Answered
+  const queryReply = (more: object) => (): DnsReply =>
+    ({ ...META, Service: 'web', Datacenter: 'dc1', DNS: { TTL: '' }, Failovers: 0, Nodes: null, ...more }) as DnsReply
 
   test("a prepared query receives the client's address and the agent's identity", () => {
-    const requests: Ask[] = []
-    const run = (request: Ask) => {
+    const requests: DnsRequest[] = []
+    const run = (request: DnsRequest) => {
       requests.push(request)
       throw new ConsulError('query-not-found', 'rpc error making call: Query not found')
     }

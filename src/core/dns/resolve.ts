@@ -6,17 +6,17 @@
 import { addressRecord } from './answer.ts'
 import { apex } from './apex.ts'
 import { FLAG, type Message, RCODE, type Resource, rcodeOf, TYPE } from './message.ts'
-import { parseForm, placeOf } from './name.ts'
+import { parseForm, scopeOf } from './name.ts'
 import { nodeLookup } from './node.ts'
 import { reverse } from './reverse.ts'
 import { queryLookup, serviceLookup } from './service.ts'
 import {
   type Answer,
-  type Asking,
   emptyAnswer,
   nameError,
   type Query,
-  type Surroundings,
+  type Resolution,
+  type ResolverEnv,
   soa,
   type Task,
 } from './task.ts'
@@ -24,18 +24,18 @@ import { trimTcp, trimUdp } from './trim.ts'
 import { virtualLookup } from './virtual.ts'
 import type { Zone } from './zone.ts'
 
-export type { Answer, Answered, Ask, Query } from './task.ts'
+export type { Answer, DnsReply, DnsRequest, Query } from './task.ts'
 export type { Measure } from './trim.ts'
 export { DEFAULT_ZONE, makeServiceTtls, type Zone } from './zone.ts'
 
 /** Maximum length of a CNAME chain within the domain. */
 const ALIAS_DEPTH_MAX = 3
 
-export function* resolve(query: Query, zone: Zone, env: Surroundings): Asking<Answer> {
+export function* resolve(query: Query, zone: Zone, env: ResolverEnv): Resolution<Answer> {
   const { question } = query
   const answer = emptyAnswer()
   const name = question.name.toLowerCase()
-  const scope = placeOf(name, zone.domain, zone.altDomain)
+  const scope = scopeOf(name, zone.domain, zone.altDomain)
   // DS records belong to the parent zone (RFC 4035 section 3.1.4.1).
   if (scope.kind === 'elsewhere' || (question.type === TYPE.DS && zone.hasRecursors)) {
     answer.forward = zone.hasRecursors
@@ -47,7 +47,7 @@ export function* resolve(query: Query, zone: Zone, env: Surroundings): Asking<An
   // Usually equal to the zone's domain. Reusing that string lets later steps use their cached results.
   const queriedDomain = scope.kind === 'domain' ? question.name.slice(scope.below.length) : zone.domain
   const domain = queriedDomain === zone.domain ? zone.domain : queriedDomain
-  const task: Task = { zone, around: env, query, answer, domain, aliasDepth: ALIAS_DEPTH_MAX, named: lookUpName }
+  const task: Task = { zone, env, query, answer, domain, aliasDepth: ALIAS_DEPTH_MAX, lookUpName }
   if (scope.kind === 'reverse') {
     yield* reverse(task, name)
     return answer
@@ -65,7 +65,7 @@ export function* resolve(query: Query, zone: Zone, env: Surroundings): Asking<An
 }
 
 /** @param below the name without the domain, lower case */
-function* lookUpName(task: Task, below: string): Asking<void> {
+function* lookUpName(task: Task, below: string): Resolution<void> {
   const { zone, answer, query, domain } = task
   const form = parseForm(below, query.question.type)
   const datacenter = 'datacenter' in form && form.datacenter !== '' ? form.datacenter : zone.datacenter
@@ -107,7 +107,7 @@ function* lookUpName(task: Task, below: string): Asking<void> {
   }
 }
 
-function trim({ zone, query, answer, around: env }: Task): void {
+function trim({ zone, query, answer, env }: Task): void {
   const { answers, authority, additional } = answer
   const message: Message = { id: 0, flags: 0, questions: [query.question], answers, authority, additional }
   const { compress, udpAnswerLimit } = zone

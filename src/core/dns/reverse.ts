@@ -5,9 +5,9 @@ import { nodeName } from './answer.ts'
 import { formatIp, parseIp, sameIp } from './ip.ts'
 import { FLAG, RCODE, TYPE } from './message.ts'
 import { addressOfReverse } from './name.ts'
-import { type Asking, ask, rcodeOfError, soa, type Task } from './task.ts'
+import { callRpc, type Resolution, rcodeOfError, soa, type Task } from './task.ts'
 
-export function* reverse(task: Task, name: string): Asking<void> {
+export function* reverse(task: Task, name: string): Resolution<void> {
   const { zone, answer, query } = task
   const address = addressOfReverse(name)
   const target = address === undefined ? undefined : yield* ownerOf(task, address)
@@ -20,11 +20,11 @@ export function* reverse(task: Task, name: string): Asking<void> {
   answer.flags = FLAG.recursionAvailable | RCODE.serverFailure
 }
 
-function* ownerOf(task: Task, address: number | Uint8Array): Asking<string | undefined> {
+function* ownerOf(task: Task, address: number | Uint8Array): Resolution<string | undefined> {
   const { zone } = task
   const options = { Datacenter: zone.datacenter, Token: zone.token, AllowStale: zone.allowStale }
   try {
-    const nodes = yield* ask('Catalog.ListNodes', options)
+    const nodes = yield* callRpc('Catalog.ListNodes', options)
     for (const node of nodes.Nodes ?? []) {
       const own = parseIp(node.Address)
       if (own !== undefined && sameIp(own, address)) return nodeName(zone.domain, node, zone.datacenter)
@@ -35,7 +35,7 @@ function* ownerOf(task: Task, address: number | Uint8Array): Asking<string | und
   const text = formatIp(address)
   try {
     const args = { ...options, ServiceName: '', ServiceAddress: text }
-    const services = yield* ask('Catalog.ServiceNodes', args)
+    const services = yield* callRpc('Catalog.ServiceNodes', args)
     for (const service of services.ServiceNodes ?? []) {
       if (service.ServiceAddress !== text) continue
       return `${service.ServiceName}.service.${service.Datacenter}.${zone.domain}`

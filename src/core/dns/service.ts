@@ -6,30 +6,35 @@ import { aliasRecords } from './alias.ts'
 import { addressRecord, endpointOf, healthy, metaRecords, nodeName, serviceAddress, srvRecord } from './answer.ts'
 import { formatIp, formatIpv4 } from './ip.ts'
 import { type Resource, TYPE } from './message.ts'
-import { peerPlace, whereIs } from './name.ts'
-import { type Asking, askFresh, failed, nameError, type Query, secondsOf, type Task } from './task.ts'
+import { localityArgs, peerLocality } from './name.ts'
+import { callWithMaxStale, nameError, type Query, type Resolution, secondsOf, setErrorCode, type Task } from './task.ts'
 import { serviceTtl } from './zone.ts'
 
 /** Selects instances: those with a tag, the service's mesh endpoints, or its ingress gateways. */
-export interface Way {
+export interface InstanceFilter {
   tag?: string
   connect?: boolean
   ingress?: boolean
 }
 
-export function* serviceLookup(task: Task, service: string, filter: Way, datacenter: string): Asking<void> {
+export function* serviceLookup(
+  task: Task,
+  service: string,
+  filter: InstanceFilter,
+  datacenter: string,
+): Resolution<void> {
   let instances: CheckServiceNode[]
   try {
     instances = yield* healthyInstances(task, service, filter, datacenter)
   } catch (error) {
-    failed(task, error)
+    setErrorCode(task, error)
     return
   }
   yield* answerInstances(task, instances, serviceTtl(task.zone, service), datacenter)
 }
 
 /** Executes a prepared query. The servers decide health filtering, order and datacenter. */
-export function* queryLookup(task: Task, name: string, datacenter: string): Asking<void> {
+export function* queryLookup(task: Task, name: string, datacenter: string): Resolution<void> {
   const { zone } = task
   const args: Args<'PreparedQuery.Execute'> = {
     Datacenter: datacenter,
@@ -43,17 +48,17 @@ export function* queryLookup(task: Task, name: string, datacenter: string): Aski
   task.answer.local = true
   let reply: Reply<'PreparedQuery.Execute'>
   try {
-    reply = yield* askFresh(task, 'PreparedQuery.Execute', args)
+    reply = yield* callWithMaxStale(task, 'PreparedQuery.Execute', args)
   } catch (error) {
-    failed(task, error)
+    setErrorCode(task, error)
     return
   }
   const ttl = reply.DNS.TTL === '' ? serviceTtl(zone, reply.Service) : secondsOf(reply.DNS.TTL)
-  const where = reply.PeerName ? peerPlace(reply.PeerName) : reply.Datacenter
+  const where = reply.PeerName ? peerLocality(reply.PeerName) : reply.Datacenter
   yield* answerInstances(task, reply.Nodes ?? [], ttl, where)
 }
 
-function clientIp({ asker, subnet }: Query): string {
+function clientIp({ clientIp: asker, subnet }: Query): string {
   if (subnet === undefined || subnet.length === 0) return asker ?? ''
   if (subnet.length !== 4) return formatIp(subnet)
   return formatIpv4(subnet.reduce((address, byte) => address * 256 + byte, 0))
@@ -63,12 +68,12 @@ function clientIp({ asker, subnet }: Query): string {
 export function* healthyInstances(
   task: Task,
   service: string,
-  { tag = '', connect = false, ingress = false }: Way,
+  { tag = '', connect = false, ingress = false }: InstanceFilter,
   datacenter: string,
-): Asking<CheckServiceNode[]> {
-  const { zone, around: env } = task
+): Resolution<CheckServiceNode[]> {
+  const { zone, env } = task
   const args: Args<'Health.ServiceNodes'> = {
-    ...whereIs(datacenter),
+    ...localityArgs(datacenter),
     ServiceName: service,
     ServiceTags: [tag],
     TagFilter: tag !== '',
@@ -77,18 +82,23 @@ export function* healthyInstances(
   }
   if (connect) args.Connect = true
   if (ingress) args.Ingress = true
-  const reply = yield* askFresh(task, 'Health.ServiceNodes', args)
+  const reply = yield* callWithMaxStale(task, 'Health.ServiceNodes', args)
   return shuffle(healthy(reply.Nodes ?? [], zone.onlyPassing), env.random)
 }
 
-function* answerInstances(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Asking<void> {
+function* answerInstances(
+  task: Task,
+  instances: CheckServiceNode[],
+  ttl: number,
+  datacenter: string,
+): Resolution<void> {
   if (instances.length === 0) nameError(task)
   else if (task.query.question.type === TYPE.SRV) yield* srvRecords(task, instances, ttl, datacenter)
   else yield* serviceRecords(task, instances, ttl, datacenter)
 }
 
 /** For all types except SRV: one address per instance, or a CNAME if no instance has an address. */
-function* serviceRecords(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Asking<void> {
+function* serviceRecords(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Resolution<void> {
   const { zone, query, answer } = task
   const { name, type } = query.question
   const seen = new Set<string | number>()
@@ -115,7 +125,7 @@ function* serviceRecords(task: Task, instances: CheckServiceNode[], ttl: number,
   if (answer.answers.length === 0 && aliased !== undefined) answer.answers = aliased
 }
 
-function* srvRecords(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Asking<void> {
+function* srvRecords(task: Task, instances: CheckServiceNode[], ttl: number, datacenter: string): Resolution<void> {
   const { zone, query, answer, domain } = task
   const { name } = query.question
   const seen = new Set<string>()

@@ -25,10 +25,10 @@ type RpcRequest = { [M in DnsMethod]: { method: M; args: Args<M> } }[DnsMethod]
  * A request yielded by the resolver. `Recurse` looks up an external name through the recursors and returns its records,
  * if any. `otherwise` is the type to try if the name exists but has no records of the first type.
  */
-export type Ask = RpcRequest | { method: 'Recurse'; question: Question; otherwise?: number }
+export type DnsRequest = RpcRequest | { method: 'Recurse'; question: Question; otherwise?: number }
 /** The reply to a yielded request. A failed RPC is thrown into the generator as a `ConsulError`. */
-export type Answered = Methods[DnsMethod]['reply'] | Resource[]
-export type Asking<T> = Generator<Ask, T, Answered>
+export type DnsReply = Methods[DnsMethod]['reply'] | Resource[]
+export type Resolution<T> = Generator<DnsRequest, T, DnsReply>
 
 export interface Query {
   question: Question
@@ -38,12 +38,12 @@ export interface Query {
   /** Size of the response's OPT record; 0 without EDNS. */
   ednsBytes: number
   /** The client's IP address. */
-  asker?: string
+  clientIp?: string
   /** EDNS client subnet address, 4 or 16 bytes (RFC 7871). */
   subnet?: Uint8Array
 }
 
-export interface Surroundings {
+export interface ResolverEnv {
   random: Random
   measure: Measure
   /** Unix time in seconds, used as the zone's serial number. */
@@ -67,7 +67,7 @@ export interface Answer {
 /** The state of one resolution. */
 export interface Task {
   zone: Zone
-  around: Surroundings
+  env: ResolverEnv
   query: Query
   answer: Answer
   /** The domain or alternative domain in the question's letter case, used as the suffix of names in the answer. */
@@ -75,7 +75,7 @@ export interface Task {
   /** Remaining number of CNAMEs that may be followed. */
   aliasDepth: number
   /** Resolves a name under the domain. CNAME resolution calls it recursively. */
-  named(task: Task, below: string): Asking<void>
+  lookUpName(task: Task, below: string): Resolution<void>
 }
 
 export const emptyAnswer = (): Answer => ({
@@ -89,19 +89,19 @@ export const emptyAnswer = (): Answer => ({
 })
 
 /** Yields an RPC and types its reply by the method. */
-export function* ask<M extends DnsMethod>(method: M, args: Args<M>): Asking<Reply<M>> {
+export function* callRpc<M extends DnsMethod>(method: M, args: Args<M>): Resolution<Reply<M>> {
   return (yield { method, args } as RpcRequest) as Reply<M>
 }
 
 /** Makes a stale read if allowed, and retries against the leader if the result exceeds `max_stale`. */
-export function* askFresh<M extends 'Health.ServiceNodes' | 'Catalog.NodeServices' | 'PreparedQuery.Execute'>(
+export function* callWithMaxStale<M extends 'Health.ServiceNodes' | 'Catalog.NodeServices' | 'PreparedQuery.Execute'>(
   { zone }: Task,
   method: M,
   args: Args<M>,
-): Asking<Reply<M>> {
+): Resolution<Reply<M>> {
   const reply = (yield { method, args } as RpcRequest) as Reply<M>
   if (!zone.allowStale || reply.LastContact <= zone.maxStaleMs * NANOS_PER_MS) return reply
-  return yield* ask(method, { ...args, AllowStale: false })
+  return yield* callRpc(method, { ...args, AllowStale: false })
 }
 
 /** Converts a Go duration to whole seconds; 0 if it is empty or invalid. */
@@ -113,7 +113,7 @@ export function secondsOf(text: string): number {
  * Builds the SOA record of the queried domain, owned by the lookup branch: a resolver that forwards only
  * `service.consul` here rejects records from above that zone.
  */
-export function soa({ zone, domain, around, query: { question } }: Task): SOARecord {
+export function soa({ zone, domain, env, query: { question } }: Task): SOARecord {
   const { refresh, retry, expire, minimum } = zone.soa
   const { name, nameserver, mailbox } = apexNames(domain)
   const queried = question.name.toLowerCase()
@@ -125,7 +125,7 @@ export function soa({ zone, domain, around, query: { question } }: Task): SOARec
     ttl: minimum,
     nameserver,
     mailbox,
-    serial: around.unixTime,
+    serial: env.unixTime,
     refresh,
     retry,
     expire,
@@ -155,7 +155,7 @@ export function nameError(task: Task): void {
   task.answer.flags |= RCODE.nameError
 }
 
-export function failed({ answer }: Task, error: unknown): void {
+export function setErrorCode({ answer }: Task, error: unknown): void {
   answer.flags |= rcodeOfError(error)
 }
 

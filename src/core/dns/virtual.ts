@@ -2,18 +2,18 @@
 import { addressRecord } from './answer.ts'
 import { parseIpv4 } from './ip.ts'
 import { TYPE } from './message.ts'
-import { type Asking, ask, failed, type Task } from './task.ts'
+import { callRpc, type Resolution, setErrorCode, type Task } from './task.ts'
 
-export function* virtualLookup(task: Task, { service, peer }: { service: string; peer: string }): Asking<void> {
+export function* virtualLookup(task: Task, { service, peer }: { service: string; peer: string }): Resolution<void> {
   const { zone, answer, query } = task
   const { type, name } = query.question
   if (type !== TYPE.ANY && type !== TYPE.A) return
   try {
     const args = { ServiceName: service, PeerName: peer, Token: zone.token, AllowStale: zone.allowStale }
-    const address = yield* ask('Catalog.VirtualIPForService', args)
+    const address = yield* callRpc('Catalog.VirtualIPForService', args)
     const record = address === '' ? undefined : addressRecord(type, name, parseIpv4(address), zone.nodeTtlSeconds)
     if (record !== undefined) answer.answers.push(record)
   } catch (error) {
-    failed(task, error)
+    setErrorCode(task, error)
   }
 }

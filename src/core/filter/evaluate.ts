@@ -13,10 +13,10 @@ export class FilterError extends Error {
   override name = 'FilterError'
 }
 
-export type Test = (row: unknown) => boolean
+export type Predicate = (row: unknown) => boolean
 
 /** @throws FilterError if a selector, operator or value does not fit the fields */
-export function compile(expression: Expression, fields: Fields): Test {
+export function compile(expression: Expression, fields: Fields): Predicate {
   switch (expression.kind) {
     case 'not': {
       const operand = compile(expression.operand, fields)
@@ -35,7 +35,7 @@ export function compile(expression: Expression, fields: Fields): Test {
   }
 }
 
-function compileMatch(match: Match, fields: Fields): Test {
+function compileMatch(match: Match, fields: Fields): Predicate {
   const { selector, operator } = match
   const path = resolveSelector(selector, fields)
   const field = path.at(-1)!
@@ -114,7 +114,13 @@ function resultIfMissing(operator: Operator): boolean {
 }
 
 /** Builds the accessor for a selector. A list matches if any element does. */
-function compilePath(field: Field, selector: readonly string[], depth: number, absent: boolean, leaf: Test): Test {
+function compilePath(
+  field: Field,
+  selector: readonly string[],
+  depth: number,
+  absent: boolean,
+  leaf: Predicate,
+): Predicate {
   if (depth === selector.length) return leaf
   const name = selector[depth]!
   if (field.kind === 'list') {
@@ -138,7 +144,7 @@ function zeroOf({ kind }: Field): unknown {
   return kind === 'text' ? '' : kind === 'int' ? 0 : kind === 'bool' ? false : undefined
 }
 
-function leafTest(match: Match, field: Field): Test {
+function leafTest(match: Match, field: Field): Predicate {
   switch (match.operator) {
     case 'Equal':
       return equals(match, field)
@@ -159,7 +165,7 @@ function leafTest(match: Match, field: Field): Test {
   }
 }
 
-function negated(test: Test): Test {
+function negated(test: Predicate): Predicate {
   return (value) => !test(value)
 }
 
@@ -170,13 +176,13 @@ function isEmpty(value: unknown): boolean {
   return true
 }
 
-function equals(match: Match, field: Field): Test {
+function equals(match: Match, field: Field): Predicate {
   const wanted = coerced(match, field)
   // Converting to bigint is exact: filterable numbers are ports and the like, never KV flags.
   return typeof wanted === 'bigint' ? (value) => BigInt(value as number) === wanted : (value) => value === wanted
 }
 
-function contains(match: Match, field: Field): Test {
+function contains(match: Match, field: Field): Predicate {
   switch (field.kind) {
     case 'map': {
       const key = match.value!
@@ -193,7 +199,7 @@ function contains(match: Match, field: Field): Test {
   }
 }
 
-function matches({ value }: Match): Test {
+function matches({ value }: Match): Predicate {
   try {
     const pattern = compileGoRegexp(value!)
     return (text) => pattern.test(text as string)

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { ConsulError } from '../../model/errors.ts'
 import type { Fields } from './fields.ts'
-import { filterLate, makeFilter } from './filter.ts'
+import { filterLazily, makeFilter } from './filter.ts'
 import { parseFilter } from './parse.ts'
 
 const FIELDS: Fields = {
@@ -156,10 +156,10 @@ suite('filters', () => {
   })
 
   test('of agent checks validate selectors only if there are rows', () => {
-    assert.deepEqual(filterLate('Nope == 1', FIELDS, []), [])
-    assert.throws(() => filterLate('Nope == 1', FIELDS, [ROW]), { message: 'Selector "Nope" is not valid' })
-    assert.throws(() => filterLate('Nope', FIELDS, []), /^ConsulError: Failed to create boolean/)
-    assert.deepEqual(filterLate('Port == 8080', FIELDS, [ROW, { ...ROW, Port: 1 }]), [ROW])
+    assert.deepEqual(filterLazily('Nope == 1', FIELDS, []), [])
+    assert.throws(() => filterLazily('Nope == 1', FIELDS, [ROW]), { message: 'Selector "Nope" is not valid' })
+    assert.throws(() => filterLazily('Nope', FIELDS, []), /^ConsulError: Failed to create boolean/)
+    assert.deepEqual(filterLazily('Port == 8080', FIELDS, [ROW, { ...ROW, Port: 1 }]), [ROW])
   })
 
   const parts = [

@@ -3,7 +3,7 @@
  * its filter on each change. The grammar is in parse.ts and the selectable fields are in fields.ts.
  */
 import { ConsulError } from '../../model/errors.ts'
-import { compile, FilterError, type Test } from './evaluate.ts'
+import { compile, FilterError, type Predicate } from './evaluate.ts'
 import type { Fields } from './fields.ts'
 import { FilterSyntaxError, parseFilter } from './parse.ts'
 
@@ -26,7 +26,7 @@ export {
 const CACHE_MAX = 128
 const CACHED_CHARS_MAX = 4096
 
-const caches = new WeakMap<Fields, Map<string, Test>>()
+const caches = new WeakMap<Fields, Map<string, Predicate>>()
 
 /**
  * @returns undefined if the expression is empty
@@ -49,7 +49,7 @@ export function makeFilter(expression: string | undefined, fields: Fields): ((ro
 
 const PREFIX = 'Failed to create boolean expression evaluator: '
 
-function compiled(expression: string, fields: Fields): Test {
+function compiled(expression: string, fields: Fields): Predicate {
   try {
     return compile(parseFilter(expression), fields)
   } catch (error) {
@@ -58,7 +58,7 @@ function compiled(expression: string, fields: Fields): Test {
 }
 
 /** Checks only the syntax, for filters that are stored and applied later. */
-export function syntaxFault(expression: string): string | undefined {
+export function filterSyntaxError(expression: string): string | undefined {
   if (expression === '') return undefined
   try {
     parseFilter(expression)
@@ -70,7 +70,7 @@ export function syntaxFault(expression: string): string | undefined {
 }
 
 /** @returns go-bexpr's error message if the filter is invalid for these fields */
-export function filterFault(expression: string, fields: Fields): string | undefined {
+export function filterValidationError(expression: string, fields: Fields): string | undefined {
   if (expression === '') return undefined
   try {
     compile(parseFilter(expression), fields)
@@ -91,7 +91,7 @@ function toConsulError(error: unknown, prefix: string): unknown {
  * (agent/agent_endpoint.go, AgentChecks).
  * @throws ConsulError refused
  */
-export function filterLate<Row>(expression: string, fields: Fields, rows: readonly Row[]): readonly Row[] {
+export function filterLazily<Row>(expression: string, fields: Fields, rows: readonly Row[]): readonly Row[] {
   if (expression === '') return rows
   if (rows.length > 0) {
     try {

@@ -77,7 +77,7 @@ class Parser {
       this.#optionalSpace()
       return this.#read.end() ? expression : undefined
     })
-    const errors = this.#read.mistakes(found !== undefined)
+    const errors = this.#read.errors(found !== undefined)
     if (errors.length > 0) throw new FilterSyntaxError(errors.join('\n'))
     return found!
   }
@@ -148,7 +148,7 @@ class Parser {
       if (match !== undefined) return match
       if (this.#open() !== undefined) {
         this.#optionalSpace()
-        if (this.#read.notAhead(() => this.#read.literal(')'))) this.#read.fault('Unmatched parentheses')
+        if (this.#read.notAhead(() => this.#read.literal(')'))) this.#read.addError('Unmatched parentheses')
       }
       this.#read.at = start
       return undefined
@@ -197,7 +197,7 @@ class Parser {
     const selector = this.#selector()
     if (selector !== undefined) return { kind: 'match', selector, operator, value }
     this.#read.at = before
-    if (this.#read.notAhead(() => this.#selector() !== undefined)) this.#read.fault('Invalid selector')
+    if (this.#read.notAhead(() => this.#selector() !== undefined)) this.#read.addError('Invalid selector')
     return undefined
   }
 
@@ -265,14 +265,14 @@ class Parser {
     this.#read.at = start
     if (this.#read.literal('[')) {
       this.#optionalSpace()
-      if (this.#read.notAhead(() => this.#string() !== undefined)) this.#read.fault('Invalid index')
+      if (this.#read.notAhead(() => this.#string() !== undefined)) this.#read.addError('Invalid index')
     }
     this.#read.at = start
     if (this.#read.literal('[')) {
       this.#optionalSpace()
       if (this.#string() !== undefined) {
         this.#optionalSpace()
-        if (this.#read.notAhead(() => this.#read.literal(']'))) this.#read.fault('Unclosed index expression')
+        if (this.#read.notAhead(() => this.#read.literal(']'))) this.#read.addError('Unclosed index expression')
       }
     }
     this.#read.at = start
@@ -294,7 +294,7 @@ class Parser {
       if (this.#integerOrFloat() && this.#read.ahead(afterNumber)) return this.#read.text(start)
       this.#read.at = start
       this.#read.literal('-')
-      if (this.#integerOrFloat() && this.#read.notAhead(afterNumber)) this.#read.fault('Invalid number literal')
+      if (this.#integerOrFloat() && this.#read.notAhead(afterNumber)) this.#read.addError('Invalid number literal')
       this.#read.at = start
       return undefined
     })
@@ -320,13 +320,13 @@ class Parser {
         if (this.#opened(quote) && this.#read.literal(quote)) {
           const text = unquoteGo(this.#read.text(start))
           // Report an invalid literal and continue as if it were empty.
-          if (text === undefined) this.#read.fault('invalid syntax', start)
+          if (text === undefined) this.#read.addError('invalid syntax', start)
           return text ?? ''
         }
         this.#read.at = start
       }
       if (QUOTES.some((quote) => this.#opened(quote)) && this.#read.end())
-        this.#read.fault('Unterminated string literal')
+        this.#read.addError('Unterminated string literal')
       this.#read.at = start
       return undefined
     })

@@ -21,9 +21,9 @@ export class Reader {
   }
 
   /** Returns the error messages. @param found whether the whole input matched the grammar */
-  mistakes(found: boolean): string[] {
+  errors(found: boolean): string[] {
     if (!found && this.#errors.size === 0) {
-      this.fault(`no match found, expected: ${this.#expectedList()}`, this.#farthest)
+      this.addError(`no match found, expected: ${this.#expectedList()}`, this.#farthest)
     }
     return [...this.#errors]
   }
@@ -91,7 +91,7 @@ export class Reader {
     return this.#runes.slice(start, this.at).join('')
   }
 
-  fault(message: string, at = this.at): void {
+  addError(message: string, at = this.at): void {
     const rule = this.#rules.at(-1)
     this.#errors.add(`${this.#position(at)}${rule === undefined ? '' : `: rule ${rule}`}: ${message}`)
   }
@@ -105,7 +105,7 @@ export class Reader {
   #checkEncoding(): void {
     const code = this.#runes[this.at]?.charCodeAt(0)
     if (code !== undefined && code >= 0xdc80 && code <= 0xdcff && this.#runes[this.at]!.length === 1) {
-      this.fault('invalid encoding')
+      this.addError('invalid encoding')
     }
   }
 

@@ -2,10 +2,10 @@
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Instant } from '../../base/units.ts'
 
-export type Plan = () => void
+export type TimerCallback = () => void
 
-export class Agenda {
-  readonly #deadlines = new Deadlines<Plan>()
+export class GossipTimers {
+  readonly #deadlines = new Deadlines<TimerCallback>()
   /** The time of the input being handled. */
   now: Instant
 
@@ -14,12 +14,12 @@ export class Agenda {
   }
 
   /** @returns a handle for `cancel` */
-  after(ms: number, run: Plan): Plan {
+  after(ms: number, run: TimerCallback): TimerCallback {
     this.#deadlines.set(run, this.now + ms)
     return run
   }
 
-  cancel(callback: Plan | undefined): void {
+  cancel(callback: TimerCallback | undefined): void {
     if (callback !== undefined) this.#deadlines.delete(callback)
   }
 

@@ -30,14 +30,14 @@ export class Claims {
   }
 
   /** Broadcasts this node's alive message, at startup and when its tags change. */
-  assert(): void {
+  announce(): void {
     this.#incarnation += 1
     this.alive(this.#ownAlive(this.#incarnation), true)
   }
 
   /** @param own whether this node generated the message about itself */
   alive(claim: Alive, own: boolean): void {
-    const { options, agenda } = this.#list
+    const { options, timers } = this.#list
     const isSelf = claim.Node === options.name
     if (this.#list.leaving && isSelf) return
     let node = this.#list.nodes.get(claim.Node)
@@ -55,7 +55,7 @@ export class Claims {
     if (vsn === null || vsn.length < 6 || vsn[0] === 0 || vsn[1] === 0 || vsn[0]! > vsn[1]!) return
     if (claim.Node === '' || claim.Addr === '') return
     if (!own) {
-      const rejection = this.#delegate.refusal([{ ...claim, Name: claim.Node, State: NODE_ALIVE }])
+      const rejection = this.#delegate.rejectionReason([{ ...claim, Name: claim.Node, State: NODE_ALIVE }])
       if (rejection !== undefined) {
         this.#list.log('warn', `memberlist: ignoring alive message for '${claim.Node}': ${rejection}`)
         return
@@ -80,23 +80,23 @@ export class Claims {
         vsn,
         incarnation: 0,
         state: 'dead',
-        since: agenda.now,
+        since: timers.now,
         suspicion: undefined,
       }
       this.#list.nodes.add(node)
     } else if (!sameAddress(node.address, address)) {
       const reclaimMs = options.config.deadNodeReclaimMs
       const same = !isSelf && this.#delegate.sameAgent(node.meta, claim.Meta)
-      const reclaimed = node.state === 'dead' && (same || (reclaimMs > 0 && agenda.now - node.since > reclaimMs))
+      const reclaimed = node.state === 'dead' && (same || (reclaimMs > 0 && timers.now - node.since > reclaimMs))
       if (same && !reclaimed && node.state !== 'left') {
-        if (node.moved === undefined) {
+        if (node.pendingMove === undefined) {
           const change = `from ${textOf(node.address)} to ${textOf(address)}`
           this.#list.log(
             'info',
             `memberlist: ${node.name} changed its address ${change}; waiting for the old address to fail`,
           )
         }
-        node.moved = { claim, at: agenda.now }
+        node.pendingMove = { claim, at: timers.now }
         return
       }
       if (isSelf || !(node.state === 'left' || reclaimed)) {
@@ -127,14 +127,14 @@ export class Claims {
     node.meta = claim.Meta
     node.vsn = vsn
     node.address = address
-    if (moves) node.moved = undefined
+    if (moves) node.pendingMove = undefined
     if (node.state !== 'alive') {
       node.state = 'alive'
-      node.since = agenda.now
+      node.since = timers.now
     }
     this.#list.meters.alive.add(1)
     this.#list.broadcast(claim)
-    if (!isSelf) this.#list.meetOthers()
+    if (!isSelf) this.#list.startPeriodicTasks()
     if (before.state === 'dead' || before.state === 'left') this.#delegate.joined(node)
     else if (!sameBytes(before.meta, node.meta)) this.#delegate.updated(node)
   }
@@ -159,7 +159,7 @@ export class Claims {
     this.#list.broadcast(claim)
     node.incarnation = claim.Incarnation
     node.state = 'suspect'
-    node.since = this.#list.agenda.now
+    node.since = this.#list.timers.now
     const { config } = this.#list.options
     const size = this.#list.nodes.size
     const wanted = config.suspicionMult - 2
@@ -167,23 +167,23 @@ export class Claims {
     const expected = size - 2 < wanted ? 0 : wanted
     const minMs = suspicionMinMs(config.suspicionMult, size, config.probeIntervalMs)
     const maxMs = minMs * config.suspicionMaxTimeoutMult
-    this.#scheduleSuspectTimeout(node, new Suspicion(this.#list.agenda.now, claim.From, expected, minMs, maxMs))
+    this.#scheduleSuspectTimeout(node, new Suspicion(this.#list.timers.now, claim.From, expected, minMs, maxMs))
   }
 
   #scheduleSuspectTimeout(node: Node, timer: Suspicion): void {
-    this.#list.agenda.cancel(node.suspicion?.plan)
-    const timeout = this.#list.agenda.after(Math.max(0, timer.end - this.#list.agenda.now), () => {
+    this.#list.timers.cancel(node.suspicion?.timeout)
+    const timeout = this.#list.timers.after(Math.max(0, timer.end - this.#list.timers.now), () => {
       node.suspicion = undefined
       if (node.state !== 'suspect') return
-      if (timer.isLonely) this.#list.meters.lonelyVerdicts.add(1)
+      if (timer.lacksConfirmations) this.#list.meters.degradedTimeouts.add(1)
       this.#list.log('info', `memberlist: Marking ${node.name} as failed, suspect timeout reached`)
       this.dead({ type: 'dead', Incarnation: node.incarnation, Node: node.name, From: this.#list.options.name })
     })
-    node.suspicion = { timer, plan: timeout }
+    node.suspicion = { timer, timeout }
   }
 
   #clearSuspicion(node: Node): void {
-    this.#list.agenda.cancel(node.suspicion?.plan)
+    this.#list.timers.cancel(node.suspicion?.timeout)
     node.suspicion = undefined
   }
 
@@ -197,21 +197,22 @@ export class Claims {
       this.#list.log('warn', `memberlist: Refuting a dead message (from: ${claim.From})`)
       return
     }
-    this.bury(node, claim)
+    this.markDead(node, claim)
   }
 
-  bury(node: Node, claim: { Incarnation: number; From: string }, onSent?: () => void): void {
+  markDead(node: Node, claim: { Incarnation: number; From: string }, onSent?: () => void): void {
     const { Incarnation, From } = claim
     this.#list.meters.dead.add(1)
     this.#list.broadcast({ type: 'dead', Incarnation, Node: node.name, From }, onSent)
     node.incarnation = Incarnation
     node.state = From === node.name ? 'left' : 'dead'
-    node.since = this.#list.agenda.now
+    node.since = this.#list.timers.now
     this.#delegate.left(node)
-    const { moved } = node
-    node.moved = undefined
+    const { pendingMove } = node
+    node.pendingMove = undefined
     // Apply a pending address change now rather than wait for the agent's next alive message.
-    if (moved !== undefined && this.#list.agenda.now - moved.at <= PENDING_MOVE_TTL_MS) this.alive(moved.claim, false)
+    if (pendingMove !== undefined && this.#list.timers.now - pendingMove.at <= PENDING_MOVE_TTL_MS)
+      this.alive(pendingMove.claim, false)
   }
 
   /** Refutes a claim about this node with a higher incarnation, and counts it against local health. */

@@ -15,7 +15,7 @@ export interface ConflictsOptions {
   /** If false, conflicts are only logged. */
   resolve: boolean
   log(level: Level, message: string): void
-  giveWay(): void
+  onLost(): void
 }
 
 export class Conflicts {
@@ -26,7 +26,7 @@ export class Conflicts {
     this.#options = options
   }
 
-  seen(known: Node, other: GossipAddress): void {
+  handle(known: Node, other: GossipAddress): void {
     const { name, resolve, log } = this.#options
     if (known.name !== name) {
       const { host, port } = known.address
@@ -47,10 +47,10 @@ export class Conflicts {
   #resolve(): void {
     if (this.#resolving) return
     this.#resolving = true
-    const { name, address, codec, queries, log, giveWay } = this.#options
+    const { name, address, codec, queries, log, onLost } = this.#options
     let responses = 0
     let ours = 0
-    const error = queries.ask(
+    const error = queries.send(
       { name: CONFLICT_QUERY, payload: new TextEncoder().encode(name) },
       {
         ack: () => {},
@@ -72,7 +72,7 @@ export class Conflicts {
             return
           }
           log('warn', `serf: minority in name conflict resolution, quitting ${votes}`)
-          giveWay()
+          onLost()
         },
       },
     )

@@ -2,7 +2,7 @@
  * Graceful leave and force-leave. Both broadcast a leave intent, and each step waits for its broadcast to finish or
  * time out. Source: docs/internals/serf.md.
  */
-import type { Agenda } from './agenda.ts'
+import type { GossipTimers } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { Memberlist } from './memberlist.ts'
@@ -11,13 +11,13 @@ import type { Roster } from './roster.ts'
 
 export interface DeparturesOptions {
   name: string
-  agenda: Agenda
+  timers: GossipTimers
   clock: LamportClock
   config: SerfConfig
   list: Memberlist
   roster: Roster
   /** Broadcasts an intent. @param onSent called when the retransmit limit is reached */
-  tell(intent: LeaveIntent, onSent: () => void): void
+  broadcast(intent: LeaveIntent, onSent: () => void): void
   warn(message: string): void
 }
 
@@ -30,7 +30,7 @@ export class Departures {
   }
 
   /** Whether this node has not started to leave. */
-  get staying(): boolean {
+  get isAlive(): boolean {
     return this.#state === 'alive'
   }
 
@@ -40,7 +40,7 @@ export class Departures {
       return
     }
     this.#state = 'leaving'
-    const { name, agenda, config, list, tell } = this.#options
+    const { name, timers, config, list, broadcast } = this.#options
     const hadOthers = list.hasOthers
     const finish = () => {
       this.#state = 'left'
@@ -50,18 +50,18 @@ export class Departures {
     const leaveMemberlist = () =>
       list.leave(
         this.#withTimeout('timeout waiting for leave broadcast', () => {
-          if (hadOthers) agenda.after(config.leavePropagateMs, finish)
+          if (hadOthers) timers.after(config.leavePropagateMs, finish)
           else finish()
         }),
       )
-    if (hadOthers) tell(intent, this.#withTimeout('timeout while waiting for graceful leave', leaveMemberlist))
+    if (hadOthers) broadcast(intent, this.#withTimeout('timeout while waiting for graceful leave', leaveMemberlist))
     else leaveMemberlist()
   }
 
   force(name: string, prune: boolean, done: () => void): void {
-    const { list, tell } = this.#options
+    const { list, broadcast } = this.#options
     const intent = this.#applyIntent(name, prune)
-    if (list.hasOthers) tell(intent, this.#withTimeout('timed out broadcasting node removal', done))
+    if (list.hasOthers) broadcast(intent, this.#withTimeout('timed out broadcasting node removal', done))
     else done()
   }
 
@@ -75,15 +75,15 @@ export class Departures {
 
   /** Returns a callback that calls `run` once: when invoked or after the broadcast timeout, whichever is first. */
   #withTimeout(timeoutMessage: string, run: () => void): () => void {
-    const { agenda, config, warn } = this.#options
+    const { timers, config, warn } = this.#options
     let finished = false
     const finish = () => {
       if (finished) return
       finished = true
-      agenda.cancel(timer)
+      timers.cancel(timer)
       run()
     }
-    const timer = agenda.after(config.broadcastTimeoutMs, () => {
+    const timer = timers.after(config.broadcastTimeoutMs, () => {
       warn(`serf: ${timeoutMessage}`)
       finish()
     })

@@ -29,7 +29,7 @@ export class EventRing {
 
   /** @returns whether the event is new and must be delivered and rebroadcast */
   accept({ LTime, Name, Payload }: Pick<UserEvent, 'LTime' | 'Name' | 'Payload'>): boolean {
-    if (!this.clock.believes(LTime)) return false
+    if (!this.clock.isPlausible(LTime)) return false
     this.clock.witness(LTime)
     if (LTime < this.#timeMin || isTooOld(LTime, this.clock.time, this.#slots.length)) return false
     const position = LTime % this.#slots.length
@@ -69,7 +69,7 @@ export class QueryRing {
   }
 
   accept(LTime: number, id: number): boolean {
-    if (!this.clock.believes(LTime)) return false
+    if (!this.clock.isPlausible(LTime)) return false
     this.clock.witness(LTime)
     if (LTime < this.#timeMin || isTooOld(LTime, this.clock.time, this.#slots.length)) return false
     const position = LTime % this.#slots.length

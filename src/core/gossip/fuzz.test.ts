@@ -101,12 +101,12 @@ function stream(): StreamMessage {
 test(`fuzzed messages cause no exception, unbounded growth or lost member (seed ${SEED})`, (context) => {
   const sim = new Simulation({ seed: SEED })
   const all = ['n0', 'n1', 'n2'].map((each) => sim.add(each))
-  sim.acquaint()
+  sim.connectAll()
   const from = { host: '192.0.2.1', port: 1 }
   for (let round = 0; round < ROUNDS; round++) {
     const victim = pick(all)
-    if (random.int(10) === 0) sim.tell(victim, { kind: 'stream-request', id: 1e6 + round, from, message: stream() })
-    else sim.tell(victim, { kind: 'packet', from, messages: Array.from({ length: 1 + random.int(3) }, packet) })
+    if (random.int(10) === 0) sim.inject(victim, { kind: 'stream-request', id: 1e6 + round, from, message: stream() })
+    else sim.inject(victim, { kind: 'packet', from, messages: Array.from({ length: 1 + random.int(3) }, packet) })
     if (round % 50 === 0) sim.run(100)
     for (const member of all) member.effects.length = 0
   }
@@ -122,7 +122,7 @@ test(`fuzzed messages cause no exception, unbounded growth or lost member (seed 
     for (const size of [intent_queue, event_queue, query_queue]) assert.ok(Number(size) <= 4096, String(size))
   }
   // The pool still works: an event reaches all members.
-  sim.tell(all[0]!, { kind: 'user-event', ticket: sim.ticket(), name: 'still', payload: null, coalesce: false })
+  sim.inject(all[0]!, { kind: 'user-event', ticket: sim.ticket(), name: 'still', payload: null, coalesce: false })
   const delivered = () =>
     all.every(({ effects }) => effects.some((effect) => effect.kind === 'user-event' && effect.name === 'still'))
   assert.notEqual(sim.run(60_000, delivered), -1)

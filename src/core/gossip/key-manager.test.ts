@@ -11,13 +11,13 @@ const NEW = new Uint8Array(16).fill(2)
 function pool(size: number, options: Partial<SimOptions> = {}): { sim: Simulation; all: SimMember[] } {
   const sim = new Simulation({ seed: 1, ...options })
   const all = Array.from({ length: size }, (_, i) => sim.add(`n${i}`))
-  sim.acquaint()
+  sim.connectAll()
   return { sim, all }
 }
 
 function request(sim: Simulation, member: SimMember, params: Partial<KeyRequestParams>): KeyOutcome {
   const ticket = sim.ticket()
-  sim.tell(member, { kind: 'keys', ticket, operation: 'list', key: '', relayFactor: 0, ...params })
+  sim.inject(member, { kind: 'keys', ticket, operation: 'list', key: '', relayFactor: 0, ...params })
   let outcome: KeyOutcome | undefined
   sim.run(60_000, () => {
     const found = member.effects.find((effect) => effect.kind === 'keys' && effect.ticket === ticket)

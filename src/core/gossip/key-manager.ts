@@ -53,7 +53,7 @@ export class KeyManager {
   }
 
   /** @param done called once, when all members have responded or the query times out */
-  ask({ operation, key, relayFactor }: KeyRequestParams, done: (outcome: KeyOutcome) => void): void {
+  request({ operation, key, relayFactor }: KeyRequestParams, done: (outcome: KeyOutcome) => void): void {
     const { codec, nodes, queries } = this.#options
     const outcome: KeyOutcome = { messages: {}, keys: {}, primaryKeys: {}, nodes: 0, error: '' }
     const decoded = decodeBase64(key)
@@ -73,7 +73,7 @@ export class KeyManager {
       done(outcome)
     }
     const payload = codec.encodeSerf({ type: 'keyRequest', Key: decoded.bytes })
-    const error = queries.ask(
+    const error = queries.send(
       { name: QUERIES[operation], payload, relayFactor },
       {
         ack: () => {},

@@ -19,11 +19,11 @@ export class LamportClock {
    * Rejects times that counting cannot reach. They would saturate the clock, and their messages could never be
    * superseded. A clock that was already pushed that far still accepts small steps.
    */
-  believes(time: number): boolean {
+  isPlausible(time: number): boolean {
     return time < PLAUSIBLE_MAX || time < this.#time + STEP_MAX
   }
 
   witness(time: number): void {
-    if (time >= this.#time && this.believes(time)) this.#time = time + 1
+    if (time >= this.#time && this.isPlausible(time)) this.#time = time + 1
   }
 }

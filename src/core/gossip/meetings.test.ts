@@ -28,7 +28,7 @@ suite('after a restart', () => {
     sim.kill(dead)
     sim.restart(restarted)
     restarted.log.length = 0
-    sim.tell(restarted, { kind: 'rejoin', previous: [restarted, dead, living, other].map(previous) })
+    sim.inject(restarted, { kind: 'rejoin', previous: [restarted, dead, living, other].map(previous) })
     sim.run(15_000, () => restarted.serf.members().length === 4)
     assert.deepEqual(
       restarted.log.filter((line) => line.includes('e-join')),
@@ -47,7 +47,7 @@ suite('after a restart', () => {
     sim.kill(restarted)
     sim.kill(dead)
     sim.restart(restarted)
-    sim.tell(restarted, { kind: 'rejoin', previous: [dead].map(previous) })
+    sim.inject(restarted, { kind: 'rejoin', previous: [dead].map(previous) })
     sim.run(15_000)
     assert.ok(restarted.log.includes('serf: Failed to re-join any previously known node'))
     assert.equal(restarted.serf.members().length, 1)
@@ -58,7 +58,7 @@ suite('after a restart', () => {
       const { sim, all } = pool(3)
       const [restarted, living] = all as [SimMember, SimMember, SimMember]
       const fire = (name: string) => {
-        sim.tell(living, { kind: 'user-event', ticket: sim.ticket(), name, payload: null, coalesce: false })
+        sim.inject(living, { kind: 'user-event', ticket: sim.ticket(), name, payload: null, coalesce: false })
         sim.run(3000)
       }
       fire('first')
@@ -71,7 +71,7 @@ suite('after a restart', () => {
       fire('missed')
       restarted.effects.length = 0
       sim.restart(restarted, restoresClocks ? clocks : undefined)
-      sim.tell(restarted, { kind: 'rejoin', previous: [living].map(previous) })
+      sim.inject(restarted, { kind: 'rejoin', previous: [living].map(previous) })
       sim.run(15_000, () => delivered(restarted).includes('missed'))
       assert.deepEqual(delivered(restarted), restoresClocks ? ['missed'] : ['first', 'second', 'missed'])
       assert.ok(restarted.serf.clocks().member >= clocks.member)

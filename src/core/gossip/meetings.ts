@@ -4,40 +4,40 @@
  */
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Agenda, Plan } from './agenda.ts'
+import type { GossipTimers, TimerCallback } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { GossipAddress } from './nodes.ts'
 import type { Roster } from './roster.ts'
 import type { PreviousAddress } from './serf-messages.ts'
 
-export interface MeetingsOptions {
+export interface JoinerOptions {
   name: string
-  agenda: Agenda
+  timers: GossipTimers
   random: Random
   config: SerfConfig
   list: Memberlist
   roster: Roster
   /** Whether this node has not started to leave. */
-  staying(): boolean
+  isAlive(): boolean
   /** Broadcasts this node's join intent. */
   announce(): void
   log(level: Level, message: string): void
 }
 
-export interface JoinWish {
+export interface JoinRequest {
   addresses: readonly GossipAddress[]
   /** Errors of the addresses that could not be resolved. */
   unresolved?: readonly string[]
   ignoreOldEvents: boolean
 }
 
-export class Meetings {
-  readonly #options: MeetingsOptions
+export class Joiner {
+  readonly #options: JoinerOptions
   #ignoreOldEvents = 0
-  #reconnectTimer: Plan | undefined
+  #reconnectTimer: TimerCallback | undefined
 
-  constructor(options: MeetingsOptions) {
+  constructor(options: JoinerOptions) {
     this.#options = options
   }
 
@@ -47,9 +47,12 @@ export class Meetings {
   }
 
   /** @param done receives the number of nodes joined, and the errors if there were none */
-  join({ addresses, unresolved = [], ignoreOldEvents }: JoinWish, done: (joined: number, error: string) => void): void {
-    const { list, staying, announce, log } = this.#options
-    if (!staying()) {
+  join(
+    { addresses, unresolved = [], ignoreOldEvents }: JoinRequest,
+    done: (joined: number, error: string) => void,
+  ): void {
+    const { list, isAlive, announce, log } = this.#options
+    if (!isAlive()) {
       done(0, "Serf can't Join after Leave or Shutdown")
       return
     }
@@ -78,7 +81,7 @@ export class Meetings {
 
   /** Tries the previously known nodes in order until one responds. */
   rejoin(previous: readonly PreviousAddress[], at = 0): void {
-    const { name, list, staying, log } = this.#options
+    const { name, list, isAlive, log } = this.#options
     const known = previous[at]
     if (known === undefined) {
       log('warn', 'serf: Failed to re-join any previously known node')
@@ -94,23 +97,23 @@ export class Meetings {
       if (error === '') log('info', `serf: Re-joined to previously known node: ${shown}`)
       else {
         log('debug', `memberlist: Failed to join ${known.address.host}: ${error}`)
-        if (staying()) this.rejoin(previous, at + 1)
+        if (isAlive()) this.rejoin(previous, at + 1)
       }
     })
   }
 
   /** Periodically tries to reconnect to a random failed member, while there are any. */
-  seekFailed(): void {
+  scheduleReconnect(): void {
     if (this.#reconnectTimer !== undefined || !this.#options.roster.anyGone) return
-    const { agenda, random, config, list, roster, staying, log } = this.#options
-    this.#reconnectTimer = agenda.after(config.reconnectIntervalMs, () => {
+    const { timers, random, config, list, roster, isAlive, log } = this.#options
+    this.#reconnectTimer = timers.after(config.reconnectIntervalMs, () => {
       this.#reconnectTimer = undefined
       const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
-      if (member !== undefined && staying()) {
+      if (member !== undefined && isAlive()) {
         log('info', `serf: attempting reconnect to ${member.name} ${member.addr}:${member.port}`)
         list.join({ host: member.addr, port: member.port }, () => {})
       }
-      this.seekFailed()
+      this.scheduleReconnect()
     })
   }
 }

@@ -2,7 +2,7 @@
 import type { Metrics } from '../../base/metrics.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
-import type { Agenda } from './agenda.ts'
+import type { GossipTimers } from './agenda.ts'
 import type { Awareness } from './awareness.ts'
 import type { MemberlistConfig } from './config.ts'
 import type { LogEffect } from './effects.ts'
@@ -29,7 +29,7 @@ export interface Delegate {
   /** Called for an ack of a direct ping. */
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void
   /** Returns a reason to reject an alive message or a join, or undefined to accept it. */
-  refusal(nodes: readonly NodeState[]): string | undefined
+  rejectionReason(nodes: readonly NodeState[]): string | undefined
 }
 
 export interface MemberlistOptions {
@@ -39,7 +39,7 @@ export interface MemberlistOptions {
   codec: GossipCodec
   random: Random
   /** Encryption overhead per packet in bytes. It is a function because the keyring can change. */
-  sealBytes: () => number
+  encryptionOverhead: () => number
   /** Whether a member may have this address. By default all are allowed. */
   allowed?: ((address: string) => boolean) | undefined
   metrics: Metrics
@@ -54,7 +54,7 @@ export type StreamDone = (reply: StreamMessage | null, error: string) => void
 /** The interface of memberlist that its components use. */
 export interface MemberlistContext {
   readonly options: MemberlistOptions
-  readonly agenda: Agenda
+  readonly timers: GossipTimers
   readonly nodes: NodeTable
   readonly awareness: Awareness
   readonly meters: MemberlistMeters
@@ -68,8 +68,8 @@ export interface MemberlistContext {
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void
   suspectNode(node: Node): void
   /** Starts probing and push/pull once another node is known. */
-  meetOthers(): void
+  startPeriodicTasks(): void
   /** Removes nodes that died or left long ago. */
-  forgetOld(): void
+  reapOld(): void
   log(level: LogEffect['level'], message: string, fields?: LogEffect['fields']): void
 }

@@ -18,11 +18,11 @@ const meta = gossipCodec.encodeTags({})
 class Node {
   now = 0
   readonly serf
-  readonly told: string[] = []
-  readonly warned: string[] = []
+  readonly events: string[] = []
+  readonly logs: string[] = []
   /** Whether every ping is acknowledged immediately. */
-  answered = false
-  readonly metrics = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+  autoAck = false
+  readonly metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
 
   constructor(config: Partial<MemberlistConfig> = {}) {
     this.serf = makeSerf({
@@ -42,8 +42,8 @@ class Node {
   effects(): SerfEffect[] {
     const all = this.serf.take()
     for (const effect of all) {
-      if (effect.kind === 'member') this.told.push(`${effect.event} ${effect.member.name}`)
-      if (effect.kind === 'log') this.warned.push(effect.message)
+      if (effect.kind === 'member') this.events.push(`${effect.event} ${effect.member.name}`)
+      if (effect.kind === 'log') this.logs.push(effect.message)
     }
     return all
   }
@@ -53,12 +53,12 @@ class Node {
     return this.effects()
   }
 
-  hear(...messages: PacketMessage[]): PacketMessage[] {
+  receive(...messages: PacketMessage[]): PacketMessage[] {
     return sentMessages(this.step({ kind: 'packet', from: FAR, messages }))
   }
 
   /** Advances the clock. @returns all messages sent, with their destinations */
-  pass(ms: number): { to: GossipAddress; message: PacketMessage }[] {
+  advance(ms: number): { to: GossipAddress; message: PacketMessage }[] {
     const end = this.now + ms
     const out: { to: GossipAddress; message: PacketMessage }[] = []
     for (;;) {
@@ -70,8 +70,8 @@ class Node {
         if (effect.kind !== 'send') continue
         for (const message of sentMessages([effect])) {
           out.push({ to: effect.to, message })
-          if (message.type === 'ping' && this.answered)
-            this.hear({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
+          if (message.type === 'ping' && this.autoAck)
+            this.receive({ type: 'ackResp', SeqNo: message.SeqNo, Payload: null })
         }
       }
     }
@@ -112,7 +112,7 @@ const QUIET = { probeIntervalMs: 0, pushPullIntervalMs: 0 }
 suite('messages about other nodes', () => {
   test('alive: accepts newer incarnations, ignores older ones and invalid protocol versions', () => {
     const node = new Node(QUIET)
-    node.hear(alive('a'))
+    node.receive(alive('a'))
     assert.equal(node.status('a'), 'alive')
     for (const Vsn of [
       null,
@@ -120,40 +120,40 @@ suite('messages about other nodes', () => {
       Uint8Array.of(0, 5, 2, 2, 5, 4),
       Uint8Array.of(3, 2, 2, 2, 5, 4),
     ]) {
-      node.hear(alive('b', 1, { Vsn }))
+      node.receive(alive('b', 1, { Vsn }))
       assert.equal(node.status('b'), undefined)
     }
-    node.hear(alive('a', 1, { Meta: gossipCodec.encodeTags({ x: '1' }) }))
+    node.receive(alive('a', 1, { Meta: gossipCodec.encodeTags({ x: '1' }) }))
     assert.deepEqual(node.serf.member('a')!.tags, {})
-    node.hear(alive('a', 2, { Meta: gossipCodec.encodeTags({ x: '1' }) }))
+    node.receive(alive('a', 2, { Meta: gossipCodec.encodeTags({ x: '1' }) }))
     assert.deepEqual(node.serf.member('a')!.tags, { x: '1' })
-    assert.deepEqual(node.told, ['join me', 'join a', 'update a'])
+    assert.deepEqual(node.events, ['join me', 'join a', 'update a'])
   })
 
   test('dead: ignores unknown nodes and old incarnations, and means left only if sent by the node itself', () => {
     const node = new Node(QUIET)
-    node.hear(dead('a', 'z'), alive('a', 3), dead('a', 'z', 2))
+    node.receive(dead('a', 'z'), alive('a', 3), dead('a', 'z', 2))
     assert.equal(node.status('a'), 'alive')
-    node.hear(dead('a', 'z', 3))
+    node.receive(dead('a', 'z', 3))
     assert.equal(node.status('a'), 'failed')
-    node.hear(alive('a', 3))
+    node.receive(alive('a', 3))
     assert.equal(node.status('a'), 'failed')
-    node.hear(alive('a', 4))
+    node.receive(alive('a', 4))
     assert.equal(node.status('a'), 'alive')
-    node.hear({ type: 'user', body: gossipCodec.encodeSerf({ type: 'leave', LTime: 9, Node: 'a', Prune: false }) })
-    node.hear(dead('a', 'a', 4))
+    node.receive({ type: 'user', body: gossipCodec.encodeSerf({ type: 'leave', LTime: 9, Node: 'a', Prune: false }) })
+    node.receive(dead('a', 'a', 4))
     assert.equal(node.status('a'), 'left')
   })
 
   test('a suspicion times out sooner with more confirmations, and an alive message cancels it', () => {
     const failedAfter = (reporters: string[]) => {
       const node = new Node({ pushPullIntervalMs: 0 })
-      node.answered = true
-      for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) node.hear(alive(name))
-      for (const from of reporters) node.hear(suspect('a', from))
+      node.autoAck = true
+      for (const name of ['a', 'b', 'c', 'd', 'e', 'f']) node.receive(alive(name))
+      for (const from of reporters) node.receive(suspect('a', from))
       for (let ms = 0; ms < 60_000; ms += 100) {
         if (node.status('a') === 'failed') return ms
-        node.pass(100)
+        node.advance(100)
       }
       return -1
     }
@@ -165,26 +165,26 @@ suite('messages about other nodes', () => {
     assert.equal(failedAfter(['b', 'c', 'd']), 4000)
 
     const node = new Node({ pushPullIntervalMs: 0 })
-    node.answered = true
-    node.hear(alive('a'), suspect('a', 'b'), alive('a', 2))
-    node.pass(60_000)
+    node.autoAck = true
+    node.receive(alive('a'), suspect('a', 'b'), alive('a', 2))
+    node.advance(60_000)
     assert.equal(node.status('a'), 'alive')
   })
 
   test('a new address conflicts with a live node, replaces one that left, and reclaims a dead one after a delay', () => {
     const moved = { Addr: '10.7.7.7' }
     const node = new Node(QUIET)
-    node.hear(alive('a'), alive('a', 9, moved))
+    node.receive(alive('a'), alive('a', 9, moved))
     assert.equal(node.serf.member('a')!.addr, '10.0.1.97')
-    assert.ok(node.warned.some((text) => /Name conflict for 'a'/.test(text)))
-    node.hear(dead('a', 'z'))
-    node.hear(alive('a', 1, moved))
+    assert.ok(node.logs.some((text) => /Name conflict for 'a'/.test(text)))
+    node.receive(dead('a', 'z'))
+    node.receive(alive('a', 1, moved))
     assert.equal(node.status('a'), 'failed')
-    node.pass(LAN.deadNodeReclaimMs + 1)
-    node.hear(alive('a', 1, moved))
+    node.advance(LAN.deadNodeReclaimMs + 1)
+    node.receive(alive('a', 1, moved))
     assert.equal(node.status('a'), 'alive')
     assert.equal(node.serf.member('a')!.addr, '10.7.7.7')
-    node.hear(dead('a', 'a', 1), alive('a', 1, { Addr: '10.8.8.8' }))
+    node.receive(dead('a', 'a', 1), alive('a', 1, { Addr: '10.8.8.8' }))
     assert.equal(node.serf.member('a')!.addr, '10.8.8.8')
   })
 
@@ -192,37 +192,40 @@ suite('messages about other nodes', () => {
     const Meta = gossipCodec.encodeTags({ id: 'x' })
     const moved = alive('a', 1, { Meta, Addr: '10.7.7.7' })
     const node = new Node(QUIET)
-    node.hear(alive('a', 9, { Meta }), moved)
+    node.receive(alive('a', 9, { Meta }), moved)
     assert.equal(node.serf.member('a')!.addr, '10.0.1.97')
-    assert.ok(!node.warned.some((text) => /onflict/.test(text)))
-    node.hear(dead('a', 'z', 9))
+    assert.ok(!node.logs.some((text) => /onflict/.test(text)))
+    node.receive(dead('a', 'z', 9))
     assert.deepEqual([node.status('a'), node.serf.member('a')!.addr], ['alive', '10.7.7.7'])
 
     // An expired address change is not applied.
     const late = new Node(QUIET)
-    late.answered = true
-    late.hear(alive('a', 9, { Meta }), moved)
-    late.pass(120_000)
-    late.hear(dead('a', 'z', 99))
+    late.autoAck = true
+    late.receive(alive('a', 9, { Meta }), moved)
+    late.advance(120_000)
+    late.receive(dead('a', 'z', 99))
     assert.equal(late.status('a'), 'failed')
 
     // A different agent with the same name has to wait.
     const other = new Node(QUIET)
-    other.hear(alive('a', 9, { Meta }), alive('a', 1, { Meta: gossipCodec.encodeTags({ id: 'y' }), Addr: '10.7.7.7' }))
-    other.hear(dead('a', 'z', 9))
+    other.receive(
+      alive('a', 9, { Meta }),
+      alive('a', 1, { Meta: gossipCodec.encodeTags({ id: 'y' }), Addr: '10.7.7.7' }),
+    )
+    other.receive(dead('a', 'z', 9))
     assert.equal(other.status('a'), 'failed')
-    assert.ok(other.warned.some((text) => /Name conflict for 'a'/.test(text)))
+    assert.ok(other.logs.some((text) => /Name conflict for 'a'/.test(text)))
   })
 })
 
 suite('messages about this node', () => {
   const about = (claim: PacketMessage) => {
     const node = new Node(QUIET)
-    node.hear(alive('a'))
+    node.receive(alive('a'))
     // Drain the initial broadcasts.
-    node.pass(30_000)
-    node.hear(claim)
-    const reply = node.pass(1000).find(({ message }) => message.type === 'alive' && message.Node === 'me')
+    node.advance(30_000)
+    node.receive(claim)
+    const reply = node.advance(1000).find(({ message }) => message.type === 'alive' && message.Node === 'me')
     return { incarnation: reply?.message.type === 'alive' ? reply.message.Incarnation : undefined, node }
   }
 
@@ -275,7 +278,7 @@ suite('probes', () => {
     assert.deepEqual(to(ping({ SourceAddr: '', SourcePort: 0 })), [FAR])
     assert.deepEqual(to(ping({ Node: '' })), [{ host: '10.0.0.9', port: 7 }])
     assert.deepEqual(to(ping({ Node: 'somebody' })), [])
-    const [reply] = node.hear(ping())
+    const [reply] = node.receive(ping())
     assert.ok(reply?.type === 'ackResp' && reply.SeqNo === 42 && reply.Payload?.[0] === 1)
   })
 
@@ -289,28 +292,28 @@ suite('probes', () => {
       Node: 'y',
       Nack: true,
     } as PacketMessage
-    const [own] = node.hear(request)
+    const [own] = node.receive(request)
     assert.ok(own?.type === 'ping' && own.Node === 'y' && own.SourceNode === 'me')
-    const before = node.pass(LAN.probeTimeoutMs - 1)
+    const before = node.advance(LAN.probeTimeoutMs - 1)
     assert.deepEqual(before, [])
     // The node's own broadcasts are piggybacked after the nack.
-    const [nack] = node.pass(2)
+    const [nack] = node.advance(2)
     assert.deepEqual(nack, { to: { host: '10.0.0.9', port: 7 }, message: { type: 'nackResp', SeqNo: 42 } })
     // A late ack is still relayed.
-    const [relayed] = node.hear({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null })
+    const [relayed] = node.receive({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null })
     assert.deepEqual(relayed, { type: 'ackResp', SeqNo: 42, Payload: null })
-    assert.deepEqual(node.hear({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null }), [])
+    assert.deepEqual(node.receive({ type: 'ackResp', SeqNo: own.type === 'ping' ? own.SeqNo : 0, Payload: null }), [])
   })
 
   /** Runs a node with `helpers` additional members until it sends its first ping. */
   function firstProbe(helpers: number) {
     const node = new Node({ pushPullIntervalMs: 0, gossipIntervalMs: 0 })
-    node.hear(alive('a'))
-    for (let i = 0; i < helpers; i++) node.hear(alive(`h${i}`, 1, { Addr: `10.2.0.${i}` }))
+    node.receive(alive('a'))
+    for (let i = 0; i < helpers; i++) node.receive(alive(`h${i}`, 1, { Addr: `10.2.0.${i}` }))
     let ping: PacketMessage | undefined
     while (ping === undefined) {
-      ping = node.pass(10).find(({ message }) => message.type === 'ping')?.message
-      node.hear()
+      ping = node.advance(10).find(({ message }) => message.type === 'ping')?.message
+      node.receive()
     }
     return { node, ping: ping.type === 'ping' ? ping : undefined }
   }
@@ -318,26 +321,26 @@ suite('probes', () => {
   test('a probe leads to suspicion unless a matching ack arrives in time', () => {
     for (const [name, respond, suspects] of [
       ['none', () => {}, true],
-      ['a direct one', (node: Node, SeqNo: number) => node.hear({ type: 'ackResp', SeqNo, Payload: null }), false],
+      ['a direct one', (node: Node, SeqNo: number) => node.receive({ type: 'ackResp', SeqNo, Payload: null }), false],
       [
         'a late one',
         (node: Node, SeqNo: number) => {
-          node.pass(LAN.probeTimeoutMs + 100)
-          node.hear({ type: 'ackResp', SeqNo, Payload: null })
+          node.advance(LAN.probeTimeoutMs + 100)
+          node.receive({ type: 'ackResp', SeqNo, Payload: null })
         },
         false,
       ],
       [
         'one with another number',
-        (node: Node, SeqNo: number) => node.hear({ type: 'ackResp', SeqNo: SeqNo + 9, Payload: null }),
+        (node: Node, SeqNo: number) => node.receive({ type: 'ackResp', SeqNo: SeqNo + 9, Payload: null }),
         true,
       ],
     ] as const) {
       const { node, ping } = firstProbe(0)
       respond(node, ping!.SeqNo)
-      node.pass(LAN.probeIntervalMs)
+      node.advance(LAN.probeIntervalMs)
       assert.equal(
-        node.warned.some((text) => /Suspect a has failed/.test(text)),
+        node.logs.some((text) => /Suspect a has failed/.test(text)),
         suspects,
         name,
       )
@@ -346,7 +349,7 @@ suite('probes', () => {
 
   test('an ack over TCP prevents suspicion and logs a warning', () => {
     const node = new Node({ pushPullIntervalMs: 0, gossipIntervalMs: 0 })
-    node.hear(alive('a'))
+    node.receive(alive('a'))
     let stream: Extract<SerfEffect, { kind: 'open-stream' }> | undefined
     for (let i = 0; i < 400 && stream === undefined; i++) {
       node.now += 10
@@ -356,20 +359,20 @@ suite('probes', () => {
     assert.ok(stream?.message.type === 'ping')
     const { SeqNo } = stream.message
     node.step({ kind: 'stream-reply', id: stream.id, message: { type: 'ackResp', SeqNo, Payload: null } })
-    node.pass(LAN.probeIntervalMs)
-    assert.ok(node.warned.some((text) => /Was able to connect to a/.test(text)))
-    assert.ok(!node.warned.some((text) => /Suspect a/.test(text)))
+    node.advance(LAN.probeIntervalMs)
+    assert.ok(node.logs.some((text) => /Was able to connect to a/.test(text)))
+    assert.ok(!node.logs.some((text) => /Suspect a/.test(text)))
   })
 
   test('indirect pings request nacks, and missing nacks raise the awareness score', () => {
     const { node, ping } = firstProbe(3)
     const probed = ping!.Node
-    const request = node.pass(LAN.probeTimeoutMs + 1).filter(({ message }) => message.type === 'indirectPing')
+    const request = node.advance(LAN.probeTimeoutMs + 1).filter(({ message }) => message.type === 'indirectPing')
     assert.equal(request.length, 3)
     for (const { message } of request)
       assert.ok(message.type === 'indirectPing' && message.Nack && message.Node === probed)
-    node.hear({ type: 'nackResp', SeqNo: ping!.SeqNo })
-    node.pass(LAN.probeIntervalMs - LAN.probeTimeoutMs - 1)
+    node.receive({ type: 'nackResp', SeqNo: ping!.SeqNo })
+    node.advance(LAN.probeIntervalMs - LAN.probeTimeoutMs - 1)
     // Only one of three nacks arrived, so two count against this node.
     assert.equal(node.serf.healthScore(), 2)
   })
@@ -408,11 +411,11 @@ suite('push/pull', () => {
 
   test('merges alive and left states as such, and dead states only as suspicions', () => {
     const node = new Node(QUIET)
-    for (const name of ['a', 'b', 'c', 'd']) node.hear(alive(name, 4, { Addr: '10.3.3.3' }))
+    for (const name of ['a', 'b', 'c', 'd']) node.receive(alive(name, 4, { Addr: '10.3.3.3' }))
     exchange(node, [state('a', 1), state('b', 2), state('c', 3), state('e', 0), state('f', 2)])
     const seen = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => node.status(name))
     assert.deepEqual(seen, ['alive', 'alive', 'failed', 'alive', 'alive', undefined])
-    node.pass(60_000)
+    node.advance(60_000)
     assert.deepEqual([node.status('a'), node.status('b')], ['failed', 'failed'])
   })
 
@@ -420,14 +423,14 @@ suite('push/pull', () => {
     const node = new Node(QUIET)
     exchange(node, [state('a', 0), state('b', 0, { Vsn: Uint8Array.of(3, 5, 4, 2, 5, 4) })])
     assert.equal(node.status('a'), undefined)
-    assert.ok(node.warned.some((text) => /Failed push\/pull merge/.test(text)))
+    assert.ok(node.logs.some((text) => /Failed push\/pull merge/.test(text)))
   })
 })
 
 suite('gossip', () => {
   test('a packet never exceeds the size limit', () => {
     const node = new Node(QUIET)
-    for (let i = 0; i < 200; i++) node.hear(alive(`node-with-a-long-name-${i}`, 1, { Addr: `10.4.0.${i}` }))
+    for (let i = 0; i < 200; i++) node.receive(alive(`node-with-a-long-name-${i}`, 1, { Addr: `10.4.0.${i}` }))
     let packets = 0
     for (let i = 0; i < 100; i++) {
       node.now += LAN.gossipIntervalMs
@@ -445,12 +448,12 @@ suite('gossip', () => {
 
   test('dead nodes still receive gossip for a while, so that they can refute', () => {
     const node = new Node(QUIET)
-    node.hear(alive('a'), dead('a', 'z'))
-    const sent = node.pass(1000).filter(({ to, message }) => to.host === '10.0.1.97' && message.type === 'dead')
+    node.receive(alive('a'), dead('a', 'z'))
+    const sent = node.advance(1000).filter(({ to, message }) => to.host === '10.0.1.97' && message.type === 'dead')
     assert.ok(sent.length > 0)
-    node.pass(LAN.gossipToTheDeadMs)
-    node.hear(alive('b'))
-    assert.ok(!node.pass(5000).some(({ to }) => to.host === '10.0.1.97'))
+    node.advance(LAN.gossipToTheDeadMs)
+    node.receive(alive('b'))
+    assert.ok(!node.advance(5000).some(({ to }) => to.host === '10.0.1.97'))
   })
 })
 
@@ -461,16 +464,16 @@ test('records metrics under memberlist’s and Serf’s names', () => {
       .series()
       .filter((series) => series.name === name)
       .map(({ kind, total, labels, read }) => (kind === 'gauge' ? `${labels.node_state}=${read()}` : total.count))
-  node.hear(alive('b'))
-  node.answered = true
-  node.pass(5000)
+  node.receive(alive('b'))
+  node.autoAck = true
+  node.advance(5000)
   const probes = counted('memberlist.probeNode')[0] as number
   assert.ok(probes >= 4, `${probes} probes`)
-  node.answered = false
+  node.autoAck = false
   // Without acks, b is suspected and declared dead. Then it comes back.
-  while (node.status('b') !== 'failed') node.pass(1000)
+  while (node.status('b') !== 'failed') node.advance(1000)
   assert.deepEqual(counted('memberlist.node.instances'), ['alive=1', 'suspect=0', 'dead=1', 'left=0'])
-  node.hear(alive('b', 9))
+  node.receive(alive('b', 9))
   // One for this node and two for b.
   assert.deepEqual(counted('memberlist.msg.alive'), [3])
   assert.deepEqual(counted('memberlist.msg.suspect'), [1])

@@ -5,7 +5,7 @@
  *
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
-import type { Agenda, Plan } from './agenda.ts'
+import type { GossipTimers, TimerCallback } from './agenda.ts'
 import { Awareness } from './awareness.ts'
 import { Broadcasts, retransmitLimit } from './broadcasts.ts'
 import { Claims } from './claims.ts'
@@ -15,7 +15,7 @@ import type { Alive, Dead, PacketMessage, StreamMessage, Suspect } from './messa
 import { type MemberlistMeters, memberlistMeters } from './meters.ts'
 import { type GossipAddress, LIVENESS, type Node, Nodes, type NodeTable, protocolMax } from './nodes.ts'
 import { Prober } from './probe.ts'
-import { Exchanges } from './push-pull.ts'
+import { PushPullExchanger } from './push-pull.ts'
 
 /** Overhead of each message in a compound packet, in bytes. */
 const COMPOUND_COST = 2
@@ -26,7 +26,7 @@ const LEFT_MS = 24 * 3_600_000
 
 export class Memberlist implements MemberlistContext {
   readonly options: MemberlistOptions
-  readonly agenda: Agenda
+  readonly timers: GossipTimers
   readonly nodes: NodeTable
   readonly awareness: Awareness
   readonly meters: MemberlistMeters
@@ -35,17 +35,17 @@ export class Memberlist implements MemberlistContext {
   readonly #delegate: Delegate
   readonly #queue: Broadcasts
   readonly #prober: Prober
-  readonly #exchanges: Exchanges
+  readonly #exchanges: PushPullExchanger
   readonly #streams = new Map<number, StreamDone>()
   #nextStream = 1
   #leaving = false
-  #gossipTimer: Plan | undefined
+  #gossipTimer: TimerCallback | undefined
   #periodic = false
   readonly #gossipPhase: number
 
-  constructor(options: MemberlistOptions, timers: Agenda, delegate: Delegate, out: TransportEffect[]) {
+  constructor(options: MemberlistOptions, timers: GossipTimers, delegate: Delegate, out: TransportEffect[]) {
     this.options = options
-    this.agenda = timers
+    this.timers = timers
     this.#delegate = delegate
     this.#out = out
     this.nodes = options.nodes ?? new Nodes(options.random)
@@ -55,7 +55,7 @@ export class Memberlist implements MemberlistContext {
     this.#queue = new Broadcasts(() => retransmitLimit(options.config.retransmitMult, this.nodes.size))
     this.claims = new Claims(this, delegate)
     this.#prober = new Prober(this, delegate)
-    this.#exchanges = new Exchanges(this, this.claims, delegate)
+    this.#exchanges = new PushPullExchanger(this, this.claims, delegate)
     this.#gossipPhase = timers.now + options.random.float() * options.config.gossipIntervalMs
   }
 
@@ -70,7 +70,7 @@ export class Memberlist implements MemberlistContext {
 
   /** Makes this node a member of its own pool. */
   start(): void {
-    this.claims.assert()
+    this.claims.announce()
   }
 
   get hasOthers(): boolean {
@@ -126,7 +126,7 @@ export class Memberlist implements MemberlistContext {
 
   /** Broadcasts this node's changed tags. */
   update(): void {
-    this.claims.assert()
+    this.claims.announce()
   }
 
   /**
@@ -137,11 +137,11 @@ export class Memberlist implements MemberlistContext {
     this.#leaving = true
     const self = this.nodes.get(this.options.name)
     if (self === undefined || self.state === 'left' || !this.hasOthers) {
-      if (self !== undefined) this.claims.bury(self, { Incarnation: self.incarnation, From: self.name }, () => {})
+      if (self !== undefined) this.claims.markDead(self, { Incarnation: self.incarnation, From: self.name }, () => {})
       done()
       return
     }
-    this.claims.bury(self, { Incarnation: self.incarnation, From: self.name }, done)
+    this.claims.markDead(self, { Incarnation: self.incarnation, From: self.name }, done)
   }
 
   /** @param done receives an error message, or "" on success */
@@ -149,7 +149,7 @@ export class Memberlist implements MemberlistContext {
     this.#exchanges.exchange(to, true, done)
   }
 
-  answer(id: number, from: GossipAddress, message: StreamMessage): void {
+  handleStream(id: number, from: GossipAddress, message: StreamMessage): void {
     const respond = (response: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: response })
     switch (message.type) {
       case 'pushPull': {
@@ -194,7 +194,7 @@ export class Memberlist implements MemberlistContext {
   /** Sends a message with as many piggybacked broadcasts as fit. */
   send(to: GossipAddress, message: PacketMessage): void {
     const first = this.options.codec.encode(message)
-    const budget = this.options.config.udpBytesMax - first.length - COMPOUND_HEADER - this.options.sealBytes()
+    const budget = this.options.config.udpBytesMax - first.length - COMPOUND_HEADER - this.options.encryptionOverhead()
     this.#out.push({ kind: 'send', to, parts: [first, ...this.#takeBroadcasts(budget)], crc: false })
   }
 
@@ -210,17 +210,17 @@ export class Memberlist implements MemberlistContext {
   }
 
   /** Schedules a gossip round for the next interval, because there are broadcasts to send. */
-  stirGossip(): void {
+  scheduleGossip(): void {
     if (this.#gossipTimer !== undefined || this.nodes.size < 2) return
     const { gossipIntervalMs } = this.options.config
     if (gossipIntervalMs <= 0) return
     // The epsilon treats a tick that is due within rounding error as already past.
-    const ticks = Math.floor((this.agenda.now - this.#gossipPhase) / gossipIntervalMs + 1e-6) + 1
-    const wait = this.#gossipPhase + ticks * gossipIntervalMs - this.agenda.now
-    this.#gossipTimer = this.agenda.after(wait, () => {
+    const ticks = Math.floor((this.timers.now - this.#gossipPhase) / gossipIntervalMs + 1e-6) + 1
+    const wait = this.#gossipPhase + ticks * gossipIntervalMs - this.timers.now
+    this.#gossipTimer = this.timers.after(wait, () => {
       this.#gossipTimer = undefined
-      if (this.#gossip()) this.stirGossip()
-      this.options.gossiped?.(this.agenda.now)
+      if (this.#gossip()) this.scheduleGossip()
+      this.options.gossiped?.(this.timers.now)
     })
   }
 
@@ -229,8 +229,8 @@ export class Memberlist implements MemberlistContext {
   }
 
   /** Removes nodes that died or left long ago. */
-  forgetOld(): void {
-    const { now } = this.agenda
+  reapOld(): void {
+    const { now } = this.timers
     this.nodes.forget(
       (node) =>
         (node.state === 'dead' && now - node.since > this.options.config.gossipToTheDeadMs) ||
@@ -247,14 +247,14 @@ export class Memberlist implements MemberlistContext {
   /** @returns whether broadcasts may remain for the next round */
   #gossip(): boolean {
     const { config } = this.options
-    const { now } = this.agenda
+    const { now } = this.timers
     const targets = this.nodes.pick(
       config.gossipNodes,
       (node) =>
         node.name !== this.options.name &&
         (isUp(node) || (node.state === 'dead' && now - node.since <= config.gossipToTheDeadMs)),
     )
-    const budget = config.udpBytesMax - COMPOUND_HEADER - this.options.sealBytes()
+    const budget = config.udpBytesMax - COMPOUND_HEADER - this.options.encryptionOverhead()
     for (const node of targets) {
       const parts = this.#takeBroadcasts(budget)
       if (parts.length === 0) return false
@@ -275,11 +275,11 @@ export class Memberlist implements MemberlistContext {
   /** Queues a broadcast. @param done called when the retransmit limit is reached or the message is replaced */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void {
     this.#queue.queue({ subject: message.Node, bytes: this.options.codec.encode(message), done })
-    this.stirGossip()
+    this.scheduleGossip()
   }
 
   /** Starts probing and push/pull once another node is known. */
-  meetOthers(): void {
+  startPeriodicTasks(): void {
     if (this.#periodic) return
     this.#periodic = true
     this.#prober.start()

@@ -9,9 +9,9 @@ export function memberlistMeters(metrics: Metrics) {
     suspect: metrics.counter('memberlist.msg.suspect'),
     dead: metrics.counter('memberlist.msg.dead'),
     /** Probes whose timeout was extended because this node is unhealthy. */
-    patientProbes: metrics.counter('memberlist.degraded.probe'),
+    degradedProbes: metrics.counter('memberlist.degraded.probe'),
     /** Suspects declared dead with fewer confirmations than expected. */
-    lonelyVerdicts: metrics.counter('memberlist.degraded.timeout'),
+    degradedTimeouts: metrics.counter('memberlist.degraded.timeout'),
     probe: metrics.sample('memberlist.probeNode'),
     pushPull: metrics.sample('memberlist.pushPullNode'),
   }
@@ -28,11 +28,11 @@ export function serfMeters(metrics: Metrics) {
     query: (name: string) => metrics.counter(`serf.queries.${name}`),
     acks: metrics.counter('serf.query_acks'),
     responses: metrics.counter('serf.query_responses'),
-    acksAgain: metrics.counter('serf.query_duplicate_acks'),
-    responsesAgain: metrics.counter('serf.query_duplicate_responses'),
+    duplicateAcks: metrics.counter('serf.query_duplicate_acks'),
+    duplicateResponses: metrics.counter('serf.query_duplicate_responses'),
     /** How far a ping moved this node's coordinate, and pings whose coordinate was rejected. */
     adjustment: metrics.sample('serf.coordinate.adjustment-ms'),
-    misplaced: metrics.counter('serf.coordinate.rejected'),
+    rejectedCoordinates: metrics.counter('serf.coordinate.rejected'),
   }
 }
 export type SerfMeters = ReturnType<typeof serfMeters>

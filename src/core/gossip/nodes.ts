@@ -1,7 +1,7 @@
 /** Memberlist's node table, with random selection. State transitions are in claims.ts. */
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
-import type { Plan } from './agenda.ts'
+import type { TimerCallback } from './agenda.ts'
 import type { Alive, NodeState, Vsn } from './messages.ts'
 import type { Suspicion } from './suspicion.ts'
 
@@ -21,9 +21,9 @@ export interface Node {
   incarnation: number
   state: Liveness
   since: Instant
-  suspicion: { timer: Suspicion; plan: Plan } | undefined
+  suspicion: { timer: Suspicion; timeout: TimerCallback } | undefined
   /** A pending address change: the same agent is alive at another address, but the old one has not failed yet. */
-  moved?: { claim: Alive; at: Instant } | undefined
+  pendingMove?: { claim: Alive; at: Instant } | undefined
 }
 
 /** Protocol versions: memberlist 2 (1 to 5 understood), Serf 4 (2 to 5 understood). */

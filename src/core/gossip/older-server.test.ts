@@ -2,13 +2,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
 import {
-  endsAtUnknown,
-  hasForeignServer,
+  hasConsulServer,
   hasNewerServer,
-  knowIntentionEntries,
   laterVersion,
   olderServer,
-  olderServerLately,
+  recentOlderServer,
+  serverCrashingOnUnknown,
+  supportsIntentionEntries,
 } from './older-server.ts'
 import type { SerfMember } from './roster.ts'
 
@@ -30,8 +30,8 @@ test('a server is older unless it has the current proconsul tag or runs Consul 1
 test('a newer server is a Consul server that is not older', () => {
   const ours = member('ours', { build: '1.8.7', [LOG_TAG]: String(LOG_LEVEL) })
   assert.equal(hasNewerServer([ours, member('old', { build: '1.8.7:3e8b2a5a' })]), false)
-  assert.equal(hasForeignServer([ours, member('old', { build: '1.8.7:3e8b2a5a' })]), true)
-  assert.equal(hasForeignServer([ours, member('client', { role: 'node', build: '1.8.7' })]), false)
+  assert.equal(hasConsulServer([ours, member('old', { build: '1.8.7:3e8b2a5a' })]), true)
+  assert.equal(hasConsulServer([ours, member('client', { role: 'node', build: '1.8.7' })]), false)
   assert.equal(hasNewerServer([ours, member('real', { build: '1.16.4:2b5841d3' })]), true)
   assert.equal(hasNewerServer([member('client', { role: 'node', build: '1.16.4' })]), false)
 })
@@ -47,9 +47,9 @@ test('a later version is named by its tags', () => {
 
 test('a Consul server up to 1.16 would crash on unknown entries', () => {
   const ours = member('ours', { build: '1.16.4', [LOG_TAG]: String(LOG_LEVEL) })
-  assert.equal(endsAtUnknown([ours, member('later', { build: '2.0.0' })]), undefined)
-  assert.equal(endsAtUnknown([ours, member('real', { build: '1.16.4:2b5841d3' })]), 'real')
-  assert.equal(endsAtUnknown([ours, member('gone', { build: '1.16.4' }, 'left')]), undefined)
+  assert.equal(serverCrashingOnUnknown([ours, member('later', { build: '2.0.0' })]), undefined)
+  assert.equal(serverCrashingOnUnknown([ours, member('real', { build: '1.16.4:2b5841d3' })]), 'real')
+  assert.equal(serverCrashingOnUnknown([ours, member('gone', { build: '1.16.4' }, 'left')]), undefined)
 })
 
 test('a failed server counts as older, one that left does not', () => {
@@ -61,9 +61,9 @@ test('a failed server counts as older, one that left does not', () => {
 test('a server that left counts as recently older, unless there are Consul 1.16 servers', () => {
   const gone = member('gone', { build: '1.8.7' }, 'left')
   const ours = member('ours', { build: '1.16.4:', [LOG_TAG]: String(LOG_LEVEL) })
-  assert.equal(olderServerLately([ours, gone]), 'gone')
-  assert.equal(olderServerLately([ours]), undefined)
-  assert.equal(olderServerLately([ours, gone, member('real', { build: '1.16.4:2b5841d3' })]), undefined)
+  assert.equal(recentOlderServer([ours, gone]), 'gone')
+  assert.equal(recentOlderServer([ours]), undefined)
+  assert.equal(recentOlderServer([ours, gone, member('real', { build: '1.16.4:2b5841d3' })]), undefined)
 })
 
 test('a datacenter supports intention entries once all its servers do', () => {
@@ -71,7 +71,7 @@ test('a datacenter supports intention entries once all its servers do', () => {
     member('a', { build: '1.16.4', dc: 'dc1', ft_si: '1' }),
     member('b', { build: '1.8.7', dc: 'dc1' }),
   ]
-  assert.equal(knowIntentionEntries([one], 'dc1'), true)
-  assert.equal(knowIntentionEntries([one, other], 'dc1'), false)
-  assert.equal(knowIntentionEntries([one], 'dc2'), false)
+  assert.equal(supportsIntentionEntries([one], 'dc1'), true)
+  assert.equal(supportsIntentionEntries([one, other], 'dc1'), false)
+  assert.equal(supportsIntentionEntries([one], 'dc2'), false)
 })

@@ -18,7 +18,7 @@ export function olderServer(members: readonly SerfMember[]): string | undefined 
  * Like `olderServer`, but includes servers that left: gossip retains them for a day, and the operator may bring them
  * back. Not if there are Consul servers of 1.16 or later, whose leaders do not wait for them either.
  */
-export function olderServerLately(members: readonly SerfMember[]): string | undefined {
+export function recentOlderServer(members: readonly SerfMember[]): string | undefined {
   const candidates = hasNewerServer(members) ? [] : members
   return olderServer(members) ?? candidates.find(({ tags }) => isServer(tags) && !readsAll(tags))?.name
 }
@@ -31,12 +31,12 @@ export function hasNewerServer(members: readonly SerfMember[]): boolean {
 }
 
 /** Whether any server runs Consul, of any version. */
-export function hasForeignServer(members: readonly SerfMember[]): boolean {
+export function hasConsulServer(members: readonly SerfMember[]): boolean {
   return members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags[LOG_TAG] === undefined)
 }
 
 /** Whether all servers of a datacenter advertise support for service-intentions entries. False if none is known. */
-export function knowIntentionEntries(members: readonly SerfMember[], datacenter: string): boolean {
+export function supportsIntentionEntries(members: readonly SerfMember[], datacenter: string): boolean {
   const servers = members.filter(({ tags, status }) => status !== 'left' && isServer(tags) && tags.dc === datacenter)
   return servers.length > 0 && servers.every(({ tags }) => tags.ft_si === '1')
 }
@@ -56,8 +56,8 @@ export function laterVersion({ tags }: Pick<SerfMember, 'tags'>): string | undef
 }
 
 /** Returns the name of a Consul server that would crash on entries that Proconsul does not know either. */
-export function endsAtUnknown(members: readonly SerfMember[]): string | undefined {
-  return members.find((member) => hasForeignServer([member]) && laterVersion(member) === undefined)?.name
+export function serverCrashingOnUnknown(members: readonly SerfMember[]): string | undefined {
+  return members.find((member) => hasConsulServer([member]) && laterVersion(member) === undefined)?.name
 }
 
 function readsAll({ [LOG_TAG]: level, build = '' }: Readonly<Record<string, string>>): boolean {

@@ -7,7 +7,7 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { seededRandom } from '../../base/random.ts'
 import type { Coordinate } from '../../model/coordinate.ts'
-import { Agenda } from './agenda.ts'
+import { GossipTimers } from './agenda.ts'
 import { Awareness } from './awareness.ts'
 import { Broadcasts, retransmitLimit } from './broadcasts.ts'
 import { DEV, LAN, WAN } from './config.ts'
@@ -15,13 +15,13 @@ import { CoordinateClient, distanceSeconds, isCoordinate, originCoordinate } fro
 import { EventRing, QueryRing } from './events.ts'
 import { base64, GossipKeyring } from './keyring.ts'
 import { LamportClock } from './lamport.ts'
-import { isServer, lanRefusal, wanRefusal } from './pools.ts'
+import { isServer, lanAdmissionCheck, wanAdmissionCheck } from './pools.ts'
 import type { Candidate } from './serf.ts'
 import { Suspicion, suspicionMinMs, suspicionTimeoutMs } from './suspicion.ts'
 
 suite('timers', () => {
   test('run in deadline order unless cancelled', () => {
-    const timers = new Agenda(0)
+    const timers = new GossipTimers(0)
     const ran: string[] = []
     timers.after(20, () => ran.push('late'))
     timers.after(10, () => {
@@ -37,7 +37,7 @@ suite('timers', () => {
   })
 
   test('a timer that reschedules itself immediately waits for the next tick', () => {
-    const timers = new Agenda(0)
+    const timers = new GossipTimers(0)
     let ran = 0
     const again = () => {
       ran += 1
@@ -349,7 +349,7 @@ suite('pool admission', () => {
     tags,
     left,
   })
-  const rejectionReason = lanRefusal({ nodeName: 'me', nodeId: 'id-me', datacenter: 'dc1', segment: '' })
+  const rejectionReason = lanAdmissionCheck({ nodeName: 'me', nodeId: 'id-me', datacenter: 'dc1', segment: '' })
 
   test('the LAN requires unique node IDs, one datacenter and one segment', () => {
     const old = { build: '0.8.4:' }
@@ -377,7 +377,7 @@ suite('pool admission', () => {
   })
 
   test('the WAN admits only servers with valid tags', () => {
-    assert.equal(wanRefusal([candidate('x', server({ dc: 'dc9' }))]), undefined)
+    assert.equal(wanAdmissionCheck([candidate('x', server({ dc: 'dc9' }))]), undefined)
     for (const tags of [
       { role: 'node', build: '1.8.7:' },
       server({ port: 'http' }),
@@ -386,7 +386,7 @@ suite('pool admission', () => {
       server({ expect: 'three' }),
     ]) {
       assert.equal(isServer(tags), false)
-      assert.match(wanRefusal([candidate('x', tags)]) ?? '', /Member 'x' is not a server/)
+      assert.match(wanAdmissionCheck([candidate('x', tags)]) ?? '', /Member 'x' is not a server/)
     }
   })
 })

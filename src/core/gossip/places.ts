@@ -10,7 +10,7 @@ import { CoordinateClient, distanceSeconds } from './coordinate.ts'
 import type { GossipCodec } from './messages.ts'
 import type { SerfMeters } from './meters.ts'
 
-export class Places {
+export class CoordinateTracker {
   readonly #codec: GossipCodec
   readonly #client: CoordinateClient
   readonly #others = new Map<string, Coordinate>()
@@ -45,7 +45,7 @@ export class Places {
   }
 
   /** @param payload the payload of the node's ack */
-  answered(name: string, rttMs: number, payload: Uint8Array | null): void {
+  onAck(name: string, rttMs: number, payload: Uint8Array | null): void {
     if (payload === null || payload.length === 0) return
     let other: Coordinate | undefined
     try {
@@ -59,7 +59,7 @@ export class Places {
     const before = this.own
     const rejection = this.#client.update(name, other, rttMs / 1000)
     if (rejection !== undefined) {
-      this.#meters.misplaced.add(1)
+      this.#meters.rejectedCoordinates.add(1)
       this.#log('trace', `serf: Rejected coordinate from ${name}: ${rejection}`)
       return
     }

@@ -18,7 +18,7 @@ const BUILD = /(\d+)\.(\d+)\.(\d+)/
 const INTEGER = /^[+-]?\d+$/
 
 /** Returns a function that gives the reason to reject candidates, or undefined to admit them. */
-export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) => string | undefined {
+export function lanAdmissionCheck(rules: LanRules): (candidates: readonly Candidate[]) => string | undefined {
   return (candidates) => {
     const byId = new Map<string, string>()
     for (const { name, tags, left } of candidates) {
@@ -46,7 +46,7 @@ export function lanRefusal(rules: LanRules): (candidates: readonly Candidate[]) 
   }
 }
 
-export function wanRefusal(candidates: readonly Candidate[]): string | undefined {
+export function wanAdmissionCheck(candidates: readonly Candidate[]): string | undefined {
   const nonServer = candidates.find(({ tags }) => !isServer(tags))
   return nonServer && `Member '${nonServer.name}' is not a server`
 }

@@ -3,7 +3,7 @@
  * is it suspected. This file also answers pings and indirect ping requests. Following Lifeguard, missing nacks count
  * against this node's own health (awareness.ts). Source: docs/internals/memberlist.md.
  */
-import type { Plan } from './agenda.ts'
+import type { TimerCallback } from './agenda.ts'
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Ack, IndirectPing, Nack, PacketMessage, Ping } from './messages.ts'
 import { type GossipAddress, type Node, protocolMax } from './nodes.ts'
@@ -38,10 +38,10 @@ export class Prober {
     if (this.#started || config.probeIntervalMs <= 0) return
     this.#started = true
     const tick = () => {
-      this.#list.agenda.after(config.probeIntervalMs, tick)
+      this.#list.timers.after(config.probeIntervalMs, tick)
       if (!this.#probing && !this.#list.leaving) this.#probeNext()
     }
-    this.#list.agenda.after(random.float() * config.probeIntervalMs, tick)
+    this.#list.timers.after(random.float() * config.probeIntervalMs, tick)
   }
 
   receive(message: Ping | IndirectPing | Ack | Nack, from: GossipAddress): void {
@@ -73,22 +73,22 @@ export class Prober {
 
   #handleIndirectPing(request: IndirectPing, from: GossipAddress): void {
     if (request.Target === '' || this.#indirectPings >= INDIRECT_PINGS_MAX) return
-    const { agenda, options } = this.#list
+    const { timers, options } = this.#list
     const replyTo = source(request, from)
     const seqNo = this.#nextSeqNo()
     this.#indirectPings += 1
     let acked = false
     const nackTimer = request.Nack
-      ? agenda.after(options.config.probeTimeoutMs, () => {
+      ? timers.after(options.config.probeTimeoutMs, () => {
           if (!acked) this.#list.send(replyTo, { type: 'nackResp', SeqNo: request.SeqNo })
         })
       : undefined
-    const close = agenda.after(options.config.probeIntervalMs, () => this.#finishIndirectPing(seqNo))
+    const close = timers.after(options.config.probeIntervalMs, () => this.#finishIndirectPing(seqNo))
     this.#ackHandlers.set(seqNo, {
       ack: () => {
         acked = true
-        agenda.cancel(nackTimer)
-        agenda.cancel(close)
+        timers.cancel(nackTimer)
+        timers.cancel(close)
         this.#finishIndirectPing(seqNo)
         this.#list.send(replyTo, { type: 'ackResp', SeqNo: request.SeqNo, Payload: null })
       },
@@ -105,51 +105,51 @@ export class Prober {
     const { nodes, options } = this.#list
     const node = nodes.nextProbe(
       ({ name, state }) => name !== options.name && (state === 'alive' || state === 'suspect'),
-      () => this.#list.forgetOld(),
+      () => this.#list.reapOld(),
     )
     if (node !== undefined) this.#probe(node)
   }
 
   #probe(node: Node): void {
-    const { agenda, awareness, options } = this.#list
+    const { timers, awareness, options } = this.#list
     const { config } = options
     const seqNo = this.#nextSeqNo()
     const intervalMs = awareness.scale(config.probeIntervalMs)
-    const sent = agenda.now
+    const sent = timers.now
     let direct = true
     let nacks = 0
     let nacksExpected = 0
     let tcpAcked = false
     this.#probing = true
-    if (intervalMs > config.probeIntervalMs) this.#list.meters.patientProbes.add(1)
+    if (intervalMs > config.probeIntervalMs) this.#list.meters.degradedProbes.add(1)
 
     const finish = () => {
-      this.#list.meters.probe.add(agenda.now - sent)
+      this.#list.meters.probe.add(timers.now - sent)
       this.#probing = false
       this.#ackHandlers.delete(seqNo)
-      agenda.cancel(timeout)
-      agenda.cancel(end)
+      timers.cancel(timeout)
+      timers.cancel(end)
     }
     this.#ackHandlers.set(seqNo, {
       ack: (payload) => {
         finish()
         awareness.add(-1)
-        if (direct) this.#delegate.acked(node, agenda.now - sent, payload)
+        if (direct) this.#delegate.acked(node, timers.now - sent, payload)
       },
       nack: () => {
         nacks += 1
       },
     })
-    const timeout: Plan = agenda.after(config.probeTimeoutMs, () => {
+    const timeout: TimerCallback = timers.after(config.probeTimeoutMs, () => {
       direct = false
       nacksExpected = this.#sendIndirectPings(node, seqNo)
       if (!config.tcpPings || protocolMax(node) < 3) return
-      const tcpMs = Math.max(1, sent + intervalMs - agenda.now)
+      const tcpMs = Math.max(1, sent + intervalMs - timers.now)
       this.#list.openStream(node.address, this.#ping(node.name, seqNo), tcpMs, (reply) => {
         if (reply?.type === 'ackResp' && reply.SeqNo === seqNo) tcpAcked = true
       })
     })
-    const end: Plan = agenda.after(intervalMs, () => {
+    const end: TimerCallback = timers.after(intervalMs, () => {
       finish()
       if (tcpAcked) {
         this.#list.log(

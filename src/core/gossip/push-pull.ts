@@ -10,7 +10,7 @@ import { type GossipAddress, OUR_VSN, wireState } from './nodes.ts'
 /** Pool size above which the interval grows with the logarithm of the size. */
 const SCALE_FROM = 32
 
-export class Exchanges {
+export class PushPullExchanger {
   readonly #list: MemberlistContext
   readonly #claims: Claims
   readonly #delegate: Delegate
@@ -29,10 +29,10 @@ export class Exchanges {
   /** @param done receives an error message, or "" on success */
   exchange(to: GossipAddress, join: boolean, done: (error: string) => void): void {
     const { incarnation } = this.#claims
-    const { agenda, meters } = this.#list
-    const startedAt = agenda.now
+    const { timers, meters } = this.#list
+    const startedAt = timers.now
     this.#list.openStream(to, this.localState(join), this.#list.options.config.tcpTimeoutMs, (reply, error) => {
-      meters.pushPull.add(agenda.now - startedAt)
+      meters.pushPull.add(timers.now - startedAt)
       if (reply === null) done(error)
       else if (reply.type === 'err') done(`remote error: ${reply.Error}`)
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
@@ -59,7 +59,7 @@ export class Exchanges {
     const versionError = this.#verifyVersions(remote.nodes)
     if (versionError !== '') return versionError
     if (remote.Join) {
-      const rejection = this.#delegate.refusal(remote.nodes)
+      const rejection = this.#delegate.rejectionReason(remote.nodes)
       if (rejection !== undefined) return rejection
     }
     for (const node of remote.nodes) {
@@ -78,7 +78,7 @@ export class Exchanges {
     if (pushPullIntervalMs <= 0) return
     const nodes = this.#list.nodes.size
     const scale = nodes <= SCALE_FROM ? 1 : Math.ceil(Math.log2(nodes) - Math.log2(SCALE_FROM)) + 1
-    this.#list.agenda.after(firstMs ?? pushPullIntervalMs * scale, () => {
+    this.#list.timers.after(firstMs ?? pushPullIntervalMs * scale, () => {
       const [node] = this.#list.nodes.pick(
         1,
         ({ name, state }) => name !== this.#list.options.name && state === 'alive',

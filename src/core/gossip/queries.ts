@@ -6,7 +6,7 @@
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { Agenda } from './agenda.ts'
+import type { GossipTimers } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import { QueryRing } from './events.ts'
 import { base64, type GossipKeyring } from './keyring.ts'
@@ -51,7 +51,7 @@ export interface QueryHandlers {
 export interface QueriesOptions {
   list: Memberlist
   roster: Roster
-  agenda: Agenda
+  timers: GossipTimers
   codec: GossipCodec
   random: Random
   config: SerfConfig
@@ -60,7 +60,7 @@ export interface QueriesOptions {
   tags(): Readonly<Record<string, string>>
   broadcast(bytes: Uint8Array): void
   /** Called for a query that is not internal to Serf. */
-  asked(query: Query): void
+  onQuery(query: Query): void
   keysChanged(): void
   /** Lamport time of the last query before a restart, or 0. */
   latest: number
@@ -91,8 +91,8 @@ export class Queries {
   }
 
   /** Sends a query. @returns an error message, or "" */
-  ask(params: QueryParams, handlers: QueryHandlers): string {
-    const { codec, config, list, random, agenda } = this.#options
+  send(params: QueryParams, handlers: QueryHandlers): string {
+    const { codec, config, list, random, timers } = this.#options
     const { address, name } = list.options
     const timeoutMs = params.timeoutMs ?? this.defaultTimeoutMs()
     const query: Query = {
@@ -114,7 +114,7 @@ export class Queries {
     const { LTime } = query
     this.ring.clock.increment()
     this.#pending.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses: new Set() })
-    agenda.after(timeoutMs, () => {
+    timers.after(timeoutMs, () => {
       this.#pending.delete(LTime)
       handlers.done()
     })
@@ -146,14 +146,14 @@ export class Queries {
     return this.#sendResponse(query, 0, payload)
   }
 
-  responded({ LTime, ID, From, Flags, Payload }: QueryResponse): void {
+  handleResponse({ LTime, ID, From, Flags, Payload }: QueryResponse): void {
     const pending = this.#pending.get(LTime)
     if (pending === undefined || pending.id !== ID) return
     const isAck = (Flags & FLAG_ACK) !== 0
     const seen = isAck ? pending.acks : pending.responses
-    const { acks, acksAgain, responses, responsesAgain } = this.#options.meters
+    const { acks, duplicateAcks, responses, duplicateResponses } = this.#options.meters
     if (seen.has(From)) {
-      ;(isAck ? acksAgain : responsesAgain).add(1)
+      ;(isAck ? duplicateAcks : duplicateResponses).add(1)
       return
     }
     seen.add(From)
@@ -181,7 +181,7 @@ export class Queries {
 
   #handle(query: Query): void {
     if (!query.Name.startsWith(INTERNAL)) {
-      this.#options.asked(query)
+      this.#options.onQuery(query)
       return
     }
     const response = this.#handleInternal(query)
@@ -284,7 +284,7 @@ export class Queries {
     if (SourceNode === list.options.name) {
       // Deliver the response to this node's own query locally.
       const response = codec.decodeSerf(bytes)
-      if (response.type === 'queryResponse') this.responded(response)
+      if (response.type === 'queryResponse') this.handleResponse(response)
       return ''
     }
     if (host === '' || port === 0) return 'query has no return address'

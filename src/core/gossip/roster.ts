@@ -5,7 +5,7 @@
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
-import type { Agenda, Plan } from './agenda.ts'
+import type { GossipTimers, TimerCallback } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { JoinIntent, LeaveIntent } from './messages.ts'
@@ -34,17 +34,17 @@ export type MemberEventKind = 'join' | 'leave' | 'failed' | 'update' | 'reap'
 
 export interface RosterOptions {
   self: string
-  agenda: Agenda
+  timers: GossipTimers
   clock: LamportClock
   config: SerfConfig
   /** Counts members that come back soon after failing. */
   flaps: Instrument
   decodeTags(meta: Uint8Array | null): Record<string, string>
   /** Whether this node has not started to leave. */
-  staying(): boolean
+  isAlive(): boolean
   /** Refutes a leave intent about this node. */
   refute(): void
-  tell(kind: MemberEventKind, member: SerfMember, note: string): void
+  notify(kind: MemberEventKind, member: SerfMember, note: string): void
   warn(message: string): void
 }
 
@@ -64,7 +64,7 @@ export class Roster {
   readonly #members = new Map<string, Entry>()
   readonly #intents = new Map<string, Intent>()
   #gone = 0
-  #reapTimer: Plan | undefined
+  #reapTimer: TimerCallback | undefined
 
   constructor(options: RosterOptions) {
     this.#options = options
@@ -103,8 +103,8 @@ export class Roster {
 
   nodeJoined(node: Node): void {
     const known = this.#members.get(node.name)
-    const { agenda, flaps } = this.#options
-    if (known?.status === 'failed' && agenda.now - known.goneSince < FLAP_MS) flaps.add(1)
+    const { timers, flaps } = this.#options
+    if (known?.status === 'failed' && timers.now - known.goneSince < FLAP_MS) flaps.add(1)
     const entry: Entry = {
       name: node.name,
       addr: node.address.host,
@@ -125,7 +125,7 @@ export class Roster {
       }
     } else if (isGone(known)) this.#gone -= 1
     this.#members.set(node.name, entry)
-    this.#options.tell('join', entry, '')
+    this.#options.notify('join', entry, '')
   }
 
   nodeLeft(node: Node): void {
@@ -137,7 +137,7 @@ export class Roster {
       return
     }
     this.#depart(entry, status === 'leaving' ? 'left' : 'failed')
-    this.#options.tell(status === 'leaving' ? 'leave' : 'failed', entry, '')
+    this.#options.notify(status === 'leaving' ? 'leave' : 'failed', entry, '')
   }
 
   nodeUpdated(node: Node): void {
@@ -147,12 +147,12 @@ export class Roster {
     entry.port = node.address.port
     entry.tags = this.#options.decodeTags(node.meta)
     entry.vsn = node.vsn
-    this.#options.tell('update', entry, '')
+    this.#options.notify('update', entry, '')
   }
 
   /** @returns whether the intent is new and must be rebroadcast */
   joinIntent({ LTime, Node }: Pick<JoinIntent, 'LTime' | 'Node'>): boolean {
-    if (!this.#options.clock.believes(LTime)) return false
+    if (!this.#options.clock.isPlausible(LTime)) return false
     this.#options.clock.witness(LTime)
     const entry = this.#members.get(Node)
     if (entry === undefined) return this.#bufferIntent(Node, 'join', LTime)
@@ -165,11 +165,11 @@ export class Roster {
 
   /** @returns whether the intent is new and must be rebroadcast */
   leaveIntent({ LTime, Node, Prune }: Pick<LeaveIntent, 'LTime' | 'Node' | 'Prune'>): boolean {
-    if (!this.#options.clock.believes(LTime)) return false
+    if (!this.#options.clock.isPlausible(LTime)) return false
     this.#options.clock.witness(LTime)
     const entry = this.#members.get(Node)
     if (entry === undefined) return this.#bufferIntent(Node, 'leave', LTime)
-    if (Node === this.#options.self && this.#options.staying()) {
+    if (Node === this.#options.self && this.#options.isAlive()) {
       // Also refute at equal times: each member keeps whichever intent it received first, so some may have this one.
       if (LTime >= entry.statusTime) this.#options.refute()
       return false
@@ -183,7 +183,7 @@ export class Roster {
         break
       case 'failed':
         entry.status = 'left'
-        this.#options.tell('leave', entry, ' (forced)')
+        this.#options.notify('leave', entry, ' (forced)')
         break
       case 'leaving':
       case 'left':
@@ -207,19 +207,19 @@ export class Roster {
 
   #depart(entry: Entry, status: 'left' | 'failed'): void {
     entry.status = status
-    entry.goneSince = this.#options.agenda.now
+    entry.goneSince = this.#options.timers.now
     this.#gone += 1
     this.#scheduleReap()
   }
 
   /** A leaving member is removed only after its leave has had time to propagate. */
   #prune(entry: Entry): void {
-    const { agenda, config } = this.#options
+    const { timers, config } = this.#options
     if (entry.status !== 'leaving') {
       this.#erase(entry)
       return
     }
-    agenda.after(config.broadcastTimeoutMs + config.leavePropagateMs, () => {
+    timers.after(config.broadcastTimeoutMs + config.leavePropagateMs, () => {
       if (this.#members.get(entry.name) === entry) this.#erase(entry)
     })
   }
@@ -227,22 +227,22 @@ export class Roster {
   #erase(entry: Entry): void {
     if (isGone(entry)) this.#gone -= 1
     this.#members.delete(entry.name)
-    this.#options.tell('reap', entry, '')
+    this.#options.notify('reap', entry, '')
   }
 
   #bufferIntent(name: string, type: 'join' | 'leave', time: number): boolean {
     const known = this.#intents.get(name)
     if (known !== undefined && known.time >= time) return false
     if (known === undefined && this.#intents.size >= INTENTS_MAX) return false
-    this.#intents.set(name, { type, time, at: this.#options.agenda.now })
+    this.#intents.set(name, { type, time, at: this.#options.timers.now })
     this.#scheduleReap()
     return true
   }
 
   #scheduleReap(): void {
     if (this.#reapTimer !== undefined) return
-    const { agenda, config } = this.#options
-    this.#reapTimer = agenda.after(config.reapIntervalMs, () => {
+    const { timers, config } = this.#options
+    this.#reapTimer = timers.after(config.reapIntervalMs, () => {
       this.#reapTimer = undefined
       this.#reap()
       if (this.#gone > 0 || this.#intents.size > 0) this.#scheduleReap()
@@ -250,15 +250,15 @@ export class Roster {
   }
 
   #reap(): void {
-    const { agenda, config } = this.#options
+    const { timers, config } = this.#options
     for (const [name, { at }] of this.#intents) {
-      if (agenda.now - at > config.intentTimeoutMs) this.#intents.delete(name)
+      if (timers.now - at > config.intentTimeoutMs) this.#intents.delete(name)
     }
     for (const entry of this.#members.values()) {
       if (!isGone(entry)) continue
       const limit =
         entry.status === 'failed' ? reconnectMs(entry.tags, config.reconnectTimeoutMs) : config.tombstoneTimeoutMs
-      if (agenda.now - entry.goneSince > limit) this.#erase(entry)
+      if (timers.now - entry.goneSince > limit) this.#erase(entry)
     }
   }
 }

@@ -10,7 +10,7 @@ const NEW = new Uint8Array(32).fill(2)
 
 function change(sim: Simulation, member: SimMember, operation: 'install' | 'use' | 'remove', key: Uint8Array): string {
   const ticket = sim.ticket()
-  sim.tell(member, { kind: 'keys', ticket, operation, key: base64(key), relayFactor: 5 })
+  sim.inject(member, { kind: 'keys', ticket, operation, key: base64(key), relayFactor: 5 })
   let error = 'no answer'
   sim.run(60_000, () => {
     const found = member.effects.find((effect) => effect.kind === 'keys' && effect.ticket === ticket)
@@ -27,7 +27,7 @@ for (const [size, loss] of [
   test(`key rotation among ${size} members with ${loss * 100}% packet loss loses no member`, (context) => {
     const sim = new Simulation({ seed: SEED, latencyMs: [0.2, 5], loss, keys: [OLD] })
     const all = Array.from({ length: size }, (_, i) => sim.add(`n${i}`))
-    sim.acquaint()
+    sim.connectAll()
     const startedAt = sim.now
     let tries = 0
     // Like an operator, retry each step until all members have responded.

@@ -5,42 +5,42 @@
 import type { Instrument } from '../../base/metrics.ts'
 import { Broadcasts } from './broadcasts.ts'
 
-export type RumourKind = 'intent' | 'query' | 'event'
+export type BroadcastKind = 'intent' | 'query' | 'event'
 
 /** In order of priority. */
-const KINDS: readonly RumourKind[] = ['intent', 'query', 'event']
+const KINDS: readonly BroadcastKind[] = ['intent', 'query', 'event']
 
-export interface RumoursOptions {
+export interface SerfBroadcastsOptions {
   /** The retransmit limit for the current pool size. */
   transmits(): number
   /** Maximum length of each queue. */
   sizeMax(): number
   /** Called when a message is queued. */
-  stir(): void
+  onQueued(): void
   /** Records the size of each message sent. */
   sent: Instrument
 }
 
-export class Rumours {
-  readonly #options: RumoursOptions
-  readonly #queues: Record<RumourKind, Broadcasts>
+export class SerfBroadcasts {
+  readonly #options: SerfBroadcastsOptions
+  readonly #queues: Record<BroadcastKind, Broadcasts>
 
-  constructor(options: RumoursOptions) {
+  constructor(options: SerfBroadcastsOptions) {
     this.#options = options
     const queue = () => new Broadcasts(() => options.transmits())
     this.#queues = { intent: queue(), query: queue(), event: queue() }
   }
 
-  size(kind: RumourKind): number {
+  size(kind: BroadcastKind): number {
     return this.#queues[kind].size
   }
 
   /** @param onSent called when the retransmit limit is reached or the message is pruned */
-  tell(kind: RumourKind, bytes: Uint8Array, onSent?: () => void): void {
+  enqueue(kind: BroadcastKind, bytes: Uint8Array, onSent?: () => void): void {
     const queue = this.#queues[kind]
     queue.queue({ subject: '', bytes, done: onSent })
     queue.prune(this.#options.sizeMax())
-    this.#options.stir()
+    this.#options.onQueued()
   }
 
   /**

@@ -12,7 +12,7 @@ import type { GossipCodec, PacketMessage, Query, StreamMessage } from './message
 import type { GossipAddress } from './nodes.ts'
 import type { QueryParams } from './queries.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
-import type { RumourKind } from './rumours.ts'
+import type { BroadcastKind } from './rumours.ts'
 import type { Clocks } from './snapshot.ts'
 
 /** A node that wants to join, as described by its alive message. */
@@ -42,13 +42,13 @@ export interface SerfOptions {
   random: Random
   now: Instant
   /** Returns a reason to reject these candidates, or undefined to admit them. */
-  refusal?(candidates: readonly Candidate[]): string | undefined
+  rejectionReason?(candidates: readonly Candidate[]): string | undefined
   /** The encryption keys, which key queries modify. */
   keyring?: GossipKeyring
   /** Whether a member may have this address. By default all are allowed. */
   allowed?(address: string): boolean
   /** Encryption overhead per packet in bytes. */
-  sealBytes?(): number
+  encryptionOverhead?(): number
   /** The Lamport clocks saved before a restart, which prevent duplicate delivery. */
   clocks?: Clocks
   metrics?: Metrics
@@ -108,7 +108,7 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   /** The last Lamport times handled, to be saved across a restart. */
   clocks(): Clocks
   /** Length of a broadcast queue. */
-  queued(kind: RumourKind | 'broadcast'): number
+  queued(kind: BroadcastKind | 'broadcast'): number
   /** 0 is healthy; see awareness.ts. */
   healthScore(): number
 }

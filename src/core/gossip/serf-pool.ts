@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Coordinate } from '../../model/coordinate.ts'
-import { Agenda } from './agenda.ts'
+import { GossipTimers } from './agenda.ts'
 import { retransmitLimit } from './broadcasts.ts'
 import { Conflicts } from './conflict.ts'
 import { Departures } from './departure.ts'
@@ -16,16 +16,16 @@ import type { TransportEffect } from './effects.ts'
 import { EventRing } from './events.ts'
 import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
-import { Meetings } from './meetings.ts'
+import { Joiner } from './meetings.ts'
 import { Memberlist } from './memberlist.ts'
 import type { Delegate } from './memberlist-context.ts'
 import { NODE_LEFT, type NodeState, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, Node } from './nodes.ts'
-import { Places } from './places.ts'
+import { CoordinateTracker } from './places.ts'
 import { Queries, type QueryParams } from './queries.ts'
 import { type MemberEventKind, Roster, type SerfMember } from './roster.ts'
-import { type RumourKind, Rumours } from './rumours.ts'
+import { type BroadcastKind, SerfBroadcasts } from './rumours.ts'
 import type { Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
 import type { Clocks } from './snapshot.ts'
 
@@ -36,7 +36,7 @@ const HARD_EVENT_BYTES_MAX = 9 * 1024
 export class Pool implements Serf, Delegate {
   readonly #options: SerfOptions
   readonly #out: SerfEffect[] = []
-  readonly #timers: Agenda
+  readonly #timers: GossipTimers
   readonly #clock = new LamportClock()
   readonly #events: EventRing
   readonly #list: Memberlist
@@ -45,9 +45,9 @@ export class Pool implements Serf, Delegate {
   readonly #keys: KeyManager
   readonly #conflicts: Conflicts
   readonly #departures: Departures
-  readonly #joiner: Meetings
-  readonly #broadcasts: Rumours
-  readonly #coordinates: Places
+  readonly #joiner: Joiner
+  readonly #broadcasts: SerfBroadcasts
+  readonly #coordinates: CoordinateTracker
   readonly #meters: SerfMeters
   #tags: Record<string, string>
 
@@ -57,10 +57,10 @@ export class Pool implements Serf, Delegate {
     const { codec, random, serf, metrics = NO_METRICS } = options
     const meters = serfMeters(metrics)
     this.#meters = meters
-    this.#timers = new Agenda(options.now)
+    this.#timers = new GossipTimers(options.now)
     const { clocks = { member: 0, event: 0, query: 0 } } = options
     this.#events = new EventRing(serf.eventRing, clocks.event)
-    this.#coordinates = new Places(codec, random, meters, (level, message) => this.#log(level, message))
+    this.#coordinates = new CoordinateTracker(codec, random, meters, (level, message) => this.#log(level, message))
     this.#clock.increment()
     this.#clock.witness(clocks.member)
     this.#list = new Memberlist(
@@ -70,7 +70,7 @@ export class Pool implements Serf, Delegate {
         config: options.memberlist,
         codec,
         random,
-        sealBytes: options.sealBytes ?? (() => 0),
+        encryptionOverhead: options.encryptionOverhead ?? (() => 0),
         allowed: options.allowed,
         metrics,
         gossiped: options.gossiped,
@@ -81,20 +81,20 @@ export class Pool implements Serf, Delegate {
     )
     this.#roster = new Roster({
       self: options.name,
-      agenda: this.#timers,
+      timers: this.#timers,
       clock: this.#clock,
       config: serf,
       flaps: meters.flaps,
       decodeTags: (meta) => codec.decodeTags(meta),
-      staying: () => this.#departures.staying,
+      isAlive: () => this.#departures.isAlive,
       refute: () => this.#broadcastJoin(),
-      tell: (kind, member, note) => this.#emitMemberEvent(kind, member, note),
+      notify: (kind, member, note) => this.#emitMemberEvent(kind, member, note),
       warn: (message) => this.#log('warn', message),
     })
     this.#queries = new Queries({
       list: this.#list,
       roster: this.#roster,
-      agenda: this.#timers,
+      timers: this.#timers,
       codec,
       random,
       config: serf,
@@ -102,15 +102,15 @@ export class Pool implements Serf, Delegate {
       meters,
       latest: clocks.query,
       tags: () => this.#tags,
-      broadcast: (bytes) => this.#broadcasts.tell('query', bytes),
-      asked: (query) => this.#out.push({ kind: 'query', query }),
+      broadcast: (bytes) => this.#broadcasts.enqueue('query', bytes),
+      onQuery: (query) => this.#out.push({ kind: 'query', query }),
       keysChanged: () => this.#out.push({ kind: 'keys-changed' }),
       log: (level, message) => this.#log(level, message),
     })
-    this.#broadcasts = new Rumours({
+    this.#broadcasts = new SerfBroadcasts({
       transmits: () => retransmitLimit(options.memberlist.retransmitMult, this.#list.nodes.size),
       sizeMax: () => Math.max(serf.queueMin, 2 * this.#roster.size),
-      stir: () => this.#list.stirGossip(),
+      onQueued: () => this.#list.scheduleGossip(),
       sent: meters.sent,
     })
     this.#keys = new KeyManager({
@@ -126,26 +126,26 @@ export class Pool implements Serf, Delegate {
       queries: this.#queries,
       resolve: serf.resolveConflicts,
       log: (level, message) => this.#log(level, message),
-      giveWay: () => this.#out.push({ kind: 'give-way' }),
+      onLost: () => this.#out.push({ kind: 'give-way' }),
     })
     this.#departures = new Departures({
       name: options.name,
-      agenda: this.#timers,
+      timers: this.#timers,
       clock: this.#clock,
       config: serf,
       list: this.#list,
       roster: this.#roster,
-      tell: (intent, onSent) => this.#broadcasts.tell('intent', codec.encodeSerf(intent), onSent),
+      broadcast: (intent, onSent) => this.#broadcasts.enqueue('intent', codec.encodeSerf(intent), onSent),
       warn: (message) => this.#log('warn', message),
     })
-    this.#joiner = new Meetings({
+    this.#joiner = new Joiner({
       name: options.name,
-      agenda: this.#timers,
+      timers: this.#timers,
       random,
       config: serf,
       list: this.#list,
       roster: this.#roster,
-      staying: () => this.#departures.staying,
+      isAlive: () => this.#departures.isAlive,
       announce: () => this.#broadcastJoin(),
       log: (level, message) => this.#log(level, message),
     })
@@ -163,7 +163,7 @@ export class Pool implements Serf, Delegate {
         this.#list.receive(input.messages, input.from)
         return
       case 'stream-request':
-        this.#list.answer(input.id, input.from, input.message)
+        this.#list.handleStream(input.id, input.from, input.message)
         return
       case 'stream-reply':
         this.#list.reply(input.id, input.message, '')
@@ -193,7 +193,7 @@ export class Pool implements Serf, Delegate {
         this.#queries.respond(input.query, input.payload)
         return
       case 'keys':
-        this.#keys.ask(input, (outcome) => this.#out.push({ kind: 'keys', ticket: input.ticket, outcome }))
+        this.#keys.request(input, (outcome) => this.#out.push({ kind: 'keys', ticket: input.ticket, outcome }))
         return
       case 'set-tags':
         this.#setTags(input.ticket, input.tags)
@@ -229,7 +229,7 @@ export class Pool implements Serf, Delegate {
     return { member: this.#clock.time - 1, event: this.#events.latest, query: this.#queries.latest }
   }
 
-  queued(kind: RumourKind | 'broadcast'): number {
+  queued(kind: BroadcastKind | 'broadcast'): number {
     return kind === 'broadcast' ? this.#list.queued : this.#broadcasts.size(kind)
   }
 
@@ -281,12 +281,12 @@ export class Pool implements Serf, Delegate {
     }
     this.#events.clock.increment()
     this.#handleEvent(message)
-    this.#broadcasts.tell('event', bytes)
+    this.#broadcasts.enqueue('event', bytes)
     this.#done(ticket)
   }
 
   #sendQuery(ticket: number, params: QueryParams): void {
-    const error = this.#queries.ask(params, {
+    const error = this.#queries.send(params, {
       ack: (from) => this.#out.push({ kind: 'query-ack', ticket, from }),
       response: (from, payload) => this.#out.push({ kind: 'query-response', ticket, from, payload }),
       done: () => this.#done(ticket),
@@ -324,19 +324,19 @@ export class Pool implements Serf, Delegate {
     }
     switch (message.type) {
       case 'leave':
-        if (this.#roster.leaveIntent(message)) this.#broadcasts.tell('intent', body)
+        if (this.#roster.leaveIntent(message)) this.#broadcasts.enqueue('intent', body)
         return
       case 'join':
-        if (this.#roster.joinIntent(message)) this.#broadcasts.tell('intent', body)
+        if (this.#roster.joinIntent(message)) this.#broadcasts.enqueue('intent', body)
         return
       case 'userEvent':
-        if (this.#handleEvent(message)) this.#broadcasts.tell('event', body)
+        if (this.#handleEvent(message)) this.#broadcasts.enqueue('event', body)
         return
       case 'query':
-        if (this.#queries.receive(message)) this.#broadcasts.tell('query', body)
+        if (this.#queries.receive(message)) this.#broadcasts.enqueue('query', body)
         return
       case 'queryResponse':
-        this.#queries.responded(message)
+        this.#queries.handleResponse(message)
         return
       case 'relay': {
         const { IP: host, Port: port } = message.DestAddr
@@ -392,7 +392,7 @@ export class Pool implements Serf, Delegate {
     for (const [Node, LTime] of Object.entries(remote.StatusLTimes)) {
       if (left.has(Node) || !this.#roster.joinIntent({ LTime, Node })) continue
       // The pool has a newer intent about this node, possibly a leave, which only a new join intent can override.
-      if (Node === this.#options.name && this.#departures.staying) this.#broadcastJoin()
+      if (Node === this.#options.name && this.#departures.isAlive) this.#broadcastJoin()
     }
     if (join && this.#joiner.ignoresOldEvents) this.#events.ignoreBefore(remote.EventLTime)
     for (const slot of remote.Events) {
@@ -406,7 +406,7 @@ export class Pool implements Serf, Delegate {
 
   left(node: Node): void {
     this.#roster.nodeLeft(node)
-    this.#joiner.seekFailed()
+    this.#joiner.scheduleReconnect()
   }
 
   updated(node: Node): void {
@@ -414,7 +414,7 @@ export class Pool implements Serf, Delegate {
   }
 
   conflict(known: Node, other: GossipAddress): void {
-    this.#conflicts.seen(known, other)
+    this.#conflicts.handle(known, other)
   }
 
   ackPayload(): Uint8Array {
@@ -422,7 +422,7 @@ export class Pool implements Serf, Delegate {
   }
 
   acked(node: Node, rttMs: number, payload: Uint8Array | null): void {
-    this.#coordinates.answered(node.name, rttMs, payload)
+    this.#coordinates.onAck(node.name, rttMs, payload)
   }
 
   sameAgent(a: Uint8Array | null, b: Uint8Array | null): boolean {
@@ -431,10 +431,10 @@ export class Pool implements Serf, Delegate {
     return id !== '' && id === codec.decodeTags(b).id
   }
 
-  refusal(nodes: readonly NodeState[]): string | undefined {
-    const { refusal, codec } = this.#options
-    if (refusal === undefined) return undefined
-    return refusal(
+  rejectionReason(nodes: readonly NodeState[]): string | undefined {
+    const { rejectionReason, codec } = this.#options
+    if (rejectionReason === undefined) return undefined
+    return rejectionReason(
       nodes.map(({ Name, Addr, Port, Meta, State }) => ({
         name: Name,
         addr: Addr,
@@ -464,7 +464,7 @@ export class Pool implements Serf, Delegate {
   #broadcastJoin(): void {
     const intent = { type: 'join', LTime: this.#clock.time, Node: this.#options.name } as const
     this.#roster.joinIntent(intent)
-    this.#broadcasts.tell('intent', this.#options.codec.encodeSerf(intent))
+    this.#broadcasts.enqueue('intent', this.#options.codec.encodeSerf(intent))
   }
 
   #done(ticket: number): void {

@@ -57,7 +57,7 @@ suite('serf', () => {
     const { sim, all } = pool(4)
     const [first, second, third, restarted] = all as [SimMember, SimMember, SimMember, SimMember]
     const ticket = sim.ticket()
-    sim.tell(restarted, { kind: 'leave', ticket })
+    sim.inject(restarted, { kind: 'leave', ticket })
     sim.run(20_000, () => restarted.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
     sim.kill(restarted)
     assert.deepEqual(
@@ -67,7 +67,7 @@ suite('serf', () => {
     sim.loss = 1
     sim.restart(restarted)
     const addresses = [first.address, second.address]
-    sim.tell(restarted, { kind: 'join', ticket: sim.ticket(), addresses, ignoreOldEvents: true })
+    sim.inject(restarted, { kind: 'join', ticket: sim.ticket(), addresses, ignoreOldEvents: true })
     // Only streams work, and it is long before the first periodic push/pull.
     sim.run(100)
     assert.deepEqual(
@@ -80,7 +80,7 @@ suite('serf', () => {
     const { sim, all } = pool(3)
     const [knowing, late, restarted] = all as [SimMember, SimMember, SimMember]
     const ticket = sim.ticket()
-    sim.tell(restarted, { kind: 'leave', ticket })
+    sim.inject(restarted, { kind: 'leave', ticket })
     sim.run(20_000, () => restarted.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket))
     sim.kill(restarted)
     sim.loss = 1
@@ -93,7 +93,7 @@ suite('serf', () => {
     )
     const LTime = restarted.serf.clocks().member
     const body = gossipCodec.encodeSerf({ type: 'join', LTime, Node: 'n2' })
-    sim.tell(late, { kind: 'packet', from: restarted.address, messages: [{ type: 'user', body }] })
+    sim.inject(late, { kind: 'packet', from: restarted.address, messages: [{ type: 'user', body }] })
     assert.equal(sees(late, 'n2'), 'left')
     sim.join(late, knowing)
     sim.run(100)
@@ -106,7 +106,7 @@ suite('serf', () => {
   test('a graceful leave is never seen as a failure', () => {
     const { sim, all } = pool(5)
     const ticket = sim.ticket()
-    sim.tell(all[2]!, { kind: 'leave', ticket })
+    sim.inject(all[2]!, { kind: 'leave', ticket })
     const done = sim.run(20_000, () =>
       all[2]!.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket),
     )
@@ -123,7 +123,7 @@ suite('serf', () => {
   test('a single member leaves immediately', () => {
     const sim = new Simulation({ seed: 1 })
     const lone = sim.add('a')
-    sim.tell(lone, { kind: 'leave', ticket: 7 })
+    sim.inject(lone, { kind: 'leave', ticket: 7 })
     assert.deepEqual(lone.effects, [{ kind: 'done', ticket: 7, joined: 0 }])
     assert.deepEqual(view(lone), { left: ['a'] })
   })
@@ -136,7 +136,7 @@ suite('serf', () => {
     ] as const) {
       sim.kill(sim.get(name))
       sim.run(60_000, () => all.every((member) => !member.up || sees(member, name) === 'failed'))
-      sim.tell(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name, prune })
+      sim.inject(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name, prune })
       sim.run(5000)
       for (const member of all) if (member.up) assert.equal(sees(member, name), prune ? undefined : 'left')
     }
@@ -145,18 +145,18 @@ suite('serf', () => {
 
   test('a live member refutes a leave intent about itself', () => {
     const { sim, all } = pool(3)
-    sim.tell(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name: 'n1', prune: false })
+    sim.inject(all[0]!, { kind: 'force-leave', ticket: sim.ticket(), name: 'n1', prune: false })
     sim.run(10_000)
     for (const member of all) assert.equal(sees(member, 'n1'), 'alive')
   })
 
   test('tag changes reach all members', () => {
     const { sim, all } = pool(3)
-    sim.tell(all[0]!, { kind: 'set-tags', ticket: sim.ticket(), tags: { role: 'db' } })
+    sim.inject(all[0]!, { kind: 'set-tags', ticket: sim.ticket(), tags: { role: 'db' } })
     sim.run(5000)
     for (const member of all) assert.deepEqual(member.serf.member('n0')!.tags, { role: 'db' })
     const tooMany = { kind: 'set-tags', ticket: 99, tags: { x: 'y'.repeat(600) } } as const
-    sim.tell(all[0]!, tooMany)
+    sim.inject(all[0]!, tooMany)
     assert.ok(all[0]!.effects.some((effect) => effect.kind === 'refused' && effect.ticket === 99))
   })
 
@@ -164,7 +164,7 @@ suite('serf', () => {
     const { sim, all } = pool(10)
     for (const name of ['one', 'two']) {
       const event = { kind: 'user-event', ticket: sim.ticket(), name, payload: text('x'), coalesce: false } as const
-      sim.tell(all[3]!, event)
+      sim.inject(all[3]!, event)
     }
     sim.run(5000)
     const late = sim.add('late')
@@ -175,7 +175,7 @@ suite('serf', () => {
     for (const member of all) assert.deepEqual(delivered(member), ['one', 'two'])
     assert.deepEqual(delivered(late), [])
     const big = { kind: 'user-event', ticket: 77, name: 'big', payload: new Uint8Array(510), coalesce: false } as const
-    sim.tell(all[0]!, big)
+    sim.inject(all[0]!, big)
     const refused = all[0]!.effects.find((effect) => effect.kind === 'refused')
     assert.match(refused?.kind === 'refused' ? refused.message : '', /exceeds configured limit of 512 bytes/)
   })
@@ -183,7 +183,7 @@ suite('serf', () => {
   test("the members that match a query's filter ack and respond once, even with relays", () => {
     const { sim, all } = pool(8)
     const ticket = sim.ticket()
-    sim.tell(all[0]!, {
+    sim.inject(all[0]!, {
       kind: 'query',
       ticket,
       name: 'deploy',
@@ -198,7 +198,7 @@ suite('serf', () => {
         const request = member.effects.find((effect) => effect.kind === 'query')
         if (request?.kind !== 'query' || responded.has(member)) continue
         responded.add(member)
-        sim.tell(member, { kind: 'respond', query: request.query, payload: text(member.name) })
+        sim.inject(member, { kind: 'respond', query: request.query, payload: text(member.name) })
       }
       return all[0]!.effects.some((effect) => effect.kind === 'done' && effect.ticket === ticket)
     })
@@ -241,7 +241,7 @@ suite('serf', () => {
       codec: gossipCodec,
       random: sim.random,
       now: 0,
-      refusal: (candidates) => candidates.find(({ tags }) => tags.dc !== 'one') && 'wrong datacenter',
+      rejectionReason: (candidates) => candidates.find(({ tags }) => tags.dc !== 'one') && 'wrong datacenter',
     })
     strict.take()
     strict.step(1, { kind: 'join', ticket: 1, addresses: [other.address], ignoreOldEvents: false })

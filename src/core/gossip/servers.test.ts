@@ -5,7 +5,7 @@ import { seededRandom } from '../../base/random.ts'
 import type { Coordinate } from '../../model/coordinate.ts'
 import { originCoordinate } from './coordinate.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
-import { datacenterMaps, datacentersByDistance, makeServers, type Places, serverInfo } from './servers.ts'
+import { type CoordinatePool, datacenterMaps, datacentersByDistance, makeServers, serverInfo } from './servers.ts'
 
 const MINUTE = 60_000
 
@@ -128,7 +128,7 @@ function at(seconds: number): Coordinate {
 
 function poolOf(
   found: Record<string, [dc: string, seconds: number | undefined, status?: SerfMember['status']]>,
-): Places {
+): CoordinatePool {
   return {
     members: () => Object.entries(found).map(([name, [dc, , status]]) => member(name, dc, status)),
     coordinate: () => at(0),

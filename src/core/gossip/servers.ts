@@ -180,7 +180,7 @@ function failedLast(servers: ServerInfo[]): ServerInfo[] {
 }
 
 /** A pool's members and network coordinates. */
-export interface Places {
+export interface CoordinatePool {
   members(): SerfMember[]
   /** This node's coordinate. */
   coordinate(): Coordinate
@@ -191,7 +191,7 @@ export interface Places {
  * Lists the known datacenters by the median round-trip time to their servers, and by name where that is equal or
  * unknown. The local datacenter has distance 0.
  */
-export function datacentersByDistance(own: string, pools: readonly Places[]): string[] {
+export function datacentersByDistance(own: string, pools: readonly CoordinatePool[]): string[] {
   const nearest = new Map<string, number>()
   for (const pool of pools) {
     const distances = new Map<string, number[]>()
@@ -214,7 +214,7 @@ export function datacentersByDistance(own: string, pools: readonly Places[]): st
  * Returns the servers' coordinates by pool and datacenter, without the datacenter suffix of WAN names.
  * @param own this node's member name, whose coordinate comes from the pool itself
  */
-export function datacenterMaps(pools: Record<string, Places | undefined>, own = ''): DatacenterMap[] {
+export function datacenterMaps(pools: Record<string, CoordinatePool | undefined>, own = ''): DatacenterMap[] {
   const maps: DatacenterMap[] = []
   for (const [area, pool] of Object.entries(pools)) {
     if (pool === undefined) continue
@@ -232,6 +232,6 @@ export function datacenterMaps(pools: Record<string, Places | undefined>, own = 
   return maps
 }
 
-function currentServers(pool: Places): ServerInfo[] {
+function currentServers(pool: CoordinatePool): ServerInfo[] {
   return pool.members().flatMap((member) => (member.status === 'left' ? [] : (serverInfo(member) ?? [])))
 }

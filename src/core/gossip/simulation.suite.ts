@@ -124,7 +124,7 @@ export class Simulation {
     return this.members.get(name)!
   }
 
-  tell(member: SimMember, input: SerfInput): void {
+  inject(member: SimMember, input: SerfInput): void {
     member.serf.step(this.now, input)
     this.#settle(member)
   }
@@ -133,7 +133,7 @@ export class Simulation {
    * Makes all members know each other at once and suppresses the resulting gossip. Letting a thousand members converge
    * would take minutes of real time.
    */
-  acquaint(): void {
+  connectAll(): void {
     const { retransmitMult, udpBytesMax } = this.#config
     const { loss } = this
     Object.assign(this.#config, { retransmitMult: 0, udpBytesMax: 1 << 24 })
@@ -149,7 +149,7 @@ export class Simulation {
     }))
     const message: StreamMessage = { type: 'pushPull', Join: false, nodes, userState: new Uint8Array(0) }
     for (const member of this.members.values()) {
-      this.tell(member, { kind: 'stream-request', id: 0, from: member.address, message })
+      this.inject(member, { kind: 'stream-request', id: 0, from: member.address, message })
     }
     this.run(2 * this.#config.gossipIntervalMs)
     Object.assign(this.#config, { retransmitMult, udpBytesMax })
@@ -163,7 +163,7 @@ export class Simulation {
   }
 
   join(member: SimMember, to: SimMember): void {
-    this.tell(member, { kind: 'join', ticket: this.ticket(), addresses: [to.address], ignoreOldEvents: true })
+    this.inject(member, { kind: 'join', ticket: this.ticket(), addresses: [to.address], ignoreOldEvents: true })
   }
 
   kill(member: SimMember): void {
@@ -264,7 +264,7 @@ export class Simulation {
   }
 
   #receive(target: SimMember, input: SerfInput): void {
-    if (target.up) this.tell(target, input)
+    if (target.up) this.inject(target, input)
   }
 
   #stream(from: SimMember, effect: Extract<SerfEffect, { kind: 'open-stream' }>): void {
@@ -273,7 +273,7 @@ export class Simulation {
     const sender = from.serf
     const key = from.keyring.keys[0]
     const fail = (error: string) => {
-      if (from.up && from.serf === sender) this.tell(from, { kind: 'stream-failed', id, error })
+      if (from.up && from.serf === sender) this.inject(from, { kind: 'stream-failed', id, error })
     }
     if (this.#options.streams === false || target === undefined || !this.#reaches(from, target)) {
       this.#schedule(Math.min(timeoutMs, this.#latency() * 2), () => fail('dial tcp: i/o timeout'))
@@ -295,10 +295,10 @@ export class Simulation {
             if (!from.up || from.serf !== sender) return
             if (reply === null) fail('EOF')
             else if (!canDecrypt(from, target.keyring.keys[0])) fail('No installed keys could decrypt the message')
-            else this.tell(from, { kind: 'stream-reply', id, message: reply as typeof message })
+            else this.inject(from, { kind: 'stream-reply', id, message: reply as typeof message })
           })
         })
-        this.tell(target, { kind: 'stream-request', id: streamId, from: from.address, message })
+        this.inject(target, { kind: 'stream-request', id: streamId, from: from.address, message })
       }
       const heldUntil = Math.max(target.pausedUntil, target.blockedUntil)
       if (this.now < heldUntil) this.#schedule(heldUntil - this.now, start)

@@ -33,29 +33,31 @@ suite('the Serf snapshot', () => {
     const log = new SnapshotLog(false)
     let text = log.joined('a', '10.0.0.1:8301') + log.joined('b', '10.0.0.2:8301')
     text +=
-      log.passed({ member: 3, event: 0, query: 0 }) + log.gone('b') + log.passed({ member: 3, event: 5, query: 2 })
+      log.advanceClocks({ member: 3, event: 0, query: 0 }) +
+      log.removed('b') +
+      log.advanceClocks({ member: 3, event: 5, query: 2 })
     assert.equal(
       text,
       'alive: a 10.0.0.1:8301\nalive: b 10.0.0.2:8301\nclock: 3\nnot-alive: b\nevent-clock: 5\nquery-clock: 2\n',
     )
     const fromLines = replayed(text)
-    const fromCompacted = replayed(log.whole())
+    const fromCompacted = replayed(log.serialize())
     assert.deepEqual(fromLines.names, fromCompacted.names)
     assert.deepEqual(fromLines.clocks, fromCompacted.clocks)
   })
 
   test('a leave clears the state unless rejoin_after_leave is set', () => {
     const log = new SnapshotLog(false)
-    const text = log.joined('a', '10.0.0.1:8301') + log.passed({ member: 9, event: 1, query: 1 }) + log.leave()
+    const text = log.joined('a', '10.0.0.1:8301') + log.advanceClocks({ member: 9, event: 1, query: 1 }) + log.leave()
     // Nothing is recorded after the leave.
-    assert.equal(log.gone('a') + log.joined('b', 'x:1') + log.passed({ member: 10, event: 1, query: 1 }), '')
+    assert.equal(log.removed('a') + log.joined('b', 'x:1') + log.advanceClocks({ member: 10, event: 1, query: 1 }), '')
     assert.deepEqual(replayed(text).names, [])
     assert.deepEqual(replayed(text).clocks, { member: 0, event: 0, query: 0 })
     const rejoining = replayed(text, true)
     assert.deepEqual(rejoining.names, ['a 10.0.0.1:8301'])
     assert.deepEqual(rejoining.clocks, { member: 9, event: 1, query: 1 })
     assert.deepEqual(rejoining.remarks, ['serf: Ignoring previous leave in snapshot'])
-    assert.deepEqual(replayed(log.whole()).names, [])
+    assert.deepEqual(replayed(log.serialize()).names, [])
   })
 
   test('skips comments and old coordinates, and warns of invalid lines', () => {

@@ -16,7 +16,7 @@ export interface Clocks {
   query: number
 }
 
-export interface Replayed {
+export interface ReplayMessage {
   level: 'info' | 'warn'
   message: string
 }
@@ -57,8 +57,8 @@ export class SnapshotLog {
   }
 
   /** Replays a file's content, ignoring an incomplete last line. @returns messages to log */
-  replay(text: string): Replayed[] {
-    const messages: Replayed[] = []
+  replay(text: string): ReplayMessage[] {
+    const messages: ReplayMessage[] = []
     const lines = text.split('\n')
     lines.pop()
     for (const line of lines) {
@@ -76,12 +76,12 @@ export class SnapshotLog {
     return `alive: ${name} ${address}\n`
   }
 
-  gone(name: string): string {
+  removed(name: string): string {
     if (this.#left || !this.#alive.delete(name)) return ''
     return `not-alive: ${name}\n`
   }
 
-  passed(now: Clocks): string {
+  advanceClocks(now: Clocks): string {
     if (this.#left) return ''
     let lines = ''
     for (const [prefix, clock] of CLOCK_LINES) {
@@ -103,14 +103,14 @@ export class SnapshotLog {
   }
 
   /** Returns the compacted content of the file. */
-  whole(): string {
+  serialize(): string {
     let lines = ''
     for (const [name, address] of this.#alive) lines += `alive: ${name} ${address}\n`
     for (const [prefix, clock] of CLOCK_LINES) lines += `${prefix}${this.#clocks[clock]}\n`
     return this.#left ? `${lines}leave\n` : lines
   }
 
-  #replayLine(line: string): Replayed | undefined {
+  #replayLine(line: string): ReplayMessage | undefined {
     if (line.startsWith('alive: ')) {
       const at = line.lastIndexOf(' ')
       if (at < 'alive: '.length) return { level: 'warn', message: `serf: Failed to parse address: ${line}` }
@@ -124,7 +124,7 @@ export class SnapshotLog {
     return undefined
   }
 
-  #replayClock(line: string): Replayed | undefined {
+  #replayClock(line: string): ReplayMessage | undefined {
     const found = CLOCK_LINES.find(([prefix]) => line.startsWith(prefix))
     if (found === undefined) return { level: 'warn', message: `serf: Unrecognized snapshot line: ${line}` }
     const [prefix, clock] = found

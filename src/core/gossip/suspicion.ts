@@ -48,7 +48,7 @@ export class Suspicion {
   }
 
   /** Whether it has fewer confirmations than expected. */
-  get isLonely(): boolean {
+  get lacksConfirmations(): boolean {
     return this.#confirmations < this.#expected
   }
 

@@ -2,13 +2,13 @@
  * Parses a CA configuration, with Consul's defaults and limits. Users write it by hand, so numbers may be strings and
  * keys are case-insensitive. Source: Consul's agent/structs/connect_ca.go (CommonCAProviderConfig).
  */
-import { formatGoDuration, goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { formatGoDuration, goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 
-export interface AuthoritySettings {
+export interface CaSettings {
   /** PEM; if empty, the provider generates key and certificate. */
   privateKey: string
   certificate: string
@@ -22,7 +22,7 @@ export interface AuthoritySettings {
   /** Maximum CSRs signed per second; 0 for no limit. */
   perSecondMax: number
   /** Maximum concurrent CSRs, used if there is no rate limit; 0 for no limit. */
-  atOnceMax: number
+  concurrentMax: number
 }
 
 const HOUR_MS: Millis = 3_600_000
@@ -35,13 +35,13 @@ const INTERMEDIATE_MS_MIN = 3 * HOUR_MS
 const LEAVES_PER_INTERMEDIATE = 3
 const PER_SECOND_MAX = 50
 
-const KEY_BITS: Record<string, { bits: number[]; fault: string }> = {
-  ec: { bits: [224, 256, 384, 521], fault: 'EC key length must be one of (224, 256, 384, 521) bits' },
-  rsa: { bits: [2048, 4096], fault: 'RSA key length must be 2048 or 4096 bits' },
+const KEY_BITS: Record<string, { bits: number[]; error: string }> = {
+  ec: { bits: [224, 256, 384, 521], error: 'EC key length must be one of (224, 256, 384, 521) bits' },
+  rsa: { bits: [2048, 4096], error: 'RSA key length must be 2048 or 4096 bits' },
 }
 
 /** @throws ConsulError on invalid values */
-export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): AuthoritySettings {
+export function caSettings({ Config }: Pick<CaConfiguration, 'Config'>): CaSettings {
   const given = new Map(Object.entries(Config ?? {}).map(([name, value]) => [name.toLowerCase(), value]))
   const text = (name: string) => String(given.get(name.toLowerCase()) ?? '')
   const number = (name: string, fallback: number) => {
@@ -57,7 +57,7 @@ export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): 
     if (typeof value === 'object') throw decodeError(`'${name}' is not a duration: ${JSON.stringify(value)}`)
     if (typeof value !== 'string') return Number(value) / NANOS_PER_MS
     const nanos = parseGoDuration(value)
-    if (nanos === undefined) throw decodeError(goDurationFault(value))
+    if (nanos === undefined) throw decodeError(goDurationError(value))
     return nanos / NANOS_PER_MS
   }
   const isTrue = (name: string): boolean => {
@@ -67,7 +67,7 @@ export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): 
     if (found === undefined) throw decodeError(`cannot parse '${name}' as true or false`)
     return found
   }
-  const settings: AuthoritySettings = {
+  const settings: CaSettings = {
     privateKey: text('PrivateKey'),
     certificate: text('RootCert'),
     keyType: text('PrivateKeyType').toLowerCase() || 'ec',
@@ -77,7 +77,7 @@ export function authoritySettings({ Config }: Pick<CaConfiguration, 'Config'>): 
     leafMs: time('LeafCertTTL', 3 * DAY_MS),
     crossSigns: !isTrue('DisableCrossSigning'),
     perSecondMax: number('CSRMaxPerSecond', PER_SECOND_MAX),
-    atOnceMax: number('CSRMaxConcurrent', 0),
+    concurrentMax: number('CSRMaxConcurrent', 0),
   }
   if (settings.privateKey === '' && settings.certificate !== '') {
     throw new ConsulError('refused', 'must provide a private key when providing a root cert')
@@ -91,7 +91,7 @@ function decodeError(reason: string): ConsulError {
   return new ConsulError('refused', `error decoding config: ${reason}`)
 }
 
-function validate({ rootMs, intermediateMs, leafMs, keyType, keyBits }: AuthoritySettings): string | undefined {
+function validate({ rootMs, intermediateMs, leafMs, keyType, keyBits }: CaSettings): string | undefined {
   const go = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
   if (rootMs < intermediateMs) {
     const ttls = `root cert ttl: ${go(rootMs)}, intermediate cert ttl: ${go(intermediateMs)}`
@@ -106,5 +106,5 @@ function validate({ rootMs, intermediateMs, leafMs, keyType, keyBits }: Authorit
   }
   const kind = Object.hasOwn(KEY_BITS, keyType) ? KEY_BITS[keyType] : undefined
   if (kind === undefined) return "private key type must be either 'ec' or 'rsa'"
-  return kind.bits.includes(keyBits) ? undefined : kind.fault
+  return kind.bits.includes(keyBits) ? undefined : kind.error
 }

@@ -8,7 +8,7 @@ import type { CaConfiguration, CaRequest, CaRoot } from '../../model/connect-ca.
 import { isZeroTime, msOf, timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { expectedIndex, rootsAndConfig } from '../store/mesh/connect-ca.ts'
-import { authoritySettings } from './authority-settings.ts'
+import { caSettings } from './authority-settings.ts'
 
 /** Consul's defaults. */
 const DEFAULTS = { LeafCertTTL: '72h', IntermediateCertTTL: '8760h', RootCertTTL: '87600h' }
@@ -18,7 +18,7 @@ export function caCommand(request: Partial<CaRequest> & Pick<CaRequest, 'Op'>): 
 }
 
 /** Returns the CA configuration of a new cluster. @param settings from the agent's configuration */
-export function firstConfiguration(
+export function initialConfiguration(
   Provider: string,
   settings: Readonly<Record<string, unknown>>,
   ClusterID: string,
@@ -48,7 +48,7 @@ export function stateOf(wanted: CaConfiguration, before: CaConfiguration): CaCon
 }
 
 /** Fields parsed from a root certificate. */
-export interface RootFacts {
+export interface RootInfo {
   certificate: string
   id: string
   serial: string
@@ -63,7 +63,7 @@ export interface RootFacts {
  * Builds the row of a root that signs leaf certificates directly. @param provider the provider's name in the
  * configuration
  */
-export function rootOf(info: RootFacts, provider: string, clusterId: string): CaRoot {
+export function rootOf(info: RootInfo, provider: string, clusterId: string): CaRoot {
   return {
     ID: info.id,
     Name: `${provider[0]!.toUpperCase()}${provider.slice(1)} CA Primary Cert`,
@@ -90,7 +90,7 @@ export function rootOf(info: RootFacts, provider: string, clusterId: string): Ca
  * Returns the CAS command that makes a root the active one. The previously active root stays trusted.
  * @param configuration the new configuration, if it changes with the root
  */
-export function withRoot(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?: CaConfiguration): Command {
+export function setRootCommand(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?: CaConfiguration): Command {
   const { roots, config } = rootsAndConfig(txn)
   const former = roots
     .filter(({ ID }) => ID !== root.ID)
@@ -98,7 +98,7 @@ export function withRoot(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?
   const next = configuration ?? config
   return caCommand({
     Op: 'set-roots-config',
-    Index: txn.counter('connect-ca-roots'),
+    Index: txn.tableIndex('connect-ca-roots'),
     Roots: [...former, root],
     Config:
       next === undefined ? null : { ...next, ClusterID: root.ExternalTrustDomain, ModifyIndex: expectedIndex(txn) },
@@ -108,13 +108,13 @@ export function withRoot(txn: ReadTxn, root: CaRoot, now: WallMs, configuration?
 /**
  * Returns the CAS command that prunes roots rotated out more than two leaf TTLs ago, or undefined if there are none.
  */
-export function withoutOldRoots(txn: ReadTxn, now: WallMs): Command | undefined {
+export function pruneRootsCommand(txn: ReadTxn, now: WallMs): Command | undefined {
   const { roots, config } = rootsAndConfig(txn)
   if (config === undefined) return undefined
-  const { leafMs } = authoritySettings(config)
+  const { leafMs } = caSettings(config)
   const isOld = ({ Active, RotatedOutAt }: CaRoot) =>
     !Active && !isZeroTime(RotatedOutAt) && now - msOf(RotatedOutAt) > 2 * leafMs
   const remaining = roots.filter((root) => !isOld(root))
   if (remaining.length === roots.length) return undefined
-  return caCommand({ Op: 'set-roots', Index: txn.counter('connect-ca-roots'), Roots: remaining })
+  return caCommand({ Op: 'set-roots', Index: txn.tableIndex('connect-ca-roots'), Roots: remaining })
 }

@@ -8,12 +8,12 @@ import type { AutopilotServer, AutopilotState, OperatorHealthReply, ServerHealth
 const NODE_STATUSES = ['left', 'alive', 'alive', 'left', 'failed']
 
 /** Server data that the health reply lacks. */
-export interface ServerFacts {
+export interface ServerDetails {
   raftVersion: number
   meta: Record<string, string> | null
 }
 
-export function autopilotState(health: OperatorHealthReply, detailsOf: (id: string) => ServerFacts): AutopilotState {
+export function autopilotState(health: OperatorHealthReply, detailsOf: (id: string) => ServerDetails): AutopilotState {
   const servers = health.Servers ?? []
   return {
     Healthy: health.Healthy,
@@ -27,7 +27,7 @@ export function autopilotState(health: OperatorHealthReply, detailsOf: (id: stri
   }
 }
 
-function stateOf(server: ServerHealth, { raftVersion, meta }: ServerFacts): AutopilotServer {
+function stateOf(server: ServerHealth, { raftVersion, meta }: ServerDetails): AutopilotServer {
   const { ID, Name, Address, Version, Leader, Voter, Healthy, StableSince, LastContact, LastTerm, LastIndex } = server
   return {
     Server: {

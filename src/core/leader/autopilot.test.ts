@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import {
+  bootstrapPeers,
   cleanup,
-  founders,
   type Health,
   isHealthy,
-  joining,
-  leaving,
   type Peer,
+  planJoin,
+  planLeave,
   promotions,
   type ServerIdentity,
   serverOf,
@@ -44,12 +44,12 @@ test('servers are recognized by their tags, excluding clients and other datacent
 
 test('a new server joins as a non-voter, and a known one changes nothing', () => {
   const four = [...three, server(4)]
-  assert.deepEqual(joining(server(4), four, voters, 'id1').changes, [
+  assert.deepEqual(planJoin(server(4), four, voters, 'id1').changes, [
     { kind: 'add-nonvoter', id: 'id4', address: '10.0.0.4:8300' },
   ])
-  assert.deepEqual(joining(server(3), three, voters, 'id1').changes, [])
+  assert.deepEqual(planJoin(server(3), three, voters, 'id1').changes, [])
   const old = [server(1), server(2, { raftVersion: 2 }), server(4)]
-  assert.equal(joining(server(4), old, voters, 'id1').changes[0]?.kind, 'add-voter')
+  assert.equal(planJoin(server(4), old, voters, 'id1').changes[0]?.kind, 'add-voter')
 })
 
 test('servers with new addresses keep their votes and are updated in one change, even if they swapped', () => {
@@ -57,19 +57,19 @@ test('servers with new addresses keep their votes and are updated in one change,
   const to = (...servers: [id: string, n: number][]) => [
     { kind: 're-address', servers: servers.map(([id, n]) => ({ id, address: `10.0.0.${n}:8300` })) },
   ]
-  assert.deepEqual(joining(moved, [server(1), server(2), moved], voters, 'id1').changes, to(['id3', 9]))
+  assert.deepEqual(planJoin(moved, [server(1), server(2), moved], voters, 'id1').changes, to(['id3', 9]))
   assert.deepEqual(
-    joining(moved, [server(1), server(2), moved], voters, 'id3').changes,
+    planJoin(moved, [server(1), server(2), moved], voters, 'id3').changes,
     to(['id3', 9]),
     'the leader too',
   )
   const around = [2, 3, 1].map((n, i) => server(i + 1, { address: `10.0.0.${n}:8300` }))
   for (const each of around) {
-    assert.deepEqual(joining(each, around, voters, 'id1').changes, to(['id1', 2], ['id2', 3], ['id3', 1]))
+    assert.deepEqual(planJoin(each, around, voters, 'id1').changes, to(['id1', 2], ['id2', 3], ['id3', 1]))
   }
   // The third server is not back yet, and another has its address.
   const gone = [around[0]!, around[1]!, server(3, { alive: false })]
-  assert.deepEqual(joining(around[0]!, gone, voters, 'id1').changes, [
+  assert.deepEqual(planJoin(around[0]!, gone, voters, 'id1').changes, [
     { kind: 'remove', id: 'id3' },
     ...to(['id1', 2], ['id2', 3]),
   ])
@@ -77,24 +77,24 @@ test('servers with new addresses keep their votes and are updated in one change,
 
 test('a new server at a known address replaces the old peer', () => {
   const replaced = server(3, { id: 'new' })
-  assert.deepEqual(joining(replaced, three, voters, 'id1').changes, [
+  assert.deepEqual(planJoin(replaced, three, voters, 'id1').changes, [
     { kind: 'remove', id: 'id3' },
     { kind: 'add-nonvoter', id: 'new', address: '10.0.0.3:8300' },
   ])
-  assert.deepEqual(joining(server(1), three, [peer(2)], 'id1').changes, [], 'a leader that was removed')
+  assert.deepEqual(planJoin(server(1), three, [peer(2)], 'id1').changes, [], 'a leader that was removed')
 })
 
 test('a second server in bootstrap mode is not added', () => {
   const both = [server(1, { bootstrap: true }), server(2, { bootstrap: true })]
-  const { changes, fault } = joining(both[1]!, both, [peer(1)], 'id1')
+  const { changes, error } = planJoin(both[1]!, both, [peer(1)], 'id1')
   assert.deepEqual(changes, [])
-  assert.match(fault ?? '', /bootstrap mode/)
+  assert.match(error ?? '', /bootstrap mode/)
 })
 
 test('a server that left is removed, unless it is the leader', () => {
-  assert.deepEqual(leaving(server(3), voters, 'id1'), [{ kind: 'remove', id: 'id3' }])
-  assert.deepEqual(leaving(server(1), voters, 'id1'), [])
-  assert.deepEqual(leaving(server(4), voters, 'id1'), [])
+  assert.deepEqual(planLeave(server(3), voters, 'id1'), [{ kind: 'remove', id: 'id3' }])
+  assert.deepEqual(planLeave(server(1), voters, 'id1'), [])
+  assert.deepEqual(planLeave(server(4), voters, 'id1'), [])
 })
 
 test('a server is healthy if alive, in contact with the leader, in its term and not far behind', () => {
@@ -128,7 +128,7 @@ test('dead servers are removed only if they are a minority', () => {
   assert.deepEqual(cleanup(three, failed('s3'), voters, 'id1', config), { forceLeave: ['s3'], changes: [] })
   const both = cleanup(three, failed('s2', 's3'), voters, 'id1', config)
   assert.deepEqual([both.forceLeave, both.changes], [[], []])
-  assert.match(both.fault ?? '', /too many/)
+  assert.match(both.error ?? '', /too many/)
   assert.deepEqual(cleanup(three.slice(0, 2), failed(), voters, 'id1', config).changes, [{ kind: 'remove', id: 'id3' }])
   const guarded = cleanup(three, failed('s3'), voters, 'id1', { ...config, MinQuorum: 3 })
   assert.deepEqual(guarded.forceLeave, [])
@@ -141,17 +141,17 @@ test('dead servers are removed only if they are a minority', () => {
 })
 
 test('the cluster bootstraps when the expected servers have joined and agree', () => {
-  assert.equal(founders(three.slice(0, 2), 3), undefined)
-  assert.deepEqual(founders(three, 3), voters)
-  assert.deepEqual(founders([...three.slice(0, 2), server(3, { alive: false })], 3), voters)
-  assert.deepEqual(founders([...three, server(4, { expect: 5 })], 3), {
-    fault: 'Member has a conflicting expect value. All nodes should expect the same number.',
+  assert.equal(bootstrapPeers(three.slice(0, 2), 3), undefined)
+  assert.deepEqual(bootstrapPeers(three, 3), voters)
+  assert.deepEqual(bootstrapPeers([...three.slice(0, 2), server(3, { alive: false })], 3), voters)
+  assert.deepEqual(bootstrapPeers([...three, server(4, { expect: 5 })], 3), {
+    error: 'Member has a conflicting expect value. All nodes should expect the same number.',
     member: server(4).name,
   })
-  assert.deepEqual(founders([...three, server(4, { bootstrap: true })], 3), {
-    fault: 'Member has bootstrap mode. Expect disabled.',
+  assert.deepEqual(bootstrapPeers([...three, server(4, { bootstrap: true })], 3), {
+    error: 'Member has bootstrap mode. Expect disabled.',
     member: server(4).name,
   })
-  const old = founders([server(1), server(2, { raftVersion: 2, id: '10.0.0.2:8300' }), server(3)], 3)
+  const old = bootstrapPeers([server(1), server(2, { raftVersion: 2, id: '10.0.0.2:8300' }), server(3)], 3)
   assert.deepEqual((old as Peer[])[0], { ...peer(1), id: '10.0.0.1:8300' })
 })

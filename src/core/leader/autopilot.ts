@@ -34,8 +34,8 @@ export type PeerChange =
   | { kind: 'remove'; id: string }
 
 /** Why the cluster cannot bootstrap, and the member that causes it. */
-export interface FoundingFault {
-  fault: string
+export interface BootstrapConflict {
+  error: string
   member: string
 }
 
@@ -73,10 +73,10 @@ export function lowestRaftVersion(servers: readonly ServerIdentity[]): number {
   return Math.min(3, ...servers.filter(({ alive }) => alive).map(({ raftVersion }) => raftVersion))
 }
 
-export interface Joining {
+export interface JoinPlan {
   changes: PeerChange[]
   /** Why the server cannot join, for the log. */
-  fault?: string
+  error?: string
 }
 
 /**
@@ -85,12 +85,12 @@ export interface Joining {
  * server is removed, unless it has moved too.
  * @param all the servers in gossip, including this one
  */
-export function joining(
+export function planJoin(
   server: ServerIdentity,
   all: readonly ServerIdentity[],
   peers: readonly Peer[],
   selfId: string,
-): Joining {
+): JoinPlan {
   const known = peers.find(({ id }) => id === server.id)
   if (known?.address === server.address || (known === undefined && server.id === selfId)) return { changes: [] }
   if (server.bootstrap) {
@@ -98,7 +98,7 @@ export function joining(
     if (other !== undefined) {
       return {
         changes: [],
-        fault: `${other.name} and ${server.name} are both in bootstrap mode; only one server may be`,
+        error: `${other.name} and ${server.name} are both in bootstrap mode; only one server may be`,
       }
     }
   }
@@ -122,7 +122,7 @@ export function joining(
 }
 
 /** Returns the Raft changes for a server that left or was reaped. The leader never removes itself here. */
-export function leaving(server: ServerIdentity, peers: readonly Peer[], selfId: string): PeerChange[] {
+export function planLeave(server: ServerIdentity, peers: readonly Peer[], selfId: string): PeerChange[] {
   if (server.id === selfId) return []
   return peers.filter(({ id }) => id === server.id).map(({ id }) => ({ kind: 'remove', id }))
 }
@@ -136,7 +136,7 @@ export interface Health {
   stableSince: WallMs | null
 }
 
-export interface Standard {
+export interface HealthCriteria {
   /** The leader's last log term and index. */
   lastTerm: number
   lastIndex: number
@@ -151,7 +151,7 @@ export function isHealthy(
   alive: boolean,
   stats: ServerStats | undefined,
   contactNanos: number | undefined,
-  { lastTerm, lastIndex, config }: Standard,
+  { lastTerm, lastIndex, config }: HealthCriteria,
 ): boolean {
   if (!alive || stats === undefined || contactNanos === undefined) return false
   if (stats.DiskError) return false
@@ -180,7 +180,7 @@ export interface Cleanup {
   /** Removals of Raft peers that gossip does not know. */
   changes: PeerChange[]
   /** Why dead voters are not removed, for the log. */
-  fault?: string
+  error?: string
 }
 
 /** Selects the dead servers to remove. Voters are removed only if they are a minority and `MinQuorum` remain. */
@@ -208,12 +208,12 @@ export function cleanup(
   if (removals === 0) return nonVoters
   const voters = peers.filter(({ suffrage }) => suffrage === 'voter').length
   if (removals > Math.floor((voters - 1) / 2)) {
-    return { ...nonVoters, fault: `too many dead servers: ${removals} of ${voters}` }
+    return { ...nonVoters, error: `too many dead servers: ${removals} of ${voters}` }
   }
   if (voters - removals < config.MinQuorum) {
     return {
       ...nonVoters,
-      fault: `removing ${removals} of ${voters} voters would leave fewer than min_quorum (${config.MinQuorum})`,
+      error: `removing ${removals} of ${voters} voters would leave fewer than min_quorum (${config.MinQuorum})`,
     }
   }
   return {
@@ -228,13 +228,16 @@ export function cleanup(
  * @param expect this server's `bootstrap_expect`, above 1
  * @returns the initial peers, undefined while some are missing, or a conflict with Consul's message
  */
-export function founders(servers: readonly ServerIdentity[], expect: number): Peer[] | FoundingFault | undefined {
+export function bootstrapPeers(
+  servers: readonly ServerIdentity[],
+  expect: number,
+): Peer[] | BootstrapConflict | undefined {
   for (const server of servers) {
     if (server.expect !== 0 && server.expect !== expect) {
-      const fault = 'Member has a conflicting expect value. All nodes should expect the same number.'
-      return { fault, member: server.name }
+      const error = 'Member has a conflicting expect value. All nodes should expect the same number.'
+      return { error, member: server.name }
     }
-    if (server.bootstrap) return { fault: 'Member has bootstrap mode. Expect disabled.', member: server.name }
+    if (server.bootstrap) return { error: 'Member has bootstrap mode. Expect disabled.', member: server.name }
   }
   if (servers.length < expect) return undefined
   const byId = lowestRaftVersion(servers) >= 3

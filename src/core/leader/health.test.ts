@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { serverOf } from './autopilot.ts'
-import { assess, type Examined } from './health.ts'
+import { assess, type ServerSample } from './health.ts'
 
 const SECOND = 1e9
-const standard = {
+const criteria = {
   lastTerm: 3,
   lastIndex: 1000,
   config: { LastContactThreshold: SECOND / 5, MaxTrailingLogs: 250 },
 }
 
-function sample(n: number, overrides: Partial<Examined> = {}, status: 'alive' | 'failed' = 'alive'): Examined {
+function sample(n: number, overrides: Partial<ServerSample> = {}, status: 'alive' | 'failed' = 'alive'): ServerSample {
   const tags = { role: 'consul', dc: 'dc1', id: `id${n}`, port: '8300', raft_vsn: '3', build: '1.8.7:abc' }
   const member = { name: `s${n}`, addr: `10.0.0.${n}`, status, tags }
   return {
@@ -23,8 +23,8 @@ function sample(n: number, overrides: Partial<Examined> = {}, status: 'alive' | 
   }
 }
 
-const at = (servers: Examined[], now: number, before: Parameters<typeof assess>[0]['before'] = null) =>
-  assess({ servers, leader: '10.0.0.1:8300', standard, before, now, date: 1_600_000_000_000 + now })
+const at = (servers: ServerSample[], now: number, before: Parameters<typeof assess>[0]['before'] = null) =>
+  assess({ servers, leader: '10.0.0.1:8300', criteria, before, now, date: 1_600_000_000_000 + now })
 
 test('three healthy voters tolerate one failure', () => {
   const { reply } = at([sample(1), sample(2), sample(3)], 0)

@@ -6,12 +6,19 @@ import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Instant, WallMs } from '../../base/units.ts'
 import type { OperatorHealthReply, ServerHealth } from '../../model/operator.ts'
 import type { ServerStats } from '../../model/status.ts'
-import { type Health, isHealthy, type Peer, type PoolMember, type ServerIdentity, type Standard } from './autopilot.ts'
+import {
+  type Health,
+  type HealthCriteria,
+  isHealthy,
+  type Peer,
+  type PoolMember,
+  type ServerIdentity,
+} from './autopilot.ts'
 
 const STATUS_NUMBERS: Record<PoolMember['status'], number> = { none: 0, alive: 1, leaving: 2, left: 3, failed: 4 }
 
 /** The data collected about one server. */
-export interface Examined {
+export interface ServerSample {
   peer: Peer
   /** Its gossip member; undefined if it is unknown or has left. */
   member: PoolMember | undefined
@@ -20,11 +27,11 @@ export interface Examined {
   stats: ServerStats | undefined
 }
 
-export interface Examination {
-  servers: readonly Examined[]
+export interface HealthInputs {
+  servers: readonly ServerSample[]
   /** Address of the leader. */
   leader: string
-  standard: Standard
+  criteria: HealthCriteria
   /** The previous result; null the first time. */
   before: ClusterHealth | null
   now: Instant
@@ -37,12 +44,12 @@ export interface ClusterHealth {
   health: Map<string, Health>
 }
 
-export function assess({ servers, leader, standard, before, now, date }: Examination): ClusterHealth {
+export function assess({ servers, leader, criteria, before, now, date }: HealthInputs): ClusterHealth {
   const health = new Map<string, Health>()
   const listed = servers.map(({ peer, member, identity, stats }): ServerHealth => {
     const last = before?.health.get(peer.id)
     const contact = stats === undefined ? undefined : parseGoDuration(stats.LastContact)
-    const healthy = isHealthy(identity?.alive === true, stats, contact, standard)
+    const healthy = isHealthy(identity?.alive === true, stats, contact, criteria)
     const changed = last === undefined || last.healthy !== healthy
     // A server that does not respond has no known state, and so no stable time.
     const stableSince = stats === undefined ? null : changed ? date : last.stableSince

@@ -6,12 +6,12 @@ import type { RegisterRequest } from '../../model/catalog.ts'
 import { NO_SESSION } from '../../model/session.ts'
 import {
   type GossipMember,
+  lostCasRace,
   type Reconciliation,
   reapMember,
   reconcileMember,
   reconcileNode,
   unknownMembers,
-  wasOvertaken,
 } from './reconcile.ts'
 
 const SELF = { nodeName: 's1', datacenter: 'dc1' }
@@ -40,7 +40,7 @@ function server(fields: Partial<GossipMember> = {}): GossipMember {
 function settle(cluster: TestCluster, member: GossipMember): Reconciliation | undefined {
   const decided = cluster.store.read((txn) => reconcileMember(txn, member, SELF))
   if (decided?.command !== undefined) {
-    assert.equal(wasOvertaken(cluster.apply(decided.command).result), false)
+    assert.equal(lostCasRace(cluster.apply(decided.command).result), false)
     const again = cluster.store.read((txn) => reconcileMember(txn, member, SELF))
     assert.equal(again?.command, undefined, 'settled the first time')
   }
@@ -119,7 +119,7 @@ suite('a live member', () => {
     const moved = client({ addr: '10.0.0.8' })
     const decided = cluster.store.read((txn) => reconcileMember(txn, moved, SELF))
     cluster.call('Catalog.Register', aRegistration({ Node: 'c1', ID, Address: '10.0.0.8', TaggedAddresses, NodeMeta }))
-    assert.equal(wasOvertaken(cluster.apply(decided!.command!).result), true)
+    assert.equal(lostCasRace(cluster.apply(decided!.command!).result), true)
     assert.deepEqual(ownOf(cluster), ['10.0.0.8', TaggedAddresses, NodeMeta])
   })
 
@@ -227,7 +227,7 @@ suite('members whose names differ only in case', () => {
     for (const name of ['Web-01', 'web-01']) {
       const command = cluster.store.read((txn) => reconcileNode(txn, name, members, SELF, joined))?.command
       if (command === undefined) continue
-      assert.equal(wasOvertaken(cluster.apply(command).result), false)
+      assert.equal(lostCasRace(cluster.apply(command).result), false)
       writes++
     }
     return writes

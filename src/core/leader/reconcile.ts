@@ -184,7 +184,7 @@ function setCheck(check: HealthCheck): TxnOp {
 }
 
 /** Whether a command lost a CAS race, so that the member must be reconciled again. */
-export function wasOvertaken(result: Result): boolean {
+export function lostCasRace(result: Result): boolean {
   return result.kind === 'txn' && result.response.Errors !== null
 }
 

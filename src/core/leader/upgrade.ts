@@ -18,7 +18,7 @@ import { systemMetadata } from '../store/system-metadata.ts'
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 /** Returns the commands that set the virtual IP feature flags that are not set yet. */
-export function addressSwitches(txn: ReadTxn, Datacenter: string): Command[] {
+export function enableVirtualIpCommands(txn: ReadTxn, Datacenter: string): Command[] {
   return [VIRTUAL_IPS, GATEWAY_VIRTUAL_IPS]
     .filter((Key) => !systemMetadata(txn, Key))
     .map((Key) => {
@@ -28,7 +28,7 @@ export function addressSwitches(txn: ReadTxn, Datacenter: string): Command[] {
 }
 
 /** Returns CAS commands that rewrite the mesh instances that predate virtual IPs, so that they get one. */
-export function* addressless(txn: ReadTxn, Datacenter: string): Slices<Command[]> {
+export function* backfillVirtualIpCommands(txn: ReadTxn, Datacenter: string): Slices<Command[]> {
   const slice = new SliceCounter()
   const found: Command[] = []
   for (const { Node, Service } of txn.prefix('services', '')) {
@@ -47,7 +47,7 @@ export function isMigrated(txn: ReadTxn): boolean {
 }
 
 /** Returns the destinations of the legacy intentions. */
-export function rowDestinations(txn: ReadTxn): string[] {
+export function legacyDestinations(txn: ReadTxn): string[] {
   const names = new Map<string, string>()
   for (const { DestinationName: name, fromEntry } of txn.prefix('intentions', '')) {
     if (!fromEntry) names.set(fold(name), name)
@@ -59,7 +59,7 @@ export function rowDestinations(txn: ReadTxn): string[] {
  * Returns the commands that move these destinations' legacy intentions into entries, with their IDs. Destinations that
  * have an entry are skipped.
  */
-export function intentionMoves(txn: ReadTxn, destinations: readonly string[], Datacenter: string): Command[] {
+export function migrateIntentionCommands(txn: ReadTxn, destinations: readonly string[], Datacenter: string): Command[] {
   return destinations.flatMap((name): Command | [] => {
     const Entry = movedIntentions(txn, name)
     if (Entry === undefined) return []
@@ -73,12 +73,12 @@ function movedIntentions(txn: ReadTxn, destination: string): ServiceIntentions |
 
 /** Whether nothing is left to migrate, although unusable rows may remain. */
 export function isMoved(txn: ReadTxn): boolean {
-  return rowDestinations(txn).every((name) => movedIntentions(txn, name) === undefined)
+  return legacyDestinations(txn).every((name) => movedIntentions(txn, name) === undefined)
 }
 
 /**
  * Returns the command that completes the migration and deletes the remaining rows, which name nonexistent namespaces.
  */
-export function migrationEnd(Datacenter: string): Command {
+export function finishMigrationCommand(Datacenter: string): Command {
   return { type: 'Intention', body: { Datacenter, Op: 'delete-all', Intention: null } }
 }

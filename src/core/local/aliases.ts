@@ -25,7 +25,7 @@ interface Alias {
   service: string
   token: string
   /** ID of the request in flight; 0 for none. */
-  question: number
+  request: number
   /** Index of the last response, for the next blocking query. */
   index: number
   failures: number
@@ -36,7 +36,7 @@ export interface Aliases {
   stop(id: string): void
   /** Call when that service or one of its checks is added, removed or changes status; "" for a node check. */
   changed(service: string): void
-  answered(now: Instant, question: number, health: NodeHealth): void
+  onResponse(now: Instant, question: number, health: NodeHealth): void
   failed(now: Instant, question: number, message: string): void
   tick(now: Instant): void
   wakeAt(): Instant | null
@@ -58,9 +58,9 @@ export function makeAliases(
     if (alias === undefined) return
     aliases.delete(id)
     due.delete(id)
-    if (alias.question === 0) return
-    idByRequest.delete(alias.question)
-    emit({ kind: 'abandon-alias', question: alias.question })
+    if (alias.request === 0) return
+    idByRequest.delete(alias.request)
+    emit({ kind: 'abandon-alias', request: alias.request })
   }
 
   function evaluateLocal(now: Instant, id: string, { node, service }: Alias): void {
@@ -75,10 +75,10 @@ export function makeAliases(
   }
 
   function queryServers(id: string, alias: Alias): void {
-    alias.question = nextRequest++
-    idByRequest.set(alias.question, id)
-    const { question, node, service, index, token } = alias
-    emit({ kind: 'ask-alias', question, node, service, index, token })
+    alias.request = nextRequest++
+    idByRequest.set(alias.request, id)
+    const { request, node, service, index, token } = alias
+    emit({ kind: 'ask-alias', request, node, service, index, token })
   }
 
   function settle(question: number): [string, Alias] | undefined {
@@ -86,14 +86,14 @@ export function makeAliases(
     const alias = id === undefined ? undefined : aliases.get(id)
     if (id === undefined || alias === undefined) return undefined
     idByRequest.delete(question)
-    alias.question = 0
+    alias.request = 0
     return [id, alias]
   }
 
   return {
     start(now, id, target) {
       stop(id)
-      aliases.set(id, { ...target, question: 0, index: 0, failures: 0 })
+      aliases.set(id, { ...target, request: 0, index: 0, failures: 0 })
       due.set(id, now)
     },
     stop,
@@ -102,7 +102,7 @@ export function makeAliases(
         if (alias.node === '' && (service === '' || alias.service === service)) due.set(id, IMMEDIATELY)
       }
     },
-    answered(now, question, { index, checks, exists }) {
+    onResponse(now, question, { index, checks, exists }) {
       const found = settle(question)
       if (found === undefined) return
       const [id, alias] = found

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { NO_CONNECT, NO_PROXY, type NodeService, type Upstream } from '../../model/catalog.ts'
-import { type CentralDefaults, centralQuestion, mergedService } from '../../model/config-entries/central-config.ts'
+import { type CentralDefaults, centralConfigRequest, mergedService } from '../../model/config-entries/central-config.ts'
 import { PLAIN, service } from './local.testing.ts'
 import { type LocalEffect, makeLocal, type PersistedFiles } from './local.ts'
 
@@ -65,7 +65,7 @@ function setUp(files?: PersistedFiles) {
 suite('central configuration', () => {
   test('a sidecar requests defaults for its destination service and upstreams, a gateway for itself', () => {
     const Upstreams = [upstream('a'), upstream('q', { DestinationType: 'prepared_query' })]
-    assert.deepEqual(centralQuestion(sidecar({ Upstreams }), 't', 'dc1'), {
+    assert.deepEqual(centralConfigRequest(sidecar({ Upstreams }), 't', 'dc1'), {
       Name: 'web',
       Datacenter: 'dc1',
       Token: 't',
@@ -74,12 +74,12 @@ suite('central configuration', () => {
     })
     const transparent = { MeshGateway: { Mode: 'local' }, Mode: 'transparent' }
     const peered = [upstream('b', { DestinationPeer: 'east' })]
-    assert.deepEqual(centralQuestion(sidecar({ ...transparent, Upstreams: peered }), '', 'dc1'), {
+    assert.deepEqual(centralConfigRequest(sidecar({ ...transparent, Upstreams: peered }), '', 'dc1'), {
       ...{ Name: 'web', Datacenter: 'dc1', Token: '', ...transparent },
       UpstreamServiceNames: [{ ServiceName: { Name: 'b' }, Peer: 'east' }],
     })
     const gateway = { ...sidecar(), Kind: 'mesh-gateway' as const, Service: 'gw', Proxy: NO_PROXY }
-    assert.deepEqual(centralQuestion(gateway, '', 'dc1'), { Name: 'gw', Datacenter: 'dc1', Token: '' })
+    assert.deepEqual(centralConfigRequest(gateway, '', 'dc1'), { Name: 'gw', Datacenter: 'dc1', Token: '' })
   })
 
   test('defaults from a 1.8 server fill empty fields, in maps at every depth', () => {

@@ -37,7 +37,7 @@ export interface Checks {
   /** Call when a service is added, removed or changed, to re-evaluate its aliases. */
   serviceChanged(id: string): void
   probed: Probes['probed']
-  aliasAnswered: Aliases['answered']
+  onAliasResponse: Aliases['onResponse']
   aliasFailed: Aliases['failed']
   /** Whether the check has an output change whose sync is deferred. */
   isDeferred(id: string): boolean
@@ -145,7 +145,7 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
     },
     serviceChanged: aliases.changed,
     probed: probes.probed,
-    aliasAnswered: aliases.answered,
+    onAliasResponse: aliases.onResponse,
     aliasFailed: aliases.failed,
     isDeferred: (id) => deferred.at(id) !== undefined,
     sent: (id) => deferred.delete(id),
@@ -170,7 +170,7 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
 }
 
 /** The check as it is registered in the catalog, without its definition. */
-export function shownCheck(check: HealthCheck, run: CheckRun, nodeName: string, discardOutput: boolean): HealthCheck {
+export function catalogCheck(check: HealthCheck, run: CheckRun, nodeName: string, discardOutput: boolean): HealthCheck {
   return {
     ...check,
     Node: nodeName,

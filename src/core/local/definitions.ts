@@ -27,7 +27,7 @@ export function byId(services: readonly LocalServiceRegistration[]): Map<string,
 
 /** A configured check, with the service whose definition contains it, if any. */
 export interface DefinedCheck {
-  given: LocalCheckRegistration
+  registration: LocalCheckRegistration
   service?: string
 }
 
@@ -39,9 +39,9 @@ export function definedChecks(
   const found = new Map<string, DefinedCheck>()
   for (const [service, { checks, token }] of services) {
     for (const [id, registration] of namedChecks(service, checks))
-      found.set(id, { given: { ...registration, token }, service })
+      found.set(id, { registration: { ...registration, token }, service })
   }
-  for (const registration of standalone) found.set(registration.check.CheckID, { given: registration })
+  for (const registration of standalone) found.set(registration.check.CheckID, { registration })
   return found
 }
 
@@ -64,7 +64,7 @@ export function ofService(check: HealthCheck, service: NodeService): HealthCheck
 }
 
 /** Fills in the fields that a registration may omit. Source: agent/agent.go (validateService, addServiceInternal). */
-export function completed(service: NodeService): NodeService {
+export function withServiceDefaults(service: NodeService): NodeService {
   return {
     ...service,
     ID: service.ID || service.Service,

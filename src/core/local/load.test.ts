@@ -5,7 +5,7 @@ import { seededRandom } from '../../base/random.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import type { CheckRun } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
-import { asked, service as fixture, PLAIN, ttl } from './local.testing.ts'
+import { checkRegistration, service as fixture, PLAIN, ttl } from './local.testing.ts'
 import { type LocalDefinitions, type LocalEffect, type LocalServiceRegistration, makeLocal } from './local.ts'
 
 function service(ID: string, more: Partial<NodeService> = {}): NodeService {
@@ -13,7 +13,7 @@ function service(ID: string, more: Partial<NodeService> = {}): NodeService {
 }
 
 function check(id: string, run: Partial<CheckRun> = ttl(60), more: Partial<HealthCheck> = {}) {
-  return asked(id, run, more)
+  return checkRegistration(id, run, more)
 }
 
 function registration(one: NodeService, ...checks: ReturnType<typeof check>[]): LocalServiceRegistration {

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { NO_DEFINITION } from '../../model/health.ts'
-import { asked, Bench, checkRow, service, tell, ttl, unnamed, web } from './local.testing.ts'
+import { checkRegistration, checkRow, describeEffect, Harness, service, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalSettings } from './local.ts'
 
 suite('local: full sync', () => {
   test("registers the node, and leaves the leader's service and check alone", () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
+    const bench = new Harness().step({ kind: 'start' }).settle()
     assert.deepEqual(bench.read(), [
       'info started state syncer {}',
       'call Catalog.NodeServiceList',
@@ -21,8 +21,8 @@ suite('local: full sync', () => {
   })
 
   test('finds everything in sync the next time', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(3600))] }) }).settle()
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(3600))] }) }).settle()
     bench.read()
     bench.wake().settle()
     assert.ok(bench.now >= 60_000 && bench.now < 120_000, 'a minute, staggered by up to one more')
@@ -37,10 +37,10 @@ suite('local: full sync', () => {
   })
 
   test('deregisters what only the catalog knows', () => {
-    const bench = new Bench()
+    const bench = new Harness()
     bench.catalog.services.set('old', service('old', { ID: 'old' }))
     bench.catalog.checks.set('stray', checkRow('stray'))
-    bench.say({ kind: 'start' }).settle()
+    bench.step({ kind: 'start' }).settle()
     assert.deepEqual(bench.read().slice(-4).sort(), [
       'call Catalog.Deregister check stray',
       'call Catalog.Deregister service old',
@@ -52,9 +52,9 @@ suite('local: full sync', () => {
   })
 
   test('corrects changes made in the catalog, but adopts tags with EnableTagOverride', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web() })
-    bench.ask({
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web() })
+    bench.request({
       kind: 'register-service',
       registration: web({ service: service('free', { EnableTagOverride: true, Tags: ['a'] }) }),
     })
@@ -73,7 +73,7 @@ suite('local: full sync', () => {
 
 suite('local: failures', () => {
   test('a failed full sync is retried after 15 to 30 seconds', () => {
-    const bench = new Bench().say({ kind: 'start' }).failAll('No cluster leader')
+    const bench = new Harness().step({ kind: 'start' }).failAll('No cluster leader')
     assert.deepEqual(bench.read().slice(-1), ['error failed to sync remote state {"error":"No cluster leader"}'])
     bench.wake().settle()
     assert.ok(bench.now >= 15_000 && bench.now < 30_000)
@@ -81,12 +81,15 @@ suite('local: failures', () => {
   })
 
   test('a new leader triggers a sync: at once on a single node, within three seconds in a cluster', () => {
-    const alone = new Bench().say({ kind: 'start' }).failAll('No cluster leader')
-    alone.say({ kind: 'leader-changed' }).settle()
+    const alone = new Harness().step({ kind: 'start' }).failAll('No cluster leader')
+    alone.step({ kind: 'leader-changed' }).settle()
     assert.equal(alone.catalog.node?.Node, 'n1')
 
-    const many = new Bench().say({ kind: 'cluster-size', nodes: 5 }).say({ kind: 'start' }).failAll('No cluster leader')
-    many.say({ kind: 'leader-changed' })
+    const many = new Harness()
+      .step({ kind: 'cluster-size', nodes: 5 })
+      .step({ kind: 'start' })
+      .failAll('No cluster leader')
+    many.step({ kind: 'leader-changed' })
     assert.equal(many.calls.length, 0)
     many.wake().settle()
     assert.ok(many.now < 3_000)
@@ -94,8 +97,8 @@ suite('local: failures', () => {
   })
 
   test('a failed change is logged and retried', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web() }).failAll('timed out')
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web() }).failAll('timed out')
     assert.deepEqual(bench.read().slice(-2), [
       'warn Syncing service failed. {"service":"web","error":"timed out"}',
       'error failed to sync changes {"error":"timed out"}',
@@ -106,11 +109,11 @@ suite('local: failures', () => {
   })
 
   test('a registration denied by ACLs is not retried before the next full sync', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web({ token: 'weak' }) })
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web({ token: 'weak' }) })
     const [call] = bench.calls.splice(0)
     assert.equal(call?.args.Token, 'weak')
-    bench.say({
+    bench.step({
       kind: 'failed',
       id: call!.id,
       code: 'permission-denied',
@@ -127,18 +130,18 @@ suite('local: failures', () => {
   })
 
   test("a change during its service's RPC is sent afterwards", () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web() })
-    bench.ask({ kind: 'register-service', registration: web({ service: service('web', { Port: 81 }) }) })
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web() })
+    bench.request({ kind: 'register-service', registration: web({ service: service('web', { Port: 81 }) }) })
     assert.equal(bench.calls.length, 1, 'one call at a time for a service')
     bench.settle()
     assert.equal(bench.catalog.services.get('web')?.Port, 81)
   })
 
   test('a service deregistered during its registration RPC is removed from the catalog', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
-    bench.ask({ kind: 'deregister-service', id: 'web' })
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
+    bench.request({ kind: 'deregister-service', id: 'web' })
     bench.settle()
     assert.equal(bench.catalog.services.has('web'), false)
     assert.deepEqual([...bench.catalog.checks.keys()], ['serfHealth'])
@@ -146,37 +149,37 @@ suite('local: failures', () => {
   })
 
   test('a service or check re-registered during its deregistration RPC remains', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web() }).settle()
-    bench.ask({ kind: 'deregister-service', id: 'web' })
-    bench.ask({ kind: 'register-service', registration: web() })
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web() }).settle()
+    bench.request({ kind: 'deregister-service', id: 'web' })
+    bench.request({ kind: 'register-service', registration: web() })
     bench.settle()
     assert.equal(bench.local.services().length, 1)
     assert.ok(bench.catalog.services.has('web'))
 
-    const mem = asked('mem', ttl(10))
-    bench.ask({ kind: 'register-check', registration: mem }).settle()
-    bench.ask({ kind: 'deregister-check', id: 'mem' })
-    bench.ask({ kind: 'register-check', registration: mem })
+    const mem = checkRegistration('mem', ttl(10))
+    bench.request({ kind: 'register-check', registration: mem }).settle()
+    bench.request({ kind: 'deregister-check', id: 'mem' })
+    bench.request({ kind: 'register-check', registration: mem })
     bench.settle()
     assert.equal(bench.local.checks().length, 1)
     assert.ok(bench.catalog.checks.has('mem'))
   })
 
   test('a check update during its RPC is sent afterwards, without waiting for a full sync', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-check', registration: asked('mem', ttl(10)) })
-    bench.ask({ kind: 'update-check', id: 'mem', status: 'passing', output: '', date: 0 })
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-check', registration: checkRegistration('mem', ttl(10)) })
+    bench.request({ kind: 'update-check', id: 'mem', status: 'passing', output: '', date: 0 })
     bench.settle()
     assert.equal(bench.catalog.checks.get('mem')?.Status, 'passing')
   })
 
   test('replies that come after the node has left change nothing', () => {
-    const bench = new Bench().say({ kind: 'start' })
+    const bench = new Harness().step({ kind: 'start' })
     const calls = bench.calls.splice(0)
-    bench.say({ kind: 'stop' })
+    bench.step({ kind: 'stop' })
     bench.read()
-    for (const call of calls) bench.answer(call)
+    for (const call of calls) bench.respond(call)
     assert.deepEqual(bench.read(), [])
     assert.equal(bench.local.wakeAt(), null)
   })
@@ -184,10 +187,10 @@ suite('local: failures', () => {
 
 suite('local: registering', () => {
   test('a service is stored, then acknowledged, then sent with its checks', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
+    const bench = new Harness().step({ kind: 'start' }).settle()
     bench.read()
-    const checks = [unnamed(ttl(10)), unnamed(ttl(20)), asked('own', ttl(5))]
-    bench.ask({ kind: 'register-service', registration: web({ checks }) }).settle()
+    const checks = [unnamed(ttl(10)), unnamed(ttl(20)), checkRegistration('own', ttl(5))]
+    bench.request({ kind: 'register-service', registration: web({ checks }) }).settle()
     assert.deepEqual(bench.read(), [
       'persist services web',
       'persist checks service:web:1',
@@ -210,10 +213,13 @@ suite('local: registering', () => {
   })
 
   test('omitted fields get their defaults', () => {
-    const bench = new Bench()
-    bench.ask({ kind: 'register-service', registration: web({ service: service('a', { Address: '10.0.0.1' }) }) })
-    bench.ask({ kind: 'register-service', registration: web({ service: service('b', { Address: 'fd00::1' }) }) })
-    bench.ask({ kind: 'register-service', registration: web({ service: service('c', { Address: 'host.example' }) }) })
+    const bench = new Harness()
+    bench.request({ kind: 'register-service', registration: web({ service: service('a', { Address: '10.0.0.1' }) }) })
+    bench.request({ kind: 'register-service', registration: web({ service: service('b', { Address: 'fd00::1' }) }) })
+    bench.request({
+      kind: 'register-service',
+      registration: web({ service: service('c', { Address: 'host.example' }) }),
+    })
     const [a, b, c] = bench.local.services().map((one) => one.service)
     assert.equal(a?.ID, 'a')
     assert.deepEqual(a?.Weights, { Passing: 1, Warning: 1 })
@@ -224,18 +230,18 @@ suite('local: registering', () => {
   })
 
   test('registering again keeps the checks, unless they are to be replaced', () => {
-    const bench = new Bench()
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
-    bench.ask({
+    const bench = new Harness()
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
+    bench.request({
       kind: 'register-check',
-      registration: asked('more', ttl(9), { ServiceID: 'web' }),
+      registration: checkRegistration('more', ttl(9), { ServiceID: 'web' }),
     })
-    bench.ask({ kind: 'update-check', id: 'service:web', status: 'passing', output: 'fine', date: 0 })
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
+    bench.request({ kind: 'update-check', id: 'service:web', status: 'passing', output: 'fine', date: 0 })
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
     const ids = () => bench.local.checks().map(({ check: one }) => `${one.CheckID} ${one.Status} ${one.Output}`.trim())
     assert.deepEqual(ids(), ['service:web passing fine', 'more critical'])
     bench.read()
-    bench.ask({
+    bench.request({
       kind: 'register-service',
       registration: web({ checks: [unnamed(ttl(10))], replaceExistingChecks: true }),
     })
@@ -244,17 +250,17 @@ suite('local: registering', () => {
   })
 
   test("a node check, and errors with Consul's messages", () => {
-    const bench = new Bench()
-    bench.ask({ kind: 'register-check', registration: asked('mem', ttl(10)) })
-    bench.ask({ kind: 'register-check', registration: asked('x', ttl(1), { ServiceID: 'zip' }) })
-    bench.ask({ kind: 'update-check', id: 'nope', status: 'passing', output: '', date: 0 })
-    bench.ask({
+    const bench = new Harness()
+    bench.request({ kind: 'register-check', registration: checkRegistration('mem', ttl(10)) })
+    bench.request({ kind: 'register-check', registration: checkRegistration('x', ttl(1), { ServiceID: 'zip' }) })
+    bench.request({ kind: 'update-check', id: 'nope', status: 'passing', output: '', date: 0 })
+    bench.request({
       kind: 'register-check',
-      registration: asked('h', { HTTP: 'http://x/', Interval: 1e9 }),
+      registration: checkRegistration('h', { HTTP: 'http://x/', Interval: 1e9 }),
     })
-    bench.ask({ kind: 'update-check', id: 'h', status: 'passing', output: '', date: 0 })
-    bench.ask({ kind: 'deregister-service', id: 'nope' })
-    bench.ask({ kind: 'deregister-check', id: 'nope' })
+    bench.request({ kind: 'update-check', id: 'h', status: 'passing', output: '', date: 0 })
+    bench.request({ kind: 'deregister-service', id: 'nope' })
+    bench.request({ kind: 'deregister-check', id: 'nope' })
     assert.deepEqual(bench.read(), [
       'persist checks mem',
       'done 1',
@@ -271,10 +277,10 @@ suite('local: registering', () => {
   })
 
   test('a service and its checks are deregistered in one RPC', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) }).settle()
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) }).settle()
     bench.read()
-    bench.ask({ kind: 'deregister-service', id: 'web' }).settle()
+    bench.request({ kind: 'deregister-service', id: 'web' }).settle()
     assert.deepEqual(bench.read(), [
       'forget services web',
       'forget checks service:web',
@@ -289,16 +295,16 @@ suite('local: registering', () => {
   })
 
   test('a check with a different token than its service is synced separately', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-service', registration: web({ token: 't1' }) })
-    bench.ask({
+    const bench = new Harness().step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-service', registration: web({ token: 't1' }) })
+    bench.request({
       kind: 'register-check',
-      registration: asked('c', ttl(9), { ServiceID: 'web' }, 't2'),
+      registration: checkRegistration('c', ttl(9), { ServiceID: 'web' }, 't2'),
     })
     const sent: string[] = []
     for (let next = bench.calls.shift(); next !== undefined; next = bench.calls.shift()) {
-      if (next.method === 'Catalog.Register') sent.push(`${tell(next)} by ${next.args.Token}`)
-      bench.answer(next)
+      if (next.method === 'Catalog.Register') sent.push(`${describeEffect(next)} by ${next.args.Token}`)
+      bench.respond(next)
     }
     assert.deepEqual(sent, [
       'call Catalog.Register service web by t1',
@@ -307,10 +313,10 @@ suite('local: registering', () => {
   })
 
   test('nothing is persisted without a data directory', () => {
-    const bench = new Bench({ durable: false })
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
-    bench.ask({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 })
-    bench.ask({ kind: 'deregister-service', id: 'web' })
+    const bench = new Harness({ durable: false })
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(10))] }) })
+    bench.request({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 })
+    bench.request({ kind: 'deregister-service', id: 'web' })
     assert.deepEqual(
       bench.read().filter((line) => /^(persist|forget)/.test(line)),
       [],
@@ -320,12 +326,12 @@ suite('local: registering', () => {
 
 suite('local: TTL checks', () => {
   const started = (more: Partial<LocalSettings> = {}) => {
-    const bench = new Bench(more).say({ kind: 'start' }).settle()
-    bench.ask({ kind: 'register-check', registration: asked('ttl', ttl(10)) }).settle()
+    const bench = new Harness(more).step({ kind: 'start' }).settle()
+    bench.request({ kind: 'register-check', registration: checkRegistration('ttl', ttl(10)) }).settle()
     bench.read()
     return bench
   }
-  const state = (bench: Bench) => {
+  const state = (bench: Harness) => {
     const one = bench.local.checks()[0]!.check
     return `${one.Status}: ${one.Output}`
   }
@@ -333,7 +339,7 @@ suite('local: TTL checks', () => {
   test('an update is valid for the TTL, and resets the timer', () => {
     const bench = started()
     bench.now = 5_000
-    bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'ok', date: 0 }).settle()
+    bench.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'ok', date: 0 }).settle()
     assert.deepEqual(bench.read(), [
       'debug Check status updated {"check":"ttl","status":"passing"}',
       'persist checks/state ttl',
@@ -344,7 +350,7 @@ suite('local: TTL checks', () => {
     ])
     assert.equal(bench.local.wakeAt(), 15_000)
     bench.now = 14_999
-    bench.say({ kind: 'tick' })
+    bench.step({ kind: 'tick' })
     assert.equal(state(bench), 'passing: ok')
     bench.wake().settle()
     assert.equal(bench.now, 15_000)
@@ -361,11 +367,11 @@ suite('local: TTL checks', () => {
 
   test('an output change with the same status is synced later', () => {
     const bench = started()
-    bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: '1', date: 0 }).settle()
+    bench.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: '1', date: 0 }).settle()
     bench.read()
     for (let i = 2; i < 100; i++) {
       bench.now += 5_000
-      bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: String(i), date: 0 }).settle()
+      bench.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: String(i), date: 0 }).settle()
       if (bench.catalog.checks.get('ttl')?.Output !== '1') break
     }
     assert.ok(
@@ -376,19 +382,19 @@ suite('local: TTL checks', () => {
 
   test('output can be truncated by bytes or discarded', () => {
     const bench = started({ checkOutputMaxSize: 5 })
-    bench.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'äöüß', date: 0 })
+    bench.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'äöüß', date: 0 })
     assert.match(state(bench), /^passing: äö\S* \.\.\. \(captured 5 of 8 bytes\)$/)
     const discarding = started({ discardCheckOutput: true })
-    discarding.ask({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'x', date: 0 })
+    discarding.request({ kind: 'update-check', id: 'ttl', status: 'passing', output: 'x', date: 0 })
     assert.equal(state(discarding), 'passing: ')
   })
 
   test('a service is deregistered when its check has been critical for too long', () => {
-    const bench = new Bench().say({ kind: 'start' }).settle()
+    const bench = new Harness().step({ kind: 'start' }).settle()
     const run = { ...ttl(10), DeregisterCriticalServiceAfter: 90e9 }
-    bench.ask({ kind: 'register-service', registration: web({ checks: [unnamed(run)] }) }).settle()
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(run)] }) }).settle()
     bench.now = 9_000
-    bench.ask({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 }).settle()
+    bench.request({ kind: 'update-check', id: 'service:web', status: 'passing', output: '', date: 0 }).settle()
     const criticalAt = 19_000
     while (bench.local.services().length > 0 && bench.now < 600_000) bench.wake().settle()
     assert.ok(bench.now > criticalAt + 90_000 && bench.now <= criticalAt + 120_000)

@@ -51,7 +51,7 @@ export function checkRow(id: string, overrides: Partial<HealthCheck> = {}): Heal
   return { ...NO_CHECK, CheckID: id, Name: id, ...overrides }
 }
 
-export function asked(
+export function checkRegistration(
   id: string,
   run: Partial<CheckRun> = {},
   overrides: Partial<HealthCheck> = {},
@@ -61,7 +61,7 @@ export function asked(
 }
 
 export const ttl = (seconds: number): Partial<CheckRun> => ({ TTL: seconds * 1e9 })
-export const unnamed = (run: Partial<CheckRun>): LocalCheckRegistration => asked('', run, { Name: '' })
+export const unnamed = (run: Partial<CheckRun>): LocalCheckRegistration => checkRegistration('', run, { Name: '' })
 export const web = (overrides: Partial<LocalServiceRegistration> = {}): LocalServiceRegistration => ({
   service: service('web'),
   checks: [],
@@ -81,7 +81,7 @@ class Catalog {
     this.services.set('consul', service('consul', { ID: 'consul' }))
   }
 
-  answer({ method, args }: LocalCall): Reply<SyncMethod> {
+  respond({ method, args }: LocalCall): Reply<SyncMethod> {
     const meta = { Index: 1, LastContact: 0, KnownLeader: true }
     if (method === 'Catalog.NodeServiceList') {
       return { ...meta, NodeServices: { Node: this.node, Services: [...this.services.values()] } }
@@ -118,18 +118,18 @@ function make(overrides: Partial<LocalSettings> = {}): Local {
 }
 
 /** Formats an effect as one line. */
-export function tell(effect: LocalEffect): string {
+export function describeEffect(effect: LocalEffect): string {
   switch (effect.kind) {
     case 'probe':
       return `probe ${effect.attempt} ${effect.check}`
     case 'abandon':
       return `abandon ${effect.attempt}`
     case 'ask-alias':
-      return `ask-alias ${effect.question} ${effect.node} ${effect.service} ${effect.index}`
+      return `ask-alias ${effect.request} ${effect.node} ${effect.service} ${effect.index}`
     case 'abandon-alias':
-      return `abandon-alias ${effect.question}`
+      return `abandon-alias ${effect.request}`
     case 'follow-defaults':
-      return `follow ${effect.id} ${JSON.stringify(effect.question)}`
+      return `follow ${effect.id} ${JSON.stringify(effect.request)}`
     case 'unfollow-defaults':
       return `unfollow ${effect.id}`
     case 'call': {
@@ -155,7 +155,7 @@ export function tell(effect: LocalEffect): string {
 }
 
 /** Drives a core manually: feeds it inputs, serves its RPCs from the fake catalog, and records its effects. */
-export class Bench {
+export class Harness {
   now = 0
   readonly catalog = new Catalog()
   readonly local: Local
@@ -167,37 +167,37 @@ export class Bench {
     this.local = make(overrides)
   }
 
-  say(input: LocalInput | { kind: 'tick' }): this {
+  step(input: LocalInput | { kind: 'tick' }): this {
     this.local.step(this.now, input)
     this.collect()
     return this
   }
 
-  ask(input: AskInput): this {
+  request(input: RequestInput): this {
     this.#ticket += 1
-    return this.say({ ...input, ticket: this.#ticket } as LocalInput)
+    return this.step({ ...input, ticket: this.#ticket } as LocalInput)
   }
 
   collect(): void {
     for (const effect of this.local.take()) {
-      this.lines.push(tell(effect))
+      this.lines.push(describeEffect(effect))
       if (effect.kind === 'call') this.calls.push(effect)
     }
   }
 
   /** Responds to all RPCs, including those that the responses trigger. */
   settle(): this {
-    for (let next = this.calls.shift(); next !== undefined; next = this.calls.shift()) this.answer(next)
+    for (let next = this.calls.shift(); next !== undefined; next = this.calls.shift()) this.respond(next)
     return this
   }
 
-  answer(call: LocalCall): void {
-    this.say({ kind: 'reply', id: call.id, reply: this.catalog.answer(call) })
+  respond(call: LocalCall): void {
+    this.step({ kind: 'reply', id: call.id, reply: this.catalog.respond(call) })
   }
 
   failAll(message: string): this {
     for (let next = this.calls.shift(); next !== undefined; next = this.calls.shift()) {
-      this.say({ kind: 'failed', id: next.id, code: 'no-leader', message })
+      this.step({ kind: 'failed', id: next.id, code: 'no-leader', message })
     }
     return this
   }
@@ -207,7 +207,7 @@ export class Bench {
     const at = this.local.wakeAt()
     assert.notEqual(at, null, 'the core wants to be woken')
     this.now = Math.max(this.now, at!)
-    return this.say({ kind: 'tick' })
+    return this.step({ kind: 'tick' })
   }
 
   read(): string[] {
@@ -215,4 +215,8 @@ export class Bench {
   }
 }
 
-export type AskInput = LocalInput extends infer I ? (I extends { ticket: number } ? Omit<I, 'ticket'> : never) : never
+export type RequestInput = LocalInput extends infer I
+  ? I extends { ticket: number }
+    ? Omit<I, 'ticket'>
+    : never
+  : never

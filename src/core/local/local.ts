@@ -13,15 +13,15 @@ import type { NodeService } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { earliest, makeChecks } from './checks.ts'
 import type { LocalContext, LocalDefinitions, LocalEffect, LocalInput, LocalSettings } from './messages.ts'
-import { makeRegistry, type Refusal } from './registry.ts'
+import { makeRegistry, type Rejection } from './registry.ts'
 import { LocalState } from './state.ts'
 import { makeSync } from './sync.ts'
 import { UndoLog } from './undo.ts'
 
 export {
+  type CentralConfigRequest,
   type CentralDefaults,
-  type CentralQuestion,
-  centralQuestion,
+  centralConfigRequest,
   isCentral,
 } from '../../model/config-entries/central-config.ts'
 export type {
@@ -74,10 +74,10 @@ export function makeLocal(options: LocalOptions): Local {
   const registry = makeRegistry(context, state, checks, undo)
 
   /** A request that is undone if its files cannot be stored. */
-  function register(now: Instant, request: number, run: () => Refusal): void {
+  function register(now: Instant, request: number, run: () => Rejection): void {
     const refusal = undo.record(request, run)
     if (refusal !== undefined) registry.revert(now, undo.settle(request, false))
-    registry.answer(request, refusal)
+    registry.respond(request, refusal)
   }
 
   function load(now: Instant, ticket: number, definitions: LocalDefinitions): void {
@@ -91,7 +91,7 @@ export function makeLocal(options: LocalOptions): Local {
         state.touched = true
       }
     }
-    registry.answer(ticket, refusal)
+    registry.respond(ticket, refusal)
   }
 
   function handle(now: Instant, input: LocalInput | Tick): void {
@@ -104,17 +104,17 @@ export function makeLocal(options: LocalOptions): Local {
             registry.addService(now, input.registration) ?? (input.sidecar && registry.addService(now, input.sidecar)),
         )
       case 'deregister-service':
-        return registry.answer(input.ticket, registry.removeService(input.id))
+        return registry.respond(input.ticket, registry.removeService(input.id))
       case 'register-check':
         return register(now, input.ticket, () => registry.addCheck(now, input.registration))
       case 'deregister-check':
-        return registry.answer(input.ticket, registry.removeCheck(input.id))
+        return registry.respond(input.ticket, registry.removeCheck(input.id))
       case 'load':
         return load(now, input.ticket, input.definitions)
       case 'maintain':
         return register(now, input.ticket, () => registry.maintain(now, input))
       case 'update-check':
-        return registry.answer(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
+        return registry.respond(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
       case 'written':
         return registry.revert(now, undo.settle(input.ticket, input.ok))
       case 'restore':
@@ -137,11 +137,11 @@ export function makeLocal(options: LocalOptions): Local {
       case 'probed':
         return checks.probed(now, input.attempt, input.result)
       case 'alias-answer':
-        return checks.aliasAnswered(now, input.question, input.health)
+        return checks.onAliasResponse(now, input.request, input.health)
       case 'central-defaults':
         return registry.centralDefaults(input.id, input.defaults)
       case 'alias-failed':
-        return checks.aliasFailed(now, input.question, input.message)
+        return checks.aliasFailed(now, input.request, input.message)
       case 'tick':
         return
       default:

@@ -3,7 +3,7 @@ import type { Fields, Level } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import type { CheckRun, Probe, ProbeResult } from '../../model/check-run.ts'
-import type { CentralDefaults, CentralQuestion } from '../../model/config-entries/central-config.ts'
+import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
@@ -118,10 +118,10 @@ export type LocalInput =
   /** `accessor` is the accessor ID of a denied token, if known. */
   | { kind: 'failed'; id: number; code: ErrorCode; message: string; accessor?: string }
   | { kind: 'probed'; attempt: number; result: ProbeResult }
-  | { kind: 'alias-answer'; question: number; health: NodeHealth }
+  | { kind: 'alias-answer'; request: number; health: NodeHealth }
   /** The central defaults of a watched service. */
   | { kind: 'central-defaults'; id: string; defaults: CentralDefaults }
-  | { kind: 'alias-failed'; question: number; message: string }
+  | { kind: 'alias-failed'; request: number; message: string }
 
 export type SyncMethod = 'Catalog.NodeServiceList' | 'Health.NodeChecks' | 'Catalog.Register' | 'Catalog.Deregister'
 
@@ -147,12 +147,12 @@ export type LocalEffect =
    * Run a blocking query for a node's health, from `index` (0 returns at once). Report `alias-answer` or
    * `alias-failed`, unless it is abandoned.
    */
-  | { kind: 'ask-alias'; question: number; node: string; service: string; index: number; token: string }
-  | { kind: 'abandon-alias'; question: number }
+  | { kind: 'ask-alias'; request: number; node: string; service: string; index: number; token: string }
+  | { kind: 'abandon-alias'; request: number }
   /**
    * Watch a service's central defaults, and report `central-defaults` now and on each change until `unfollow-defaults`.
    */
-  | { kind: 'follow-defaults'; id: string; question: CentralQuestion }
+  | { kind: 'follow-defaults'; id: string; request: CentralConfigRequest }
   | { kind: 'unfollow-defaults'; id: string }
   /** Follows the request's `persist` and `forget` effects, and applies once they have completed. */
   | { kind: 'done'; ticket: number }

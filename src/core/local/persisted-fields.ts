@@ -5,7 +5,7 @@
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../../model/fields.ts'
 import { omitEmpty } from '../../model/omit-empty.ts'
-import { readObject, readObjects, readStrings, readTexts, whole } from './untrusted.ts'
+import { readInteger, readObject, readObjects, readStringMap, readStrings } from './untrusted.ts'
 
 export function readFields<F extends FieldTable>(fields: F, raw: unknown): Values<F> {
   const given = readObject(raw) ?? {}
@@ -33,7 +33,7 @@ function readValue(field: Field, raw: unknown): unknown {
       return readList(field.of, raw)
     case 'map':
     case 'services': {
-      if (field.of.kind === 'string') return readTexts(raw)
+      if (field.of.kind === 'string') return readStringMap(raw)
       const given = readObject(raw)
       return given && Object.fromEntries(Object.entries(given).map(([key, each]) => [key, readField(field.of, each)]))
     }
@@ -42,13 +42,13 @@ function readValue(field: Field, raw: unknown): unknown {
       return typeof raw === field.kind ? raw : undefined
     case 'integer':
     case 'uint32':
-      return whole(raw)
+      return readInteger(raw)
     case 'float32':
       return typeof raw === 'number' ? raw : undefined
     case 'nanos':
     case 'duration':
       // Consul's files have both duration strings and nanoseconds.
-      return typeof raw === 'string' ? parseGoDuration(raw) : whole(raw)
+      return typeof raw === 'string' ? parseGoDuration(raw) : readInteger(raw)
     case 'untyped':
       return raw
     case 'uint64':

@@ -10,7 +10,7 @@ import {
   transparentProxyConfig,
 } from '../../model/proxy.ts'
 import { readField } from './persisted-fields.ts'
-import { readObject, readObjects, text } from './untrusted.ts'
+import { readObject, readObjects, readString } from './untrusted.ts'
 
 /** `UpstreamIDConfigs` appears in files written by Consul 1.8, or if a 1.8 server supplied the defaults. */
 export function readCentralDefaults(given: Record<string, unknown>): CentralDefaults {
@@ -22,9 +22,9 @@ export function readCentralDefaults(given: Record<string, unknown>): CentralDefa
     UpstreamIDConfigs: byId.length === 0 ? null : byId.map(readUpstreamIdConfig),
     MeshGateway: readField(meshGatewayConfig, given.MeshGateway),
     Expose: readField(exposeConfig, given.Expose),
-    Mode: text(given.Mode),
+    Mode: readString(given.Mode),
     TransparentProxy: readField(transparentProxyConfig, given.TransparentProxy),
-    MutualTLSMode: text(given.MutualTLSMode),
+    MutualTLSMode: readString(given.MutualTLSMode),
     AccessLogs: readField(accessLogsConfig, given.AccessLogs),
     EnvoyExtensions: readObjects(given.EnvoyExtensions).map((each) => readField(envoyExtension, each)),
   }
@@ -32,12 +32,12 @@ export function readCentralDefaults(given: Record<string, unknown>): CentralDefa
 
 function readUpstreamConfig({ Upstream, Config }: Record<string, unknown>) {
   const given = readObject(Upstream)
-  const Name = text(readObject(given?.ServiceName)?.Name)
-  return { Upstream: { ServiceName: { Name }, Peer: text(given?.Peer) }, Config: readConfig(Config) }
+  const Name = readString(readObject(given?.ServiceName)?.Name)
+  return { Upstream: { ServiceName: { Name }, Peer: readString(given?.Peer) }, Config: readConfig(Config) }
 }
 
 function readUpstreamIdConfig({ Upstream, Config }: Record<string, unknown>) {
-  return { Upstream: { ID: text(readObject(Upstream)?.ID) }, Config: readConfig(Config) }
+  return { Upstream: { ID: readString(readObject(Upstream)?.ID) }, Config: readConfig(Config) }
 }
 
 function readConfig(raw: unknown): UntypedMap | null {

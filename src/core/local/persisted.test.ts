@@ -3,21 +3,21 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { NO_PROXY } from '../../model/catalog.ts'
-import { type AskInput, asked, Bench, ttl, unnamed, web } from './local.testing.ts'
+import { checkRegistration, Harness, type RequestInput, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalInput } from './local.ts'
 
 suite('local: persistence', () => {
   test('restores services, checks and the last TTL update', () => {
-    const before = new Bench()
+    const before = new Harness()
     const files = {
       services: [] as unknown[],
       checks: [] as unknown[],
       states: [] as unknown[],
       configs: [] as unknown[],
     }
-    const inputs: AskInput[] = [
+    const inputs: RequestInput[] = [
       { kind: 'register-service', registration: web({ token: 't', checks: [unnamed(ttl(60))] }) },
-      { kind: 'register-check', registration: asked('mem', ttl(60)) },
+      { kind: 'register-check', registration: checkRegistration('mem', ttl(60)) },
       { kind: 'update-check', id: 'service:web', status: 'passing', output: 'fine', date: 1_000_000 },
     ]
     for (const [ticket, input] of inputs.entries()) before.local.step(0, { ...input, ticket } as LocalInput)
@@ -32,17 +32,17 @@ suite('local: persistence', () => {
       list.push(JSON.parse(JSON.stringify(effect.value)))
     }
 
-    const fresh = new Bench().say({ kind: 'restore', files, date: 1_030_000 })
+    const fresh = new Harness().step({ kind: 'restore', files, date: 1_030_000 })
     assert.deepEqual(fresh.local.services(), before.local.services())
     const shown = fresh.local.checks().map(({ check: one, token }) => [one.CheckID, one.Status, one.Output, token])
     assert.deepEqual(shown, [
       ['service:web', 'passing', 'fine', 't'],
       ['mem', 'critical', '', ''],
     ])
-    fresh.say({ kind: 'start' }).settle()
+    fresh.step({ kind: 'start' }).settle()
     assert.equal(fresh.catalog.checks.get('service:web')?.Status, 'passing')
 
-    const late = new Bench().say({ kind: 'restore', files, date: 1_060_000 })
+    const late = new Harness().step({ kind: 'restore', files, date: 1_060_000 })
     assert.deepEqual(
       late.local.checks().map(({ check: one }) => one.Status),
       ['critical', 'critical'],
@@ -90,7 +90,7 @@ suite('local: persistence', () => {
       states: [],
       configs: [],
     }
-    const bench = new Bench().say({ kind: 'restore', files, date: 0 })
+    const bench = new Harness().step({ kind: 'restore', files, date: 0 })
     assert.deepEqual(bench.local.services()[0]?.service.Proxy, NO_PROXY)
     assert.equal(bench.local.ttls(), 1)
   })
@@ -103,8 +103,8 @@ suite('local: persistence', () => {
         fc.array(fc.jsonValue()),
         (services, checks, states) => {
           const wrapped = [...services, ...services.map((Service) => ({ Service, Token: 1 }))]
-          const bench = new Bench()
-          bench.say({
+          const bench = new Harness()
+          bench.step({
             kind: 'restore',
             files: {
               services: wrapped,
@@ -114,7 +114,7 @@ suite('local: persistence', () => {
             },
             date: 0,
           })
-          bench.say({ kind: 'start' }).settle()
+          bench.step({ kind: 'start' }).settle()
           assert.equal(bench.catalog.node?.Node, 'n1')
         },
       ),

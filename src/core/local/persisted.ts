@@ -12,7 +12,7 @@ import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
 import { NO_SERVICE, type NodeService, SERVICE_SETTINGS } from '../../model/service.ts'
 import { readField, readFields } from './persisted-fields.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'
-import { readObject, text, whole } from './untrusted.ts'
+import { readInteger, readObject, readString } from './untrusted.ts'
 
 /** Consul's source name for registrations through the API. */
 const SOURCE = 'remote'
@@ -53,7 +53,7 @@ export function readService(raw: unknown): { service: NodeService; token: string
   const ID = settings.ID || settings.Service
   if (file === undefined || ID === '') return undefined
   const LocallyRegisteredAsSidecar = file.LocallyRegisteredAsSidecar === true
-  return { token: text(file.Token), service: { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar } }
+  return { token: readString(file.Token), service: { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar } }
 }
 
 /** The agent or the servers set the other fields again. */
@@ -72,23 +72,23 @@ export function readCheck(raw: unknown): { check: HealthCheck; run: CheckRun; to
   const file = readObject(raw)
   const settings = readFields(CHECK_SETTINGS, file?.Check)
   if (file === undefined || settings.CheckID === '') return undefined
-  return { token: text(file.Token), run: readField(checkRun, file.ChkType), check: { ...NO_CHECK, ...settings } }
+  return { token: readString(file.Token), run: readField(checkRun, file.ChkType), check: { ...NO_CHECK, ...settings } }
 }
 
 export function readDefaults(raw: unknown): { id: string; defaults: CentralDefaults } | undefined {
   const file = readObject(raw)
   const defaults = readObject(file?.Defaults)
-  if (file === undefined || defaults === undefined || text(file.ServiceID) === '') return undefined
-  return { id: text(file.ServiceID), defaults: readCentralDefaults(defaults) }
+  if (file === undefined || defaults === undefined || readString(file.ServiceID) === '') return undefined
+  return { id: readString(file.ServiceID), defaults: readCentralDefaults(defaults) }
 }
 
 export function readState(raw: unknown): { id: string; status: string; output: string; expires: WallMs } | undefined {
   const file = readObject(raw)
-  if (file === undefined || text(file.CheckID) === '' || text(file.Status) === '') return undefined
+  if (file === undefined || readString(file.CheckID) === '' || readString(file.Status) === '') return undefined
   return {
-    id: text(file.CheckID),
-    status: text(file.Status),
-    output: text(file.Output),
-    expires: whole(file.Expires) * 1000,
+    id: readString(file.CheckID),
+    status: readString(file.Status),
+    output: readString(file.Output),
+    expires: readInteger(file.Expires) * 1000,
   }
 }

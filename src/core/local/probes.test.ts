@@ -5,7 +5,7 @@ import fc from 'fast-check'
 import { seededRandom } from '../../base/random.ts'
 import type { CheckRun, Probe } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
-import { asked, checkRow, PLAIN, service, web } from './local.testing.ts'
+import { checkRegistration, checkRow, PLAIN, service, web } from './local.testing.ts'
 import { type LocalEffect, type LocalInput, makeLocal } from './local.ts'
 
 const SECOND = 1e9
@@ -15,21 +15,21 @@ class Bench {
   readonly #local = makeLocal({ ...PLAIN, durable: false, random: seededRandom(3) })
   effects: LocalEffect[] = []
 
-  say(input: LocalInput | { kind: 'tick' }): void {
+  step(input: LocalInput | { kind: 'tick' }): void {
     this.#local.step(this.now, input)
     this.effects.push(...this.#local.take())
   }
 
   register(id: string, run: Partial<CheckRun>, overrides: Partial<HealthCheck> = {}): void {
-    this.say({ kind: 'register-check', ticket: 1, registration: asked(id, run, overrides, 'secret') })
+    this.step({ kind: 'register-check', ticket: 1, registration: checkRegistration(id, run, overrides, 'secret') })
   }
 
   service(name: string, checks: [id: string, run: Partial<CheckRun>, status?: string][] = []): void {
     const registration = web({
       service: service(name),
-      checks: checks.map(([id, run, Status = '']) => asked(id, run, { Status })),
+      checks: checks.map(([id, run, Status = '']) => checkRegistration(id, run, { Status })),
     })
-    this.say({ kind: 'register-service', ticket: 1, registration })
+    this.step({ kind: 'register-service', ticket: 1, registration })
   }
 
   /** Advances the clock to the core's next deadline and ticks it. */
@@ -37,7 +37,7 @@ class Bench {
     const at = this.#local.wakeAt()
     assert.notEqual(at, null, 'the core has no deadline')
     this.now = Math.max(this.now, at!)
-    this.say({ kind: 'tick' })
+    this.step({ kind: 'tick' })
   }
 
   takeAll<K extends LocalEffect['kind']>(kind: K): (LocalEffect & { kind: K })[] {
@@ -59,7 +59,7 @@ class Bench {
   /** Completes one attempt with this result and returns the check's status. */
   result(status: 'passing' | 'warning' | 'critical', output = '', final = false): string {
     const { attempt, check } = this.attempt()
-    this.say({ kind: 'probed', attempt, result: { status, output, final } })
+    this.step({ kind: 'probed', attempt, result: { status, output, final } })
     return this.status(check)
   }
 
@@ -86,9 +86,9 @@ suite('interval checks', () => {
     assert.ok(bench.now >= 1_000 && bench.now < 6_000)
     const startedAt = bench.now
     bench.now += 60_000
-    bench.say({ kind: 'tick' })
+    bench.step({ kind: 'tick' })
     assert.deepEqual(bench.takeAll('probe'), [], 'no second attempt while one is in flight')
-    bench.say({ kind: 'probed', attempt: first.attempt, result: { status: 'passing', output: 'ok' } })
+    bench.step({ kind: 'probed', attempt: first.attempt, result: { status: 'passing', output: 'ok' } })
     bench.attempt()
     assert.equal(bench.now, startedAt + 65_000)
   })
@@ -143,13 +143,13 @@ suite('interval checks', () => {
     const bench = new Bench()
     bench.register('h', http())
     const { attempt } = bench.attempt()
-    bench.say({ kind: 'deregister-check', ticket: 2, id: 'h' })
+    bench.step({ kind: 'deregister-check', ticket: 2, id: 'h' })
     assert.deepEqual(
       bench.takeAll('abandon').map((effect) => effect.attempt),
       [attempt],
     )
     bench.register('h', http())
-    bench.say({ kind: 'probed', attempt, result: { status: 'passing', output: 'late' } })
+    bench.step({ kind: 'probed', attempt, result: { status: 'passing', output: 'late' } })
     assert.equal(bench.row('h')?.Output, '')
   })
 
@@ -165,16 +165,16 @@ suite('interval checks', () => {
         const inFlight = new Map<number, string>()
         for (const { what, id, pick } of steps) {
           if (what === 'register') bench.register(id, http())
-          if (what === 'remove') bench.say({ kind: 'deregister-check', ticket: 2, id })
+          if (what === 'remove') bench.step({ kind: 'deregister-check', ticket: 2, id })
           if (what === 'wait') {
             bench.now += 2_000
-            bench.say({ kind: 'tick' })
+            bench.step({ kind: 'tick' })
           }
           if (what === 'answer') {
             const attempt = [...inFlight.keys()][pick]
             if (attempt !== undefined) {
               inFlight.delete(attempt)
-              bench.say({ kind: 'probed', attempt, result: { status: 'passing', output: '' } })
+              bench.step({ kind: 'probed', attempt, result: { status: 'passing', output: '' } })
             }
           }
           for (const effect of bench.effects) {
@@ -197,9 +197,9 @@ suite('alias checks', () => {
     assert.equal(bench.row('a')?.Output, 'Service web could not be found on node ')
     bench.service('web', [['w', { TTL: 100 * SECOND }, 'passing']])
     assert.deepEqual([bench.status('a'), bench.row('a')?.Output], ['passing', 'All checks passing.'])
-    bench.say({ kind: 'update-check', ticket: 3, id: 'w', status: 'warning', output: 'hot', date: 0 })
+    bench.step({ kind: 'update-check', ticket: 3, id: 'w', status: 'warning', output: 'hot', date: 0 })
     assert.deepEqual([bench.status('a'), bench.row('a')?.Output], ['warning', 'Aliased check "w" failing: hot'])
-    bench.say({ kind: 'deregister-service', ticket: 4, id: 'web' })
+    bench.step({ kind: 'deregister-service', ticket: 4, id: 'web' })
     assert.equal(bench.status('a'), 'critical')
   })
 
@@ -220,14 +220,14 @@ suite('alias checks', () => {
     assert.deepEqual([first?.node, first?.service, first?.index, first?.token], ['n2', 'web', 0, 'secret'])
     // Node names are case-insensitive.
     const checks = [checkRow('w', { Node: 'N2', ServiceID: 'web', Status: 'passing' })]
-    bench.say({ kind: 'alias-answer', question: first!.question, health: { index: 7, checks, exists: true } })
+    bench.step({ kind: 'alias-answer', request: first!.request, health: { index: 7, checks, exists: true } })
     assert.deepEqual([bench.status('a'), bench.row('a')?.Output], ['passing', 'All checks passing.'])
     let [next] = bench.takeAll('ask-alias')
     assert.equal(next?.index, 7)
     const waits: number[] = []
     for (let i = 0; i < 6; i++) {
       const before = bench.now
-      bench.say({ kind: 'alias-failed', question: next!.question, message: 'No cluster leader' })
+      bench.step({ kind: 'alias-failed', request: next!.request, message: 'No cluster leader' })
       if (i === 0) assert.equal(bench.status('a'), 'passing', 'a single failure is tolerated')
       for (next = bench.takeAll('ask-alias')[0]; next === undefined; next = bench.takeAll('ask-alias')[0]) bench.wake()
       waits.push(bench.now - before)
@@ -235,7 +235,7 @@ suite('alias checks', () => {
     assert.deepEqual(waits, [0, 0, 0, 2_000, 4_000, 8_000])
     assert.equal(bench.row('a')?.Output, 'Failure checking aliased node or service: No cluster leader')
     const missing = { index: 8, checks: [], exists: false }
-    bench.say({ kind: 'alias-answer', question: next.question, health: missing })
+    bench.step({ kind: 'alias-answer', request: next.request, health: missing })
     assert.equal(bench.row('a')?.Output, 'Service web could not be found on node n2')
   })
 
@@ -244,7 +244,7 @@ suite('alias checks', () => {
     bench.service('a', [['of-b', { AliasService: 'b' }, 'passing']])
     bench.service('b', [['of-a', { AliasService: 'a' }, 'passing']])
     bench.register('self', { AliasNode: '', AliasService: 'self' })
-    bench.say({ kind: 'tick' })
+    bench.step({ kind: 'tick' })
     assert.deepEqual([bench.status('of-a'), bench.status('of-b')], ['critical', 'critical'])
   })
 })

@@ -9,22 +9,22 @@ import type { NodeService } from '../../model/catalog.ts'
 import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
 import {
   type CentralDefaults,
-  centralQuestion,
+  centralConfigRequest,
   isCentral,
   mergedService,
   usedDefaults,
 } from '../../model/config-entries/central-config.ts'
 import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
 import { sidecarId } from '../../model/sidecar.ts'
-import { type Checks, shownCheck } from './checks.ts'
+import { type Checks, catalogCheck } from './checks.ts'
 import {
   byId,
   checkOfService,
-  completed,
   type DefinedCheck,
   definedChecks,
   namedChecks,
   ofService,
+  withServiceDefaults,
 } from './definitions.ts'
 import type {
   LocalCheckRegistration,
@@ -53,25 +53,25 @@ import type { Previous, UndoLog } from './undo.ts'
 type Origin = 'api' | 'defined' | 'service-defined'
 
 /** Consul's error message if a request is rejected; undefined on success. */
-export type Refusal = string | undefined
+export type Rejection = string | undefined
 
 export interface Registry {
-  answer(ticket: number, rejection: Refusal): void
-  addService(now: Instant, registration: LocalServiceRegistration): Refusal
-  removeService(id: string): Refusal
-  addCheck(now: Instant, registration: LocalCheckRegistration): Refusal
-  removeCheck(id: string): Refusal
+  respond(ticket: number, rejection: Rejection): void
+  addService(now: Instant, registration: LocalServiceRegistration): Rejection
+  removeService(id: string): Rejection
+  addCheck(now: Instant, registration: LocalCheckRegistration): Rejection
+  removeCheck(id: string): Rejection
   /** Restores what a failed registration replaced, including the files, some of which may have been written. */
   revert(now: Instant, previous: Previous): void
-  report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal
+  report(now: Instant, id: string, status: string, output: string, date: WallMs): Rejection
   restore(now: Instant, files: PersistedFiles, date: WallMs): void
   /** Loads the configured definitions and removes those no longer configured. On error nothing changes. */
-  load(now: Instant, definitions: LocalDefinitions): Refusal
+  load(now: Instant, definitions: LocalDefinitions): Rejection
   /** Applies a service's current central configuration. */
   centralDefaults(id: string, defaults: CentralDefaults): void
   /** Restarts the central configuration watches with the agent's new tokens. */
   tokensChanged(): void
-  maintain(now: Instant, request: { service: string; enable: boolean; reason: string; token: string }): Refusal
+  maintain(now: Instant, request: { service: string; enable: boolean; reason: string; token: string }): Rejection
 }
 
 export function makeRegistry(context: LocalContext, state: LocalState, checks: Checks, undo: UndoLog): Registry {
@@ -88,9 +88,9 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     now: Instant,
     { service: given, ...rest }: LocalServiceRegistration,
     definition?: string,
-  ): Refusal {
+  ): Rejection {
     if (given.Service === '') return 'Service name missing'
-    const service = completed(given)
+    const service = withServiceDefaults(given)
     const id = service.ID
     warnAboutNames(service)
     const before = [...state.checksOf(id)].filter((checkId) => state.check(checkId) !== undefined)
@@ -124,7 +124,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   ): void {
     const id = service.ID
     const old = state.services.get(id)
-    undo.services.note(id, old)
+    undo.services.track(id, old)
     const central = settings.centralConfig && isCentral(service)
     if (old?.registered !== undefined && !old.deleted && !central) unwatchDefaults(id)
     if (!central) {
@@ -142,7 +142,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     const entry = state.services.get(id)
     if (entry?.registered === undefined || entry.deleted) return
     const token = registrationToken(entry, settings.tokens)
-    emit({ kind: 'follow-defaults', id, question: centralQuestion(entry.registered, token, settings.datacenter) })
+    emit({ kind: 'follow-defaults', id, request: centralConfigRequest(entry.registered, token, settings.datacenter) })
   }
 
   function tokensChanged(): void {
@@ -163,7 +163,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     state.setService(id, { ...entry, service: mergedService(entry.registered, defaults), defaults })
   }
 
-  function removeService(id: string): Refusal {
+  function removeService(id: string): Rejection {
     if (id === '') return 'ServiceID missing'
     const entry = state.services.get(id)
     if (entry === undefined || entry.deleted) {
@@ -173,7 +173,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       })
       return undefined
     }
-    undo.services.note(id, entry)
+    undo.services.track(id, entry)
     entry.deleted = true
     state.touchService(id)
     checks.serviceChanged(id)
@@ -186,7 +186,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     return undefined
   }
 
-  function addCheck(now: Instant, { check, run, token }: LocalCheckRegistration, origin: Origin = 'api'): Refusal {
+  function addCheck(now: Instant, { check, run, token }: LocalCheckRegistration, origin: Origin = 'api'): Rejection {
     if (check.CheckID === '') return 'CheckID missing'
     let shown = check
     if (check.ServiceID !== '') {
@@ -202,9 +202,9 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   function storeCheck(now: Instant, given: HealthCheck, how: { run: CheckRun; token: string }, origin: Origin): void {
     const id = given.CheckID
     const replaced = state.check(id)
-    undo.checks.note(id, replaced)
+    undo.checks.track(id, replaced)
     const old = replaced?.check.ServiceID === given.ServiceID ? replaced : undefined
-    const full = shownCheck(given, how.run, settings.nodeName, settings.discardCheckOutput)
+    const full = catalogCheck(given, how.run, settings.nodeName, settings.discardCheckOutput)
     // Consul leaves the type empty for a standalone check in the configuration.
     const check = origin === 'defined' ? { ...full, Type: given.Type } : full
     state.setCheck(id, {
@@ -222,10 +222,10 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     else if (replaced !== undefined && !replaced.configured) forget('checks', id)
   }
 
-  function removeCheck(id: string): Refusal {
+  function removeCheck(id: string): Rejection {
     if (id === '') return 'CheckID missing'
     const entry = state.check(id)
-    undo.checks.note(id, entry)
+    undo.checks.track(id, entry)
     if (entry !== undefined) {
       entry.deleted = true
       checks.stopped(id)
@@ -254,7 +254,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     }
   }
 
-  function report(now: Instant, id: string, status: string, output: string, date: WallMs): Refusal {
+  function report(now: Instant, id: string, status: string, output: string, date: WallMs): Rejection {
     const storedOutput = checks.report(now, id, status, output)
     const entry = state.check(id)
     if (storedOutput === undefined || entry === undefined) return `CheckID ${quoteGo(id)} does not have associated TTL`
@@ -308,7 +308,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       return
     }
     // A restored check is critical until its first result, so that no traffic goes to its target.
-    const shown = { ...shownCheck(check, run, settings.nodeName, false), Status: 'critical' }
+    const shown = { ...catalogCheck(check, run, settings.nodeName, false), Status: 'critical' }
     state.setCheck(check.CheckID, {
       check: shown,
       run,
@@ -336,7 +336,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     checks.update(now, file.id, file.status, file.output)
   }
 
-  function load(now: Instant, { services, checks: standalone }: LocalDefinitions): Refusal {
+  function load(now: Instant, { services, checks: standalone }: LocalDefinitions): Rejection {
     const wanted = byId(services)
     const wantedChecks = definedChecks(wanted, standalone)
     const stays = (id: string) => wanted.has(id) || (state.service(id) && !state.services.get(id)?.definition)
@@ -368,13 +368,13 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   }
 
   /** Leaves an unchanged check alone, so that it keeps its schedule. */
-  function loadCheck(now: Instant, id: string, { given, service: owner }: DefinedCheck): void {
-    const service = state.service(owner ?? given.check.ServiceID)
-    const definition = JSON.stringify([given, service?.ID, service?.Service, service?.Tags])
+  function loadCheck(now: Instant, id: string, { registration, service: owner }: DefinedCheck): void {
+    const service = state.service(owner ?? registration.check.ServiceID)
+    const definition = JSON.stringify([registration, service?.ID, service?.Service, service?.Tags])
     const old = state.check(id)
     if (old?.definition === definition) return
-    if (owner === undefined || service === undefined) addCheck(now, given, 'defined')
-    else storeCheck(now, checkOfService(given.check, id, service), given, 'service-defined')
+    if (owner === undefined || service === undefined) addCheck(now, registration, 'defined')
+    else storeCheck(now, checkOfService(registration.check, id, service), registration, 'service-defined')
     const entry = state.check(id)
     if (entry !== undefined) entry.definition = definition
   }
@@ -382,7 +382,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   function maintain(
     now: Instant,
     { service: id, enable, reason, token }: { service: string; enable: boolean; reason: string; token: string },
-  ): Refusal {
+  ): Rejection {
     const service = id === '' ? undefined : state.service(id)
     if (id !== '' && service === undefined) return `No service registered with ID ${quoteGo(id)}`
     const what = service === undefined ? 'Node' : 'Service'
@@ -420,7 +420,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     revert,
     report,
     restore,
-    answer(ticket, rejection) {
+    respond(ticket, rejection) {
       emit(rejection === undefined ? { kind: 'done', ticket } : { kind: 'refused', ticket, message: rejection })
     },
   }

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { RegisterRequest } from '../../model/catalog.ts'
 import { NO_CHECK } from '../../model/health.ts'
-import { asked, Bench, service, ttl, unnamed, web } from './local.testing.ts'
+import { checkRegistration, Harness, service, ttl, unnamed, web } from './local.testing.ts'
 import { sameCheck } from './same.ts'
 import { scaleFactor } from './sync.ts'
 
@@ -40,8 +40,8 @@ suite('local: anti-entropy against a model', () => {
   test('the catalog converges on the local state after any sequence of events', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const bench = new Bench({ checkUpdateInterval: 0 })
-        bench.say({ kind: 'start' })
+        const bench = new Harness({ checkUpdateInterval: 0 })
+        bench.step({ kind: 'start' })
         const wanted = new Set<string>()
         for (const one of steps) {
           play(bench, one)
@@ -67,7 +67,7 @@ suite('local: anti-entropy against a model', () => {
     return [...map].sort(([a], [b]) => (a < b ? -1 : 1))
   }
 
-  function play(bench: Bench, one: typeof step extends fc.Arbitrary<infer S> ? S : never): void {
+  function play(bench: Harness, one: typeof step extends fc.Arbitrary<infer S> ? S : never): void {
     switch (one.do) {
       case 'register': {
         const registration = web({
@@ -75,29 +75,29 @@ suite('local: anti-entropy against a model', () => {
           checks: one.checks.map(unnamed),
           replaceExistingChecks: one.replace,
         })
-        bench.ask({ kind: 'register-service', registration })
+        bench.request({ kind: 'register-service', registration })
         return
       }
       case 'deregister':
-        bench.ask({ kind: 'deregister-service', id: one.name })
+        bench.request({ kind: 'deregister-service', id: one.name })
         return
       case 'check':
-        bench.ask({
+        bench.request({
           kind: 'register-check',
-          registration: asked(one.id, one.how, { ServiceID: one.of }),
+          registration: checkRegistration(one.id, one.how, { ServiceID: one.of }),
         })
         return
       case 'uncheck':
-        bench.ask({ kind: 'deregister-check', id: one.id })
+        bench.request({ kind: 'deregister-check', id: one.id })
         return
       case 'report':
-        bench.ask({ kind: 'update-check', id: one.id, status: one.status, output: 'o', date: bench.now })
+        bench.request({ kind: 'update-check', id: one.id, status: one.status, output: 'o', date: bench.now })
         return
       case 'answer': {
         const [call] = bench.calls.splice(one.which % Math.max(1, bench.calls.length), 1)
         if (call === undefined) return
-        if (one.fails) bench.say({ kind: 'failed', id: call.id, code: 'no-leader', message: 'No cluster leader' })
-        else bench.answer(call)
+        if (one.fails) bench.step({ kind: 'failed', id: call.id, code: 'no-leader', message: 'No cluster leader' })
+        else bench.respond(call)
         return
       }
       case 'vandalise':
@@ -105,7 +105,7 @@ suite('local: anti-entropy against a model', () => {
         return
       case 'wait':
         bench.now += one.ms
-        bench.say({ kind: 'tick' })
+        bench.step({ kind: 'tick' })
         return
     }
   }
@@ -117,29 +117,29 @@ test('the sync interval scales with the cluster size', () => {
 
 test('a service is registered with its own token and deregistered with the agent token', () => {
   const tokens = { agent: () => 'of the agent', user: () => 'of anybody', configured: () => '' }
-  const bench = new Bench({ tokens })
-  bench.say({ kind: 'start' }).settle()
+  const bench = new Harness({ tokens })
+  bench.step({ kind: 'start' }).settle()
   const tokenOf = (method: string) => {
     const call = bench.calls.find((each) => each.method === method)
     bench.settle()
     return (call?.args as { Token?: string } | undefined)?.Token
   }
-  bench.ask({ kind: 'register-service', registration: web({ token: 'of the service' }) })
+  bench.request({ kind: 'register-service', registration: web({ token: 'of the service' }) })
   assert.equal(tokenOf('Catalog.Register'), 'of the service')
   // The service's token may have been deleted by then.
-  bench.ask({ kind: 'deregister-service', id: 'web' })
+  bench.request({ kind: 'deregister-service', id: 'web' })
   assert.equal(tokenOf('Catalog.Deregister'), 'of the agent')
 })
 
 test('when an ID moves to another service, the agent removes the old row that the new token may not replace', () => {
-  const bench = new Bench({ tokens: { agent: () => 'agent', user: () => '', configured: () => '' } })
+  const bench = new Harness({ tokens: { agent: () => 'agent', user: () => '', configured: () => '' } })
   const register = (name: string, ID: string, checks: string[]) => {
     const registration = web({
       service: service(name, { ID }),
       token: name,
-      checks: checks.map((id) => asked(id, ttl(60))),
+      checks: checks.map((id) => checkRegistration(id, ttl(60))),
     })
-    bench.ask({ kind: 'register-service', registration })
+    bench.request({ kind: 'register-service', registration })
   }
   /** Responds like a server on which each token may write only the service of the same name. */
   const settle = () => {
@@ -148,14 +148,15 @@ test('when an ID moves to another service, the agent removes the old row that th
       const { Token, Service, Check } = call.args as Partial<RegisterRequest>
       const ids = [Service?.ID, checks.get(Check?.CheckID ?? '')?.ServiceID]
       const isForeign = ids.some((id) => (services.get(id ?? '')?.Service ?? Token) !== Token)
-      if (isForeign) bench.say({ kind: 'failed', id: call.id, code: 'permission-denied', message: 'Permission denied' })
-      else bench.answer(call)
+      if (isForeign)
+        bench.step({ kind: 'failed', id: call.id, code: 'permission-denied', message: 'Permission denied' })
+      else bench.respond(call)
     }
     return [services.get('shared')?.Service, checks.get('moves')?.ServiceID]
   }
   register('db', 'shared', [])
   register('db', 'db1', ['moves'])
-  bench.say({ kind: 'start' })
+  bench.step({ kind: 'start' })
   assert.deepEqual(settle(), ['db', 'db1'])
   register('web', 'shared', [])
   register('web', 'web1', ['moves'])

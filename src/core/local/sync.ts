@@ -53,7 +53,7 @@ interface Run {
   stage: Stage
   jobs: Job[]
   started: number
-  underWay: number
+  inFlight: number
   failure: string | null
   services: IndexedNodeServiceList | null
   checks: IndexedHealthChecks | null
@@ -83,7 +83,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
 
   function begin(now: Instant, full: boolean): void {
     changed = false
-    run = { full, stage: 'node', jobs: [], started: 0, underWay: 0, failure: null, services: null, checks: null }
+    run = { full, stage: 'node', jobs: [], started: 0, inFlight: 0, failure: null, services: null, checks: null }
     if (full) {
       nextFull = now + settings.syncInterval + stagger(settings.syncInterval)
       run.stage = 'read'
@@ -121,11 +121,11 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   function advance(now: Instant, current: Run): void {
     for (;;) {
       if (current.failure === null && current.started < current.jobs.length) {
-        if (current.underWay >= CALLS_MAX) return
+        if (current.inFlight >= CALLS_MAX) return
         perform(current, current.jobs[current.started++]!)
         continue
       }
-      if (current.underWay > 0) return
+      if (current.inFlight > 0) return
       if (current.failure !== null) return fail(now, current.full, current.failure)
       if (current.stage === 'read') compare(current)
       const next = NEXT_STAGE[current.stage]
@@ -165,7 +165,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   }
 
   function call<M extends SyncMethod>(current: Run, method: M, args: Args<M>, sent: Sent): void {
-    current.underWay += 1
+    current.inFlight += 1
     callId += 1
     pending.set(callId, sent)
     emit({ kind: 'call', id: callId, method, args })
@@ -313,7 +313,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
    */
   function evict(current: Run, sent: Sent): boolean {
     if (sent.kind !== 'service' && sent.kind !== 'check') return false
-    const before = current.underWay
+    const before = current.inFlight
     const deregister = (id: string, row: { ServiceID: string } | { CheckID: string }) => {
       const args = { Datacenter: settings.datacenter, Node: settings.nodeName, Token: agentToken(), ...row }
       call(current, 'Catalog.Deregister', args, { kind: 'evict', id })
@@ -327,7 +327,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     for (const id of sent.kind === 'service' ? sent.checks.keys() : [sent.id]) {
       if (state.reassignedChecks.delete(id)) deregister(id, { CheckID: id })
     }
-    return current.underWay > before
+    return current.inFlight > before
   }
 
   /**
@@ -380,7 +380,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     const sent = pending.get(id)
     pending.delete(id)
     if (sent === undefined || run === null) return undefined
-    run.underWay -= 1
+    run.inFlight -= 1
     return { sent, current: run }
   }
 

@@ -1,28 +1,28 @@
 /** Tests the rollback of registrations whose files cannot be stored. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { asked, Bench, service, ttl, web } from './local.testing.ts'
+import { checkRegistration, Harness, service, ttl, web } from './local.testing.ts'
 
 const webOn = (Port: number, checks: string[] = []) => ({
   kind: 'register-service' as const,
   registration: web({
     service: service('web', { Port }),
-    checks: checks.map((id) => asked(id, ttl(Port))),
+    checks: checks.map((id) => checkRegistration(id, ttl(Port))),
     replaceExistingChecks: true,
   }),
 })
 const written = (ticket: number, ok: boolean) => ({ kind: 'written' as const, ticket, ok })
-const registered = ({ local }: Bench) => [
+const registered = ({ local }: Harness) => [
   ...local.services().map(({ service }) => `${service.ID}:${service.Port}`),
   ...local.checks().map(({ check }) => check.CheckID),
 ]
 
 test('a new service is removed with its checks and its sidecar, from the files and the catalog too', () => {
-  const bench = new Bench().say({ kind: 'start' }).settle()
-  bench.ask({ ...webOn(1, ['a']), sidecar: web({ service: service('beside') }) }).settle()
+  const bench = new Harness().step({ kind: 'start' }).settle()
+  bench.request({ ...webOn(1, ['a']), sidecar: web({ service: service('beside') }) }).settle()
   assert.deepEqual(registered(bench), ['web:1', 'beside:80', 'a'])
   bench.read()
-  bench.say(written(1, false)).settle()
+  bench.step(written(1, false)).settle()
   assert.deepEqual(registered(bench), [])
   assert.deepEqual([...bench.catalog.services.keys()], ['consul'])
   const lines = bench.read()
@@ -30,20 +30,20 @@ test('a new service is removed with its checks and its sidecar, from the files a
 })
 
 test('a replaced service is restored with its checks and their status', () => {
-  const bench = new Bench().ask(webOn(1, ['kept', 'dropped'])).say(written(1, true))
-  bench.ask({ kind: 'update-check', id: 'dropped', status: 'passing', output: 'fine', date: 0 })
+  const bench = new Harness().request(webOn(1, ['kept', 'dropped'])).step(written(1, true))
+  bench.request({ kind: 'update-check', id: 'dropped', status: 'passing', output: 'fine', date: 0 })
   const before = structuredClone([bench.local.services(), bench.local.checks()])
-  bench.ask(webOn(2, ['kept', 'added'])).read()
-  bench.say(written(3, false))
+  bench.request(webOn(2, ['kept', 'added'])).read()
+  bench.step(written(3, false))
   assert.deepEqual([bench.local.services(), bench.local.checks()], before)
   assert.ok(bench.read().includes('persist services web'))
 })
 
 test('a check and maintenance mode are undone', () => {
-  const bench = new Bench().ask({ kind: 'register-check', registration: asked('a', ttl(1)) })
-  bench.ask({ kind: 'maintain', service: '', enable: true, reason: '', token: '' })
+  const bench = new Harness().request({ kind: 'register-check', registration: checkRegistration('a', ttl(1)) })
+  bench.request({ kind: 'maintain', service: '', enable: true, reason: '', token: '' })
   assert.equal(registered(bench).length, 2)
-  assert.deepEqual(registered(bench.say(written(1, false)).say(written(2, false))), [])
+  assert.deepEqual(registered(bench.step(written(1, false)).step(written(2, false))), [])
 })
 
 test('of overlapping registrations with one ID, the last stored one remains', () => {
@@ -52,14 +52,14 @@ test('of overlapping registrations with one ID, the last stored one remains', ()
     [true, false, 'web:2'],
     [false, true, 'web:3'],
   ] as const) {
-    const bench = new Bench().ask(webOn(1)).ask(webOn(2)).ask(webOn(3))
-    bench.say(written(1, true)).say(written(2, second)).say(written(3, third))
+    const bench = new Harness().request(webOn(1)).request(webOn(2)).request(webOn(3))
+    bench.step(written(1, true)).step(written(2, second)).step(written(3, third))
     assert.deepEqual(registered(bench), [expected])
   }
 })
 
 test('a service that was deregistered meanwhile is not restored', () => {
-  const bench = new Bench().ask(webOn(1, ['a'])).say(written(1, true))
-  bench.ask(webOn(2)).ask({ kind: 'deregister-service', id: 'web' })
-  assert.deepEqual(registered(bench.say(written(2, false))), [])
+  const bench = new Harness().request(webOn(1, ['a'])).step(written(1, true))
+  bench.request(webOn(2)).request({ kind: 'deregister-service', id: 'web' })
+  assert.deepEqual(registered(bench.step(written(2, false))), [])
 })

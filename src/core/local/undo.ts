@@ -38,7 +38,7 @@ class Changes<Entry extends { deleted: boolean }> {
   readonly #idsByTicket = new Map<number, string[]>()
 
   /** Call before an entry is replaced or removed. A change outside a recorded request is final. */
-  note(id: string, entry: Entry | undefined): void {
+  track(id: string, entry: Entry | undefined): void {
     const { ticket } = this
     if (ticket === undefined) {
       this.#pending.delete(id)

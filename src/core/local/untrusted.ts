@@ -8,7 +8,7 @@ export function readObjects(raw: unknown): Record<string, unknown>[] {
   return Array.isArray(raw) ? raw.map(readObject).filter((one) => one !== undefined) : []
 }
 
-export function readTexts(raw: unknown): Record<string, string> | null {
+export function readStringMap(raw: unknown): Record<string, string> | null {
   const given = readObject(raw)
   return given === undefined
     ? null
@@ -19,10 +19,10 @@ export function readStrings(raw: unknown): string[] | null {
   return Array.isArray(raw) ? raw.filter((item): item is string => typeof item === 'string') : null
 }
 
-export function text(raw: unknown): string {
+export function readString(raw: unknown): string {
   return typeof raw === 'string' ? raw : ''
 }
 
-export function whole(raw: unknown): number {
+export function readInteger(raw: unknown): number {
   return typeof raw === 'number' && Number.isSafeInteger(raw) ? raw : 0
 }

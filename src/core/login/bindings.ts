@@ -6,9 +6,9 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { AclBindingRule, AclLink, AclNodeIdentity, AclServiceIdentity } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, ROLE_NAME } from '../acl/names.ts'
-import { filterFault, makeFilter } from '../filter/filter.ts'
+import { filterValidationError, makeFilter } from '../filter/filter.ts'
 import type { Identity } from './identity.ts'
-import { fillIn, TemplateFault } from './template.ts'
+import { interpolate, TemplateError } from './template.ts'
 
 const NAMES = { service: IDENTITY_NAME, node: IDENTITY_NAME, role: ROLE_NAME } as const
 
@@ -22,8 +22,11 @@ function isBindType(text: string): text is BindType {
  * Validates a binding rule and returns the error message, if any.
  * @param blank an identity of the rule's auth method with empty attributes
  */
-export function ruleFault({ Selector, BindType, BindName }: AclBindingRule, blank: Identity): string | undefined {
-  const selectorError = filterFault(Selector, blank.selectable)
+export function bindingRuleError(
+  { Selector, BindType, BindName }: AclBindingRule,
+  blank: Identity,
+): string | undefined {
+  const selectorError = filterValidationError(Selector, blank.selectable)
   if (selectorError !== undefined) return `invalid Binding Rule: Selector is invalid: ${selectorError}`
   const invalid = (reason: string) => `Invalid Binding Rule: ${reason}`
   if (BindType === '') return invalid('no BindType is set')
@@ -31,9 +34,9 @@ export function ruleFault({ Selector, BindType, BindName }: AclBindingRule, blan
   if (!isBindType(BindType)) return invalid(`unknown BindType ${quoteGo(BindType)}`)
   const names = Object.fromEntries(Object.keys(blank.names).map((name) => [name, 'fake']))
   try {
-    return NAMES[BindType].test(fillIn(BindName, names)) ? undefined : invalid('invalid BindName')
+    return NAMES[BindType].test(interpolate(BindName, names)) ? undefined : invalid('invalid BindName')
   } catch (error) {
-    if (error instanceof TemplateFault) return invalid(`invalid BindName: ${error.message}`)
+    if (error instanceof TemplateError) return invalid(`invalid BindName: ${error.message}`)
     throw error
   }
 }
@@ -71,7 +74,7 @@ export function bindingsFor(
 }
 
 function matches({ Selector }: AclBindingRule, { row, selectable }: Identity): boolean {
-  if (filterFault(Selector, selectable) !== undefined) return false
+  if (filterValidationError(Selector, selectable) !== undefined) return false
   return makeFilter(Selector, selectable)?.(row) ?? true
 }
 
@@ -81,9 +84,9 @@ function boundName(type: string, template: string, names: Record<string, string>
   if (!isBindType(type)) throw refused(`cannot compute ${target}: unknown binding rule bind type: ${type}`)
   let name: string
   try {
-    name = fillIn(template, names)
+    name = interpolate(template, names)
   } catch (error) {
-    if (error instanceof TemplateFault) throw refused(`cannot compute ${target}: ${error.message}`)
+    if (error instanceof TemplateError) throw refused(`cannot compute ${target}: ${error.message}`)
     throw error
   }
   if (!NAMES[type].test(name)) throw refused(`computed ${target} is invalid: ${quoteGo(name)}`)

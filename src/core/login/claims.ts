@@ -13,7 +13,7 @@ import type { Claims } from './identity.ts'
 export type Payload = Record<string, unknown>
 
 /** The registered claims. Times are Unix seconds, 0 if absent. */
-export interface Registered {
+export interface RegisteredClaims {
   issuer: string
   audience: string[]
   expires: number
@@ -24,7 +24,7 @@ export interface Registered {
 export const refused = (reason: string) => new ConsulError('refused', reason)
 
 /** @throws Error with go-jose's text if a claim has the wrong type */
-export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): Registered {
+export function registeredOf({ iss = '', aud = [], exp, nbf, iat }: Payload): RegisteredClaims {
   const audience = typeof aud === 'string' ? [aud] : aud
   if (!Array.isArray(audience) || audience.some((each) => typeof each !== 'string')) {
     throw new Error('square/go-jose/jwt: expected string or array value to unmarshal to Audience')
@@ -52,7 +52,7 @@ function seconds(nanos: number, fallback: number): number {
  * @param now Unix time in seconds
  * @returns an error message, or undefined if they are valid
  */
-export function claimsFault(claims: Registered, config: TokenConfig, now: number): string | undefined {
+export function claimsError(claims: RegisteredClaims, config: TokenConfig, now: number): string | undefined {
   const { issuer, audience, issuedAt } = claims
   if (claims.expires === 0 && claims.notBefore === 0 && issuedAt === 0) {
     return 'no issue time, notbefore, or expiration time encoded in token'
@@ -71,10 +71,10 @@ export function claimsFault(claims: Registered, config: TokenConfig, now: number
   if (config.BoundAudiences.length === 0 && audience.length > 0) {
     return validationError('audience claim found in JWT but no audiences are bound')
   }
-  return audienceFault(audience, config)
+  return audienceError(audience, config)
 }
 
-export function audienceFault(audience: string[], { BoundAudiences: bound }: TokenConfig): string | undefined {
+export function audienceError(audience: string[], { BoundAudiences: bound }: TokenConfig): string | undefined {
   if (bound.length === 0 || bound.some((each) => audience.includes(each))) return undefined
   return 'error validating claims: aud claim does not match any bound audience'
 }

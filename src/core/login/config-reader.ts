@@ -24,13 +24,13 @@ const ZERO_VALUES: { [K in Kind]: () => Values[K] } = {
   nanos: () => 0,
 }
 
-export type Read<Shape extends Record<string, Kind>> = { [Name in keyof Shape]: Values[Shape[Name]] }
+export type Decoded<Shape extends Record<string, Kind>> = { [Name in keyof Shape]: Values[Shape[Name]] }
 
 /** @returns all fields, with zero values for missing ones; or one message that lists all errors */
 export function readConfig<const Shape extends Record<string, Kind>>(
   shape: Shape,
   config: Record<string, unknown> | null,
-): Read<Shape> | string {
+): Decoded<Shape> | string {
   const unused = new Map(Object.entries(config ?? {}))
   const errors: string[] = []
   const values = Object.entries(shape).map(([name, kind]) => {
@@ -45,7 +45,7 @@ export function readConfig<const Shape extends Record<string, Kind>>(
     ]
   })
   if (unused.size > 0) errors.push(`'' has invalid keys: ${[...unused.keys()].sort().join(', ')}`)
-  if (errors.length === 0) return Object.fromEntries(values) as Read<Shape>
+  if (errors.length === 0) return Object.fromEntries(values) as Decoded<Shape>
   const lines = errors.sort().map((error) => `* ${error}`)
   return `error decoding config: ${errors.length} error(s) decoding:\n\n${lines.join('\n')}`
 }

@@ -6,8 +6,8 @@
 
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
-import { repeated } from '../../model/meta-rules.ts'
-import { type Kind, type Read, readConfig } from './config-reader.ts'
+import { findDuplicate } from '../../model/meta-rules.ts'
+import { type Decoded, type Kind, readConfig } from './config-reader.ts'
 
 /** The fields of both `jwt` and `oidc`. Each type rejects the fields that belong only to the other. */
 const TOKEN_SHAPE = {
@@ -38,8 +38,8 @@ const KUBERNETES_SHAPE = { Host: 'string', CACert: 'string', ServiceAccountJWT: 
   Kind
 >
 
-export type TokenConfig = { type: 'jwt' | 'oidc' } & Read<typeof TOKEN_SHAPE>
-export type KubernetesConfig = { type: 'kubernetes' } & Read<typeof KUBERNETES_SHAPE>
+export type TokenConfig = { type: 'jwt' | 'oidc' } & Decoded<typeof TOKEN_SHAPE>
+export type KubernetesConfig = { type: 'kubernetes' } & Decoded<typeof KUBERNETES_SHAPE>
 export type MethodConfig = TokenConfig | KubernetesConfig
 
 type TokenKey = keyof typeof TOKEN_SHAPE
@@ -83,7 +83,7 @@ function isSet(value: unknown): boolean {
   return value !== '' && value !== 0 && value !== false
 }
 
-function tokenConfigError(type: 'jwt' | 'oidc', config: Read<typeof TOKEN_SHAPE>): string | undefined {
+function tokenConfigError(type: 'jwt' | 'oidc', config: Decoded<typeof TOKEN_SHAPE>): string | undefined {
   const missingKey = type === 'oidc' ? REQUIRED_FOR_OIDC.find((key) => !isSet(config[key])) : undefined
   if (missingKey !== undefined) return `'${missingKey}' must be set for type ${quoteGo(type)}`
   const foreign = (type === 'oidc' ? ONLY_JWT : ONLY_OIDC).find((key) => isSet(config[key]))
@@ -105,6 +105,6 @@ function tokenConfigError(type: 'jwt' | 'oidc', config: Read<typeof TOKEN_SHAPE>
 
 function mappingError(key: string, mappings: Record<string, string>): string | undefined {
   const names = Object.values(mappings)
-  const duplicate = repeated(names)
+  const duplicate = findDuplicate(names)
   return duplicate === undefined ? undefined : `${key} contains multiple mappings for key ${quoteGo(duplicate)}`
 }

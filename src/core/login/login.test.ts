@@ -7,8 +7,8 @@ import fc from 'fast-check'
 import type { AclBindingRule } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, ROLE_NAME } from '../acl/names.ts'
-import { bindingsFor, ruleFault } from './bindings.ts'
-import { claimsFault, claimsFrom, registeredOf } from './claims.ts'
+import { bindingRuleError, bindingsFor } from './bindings.ts'
+import { claimsError, claimsFrom, registeredOf } from './claims.ts'
 import { configOf, type TokenConfig } from './config.ts'
 import { blankIdentity, identityOfClaims } from './identity.ts'
 
@@ -25,7 +25,7 @@ const rule = (BindType: string, BindName: string, Selector = ''): AclBindingRule
 suite('JWT validity period', () => {
   const NANOS = 1e9
   const isValid = (jwtClaims: Record<string, unknown>, now: number, config: Record<string, unknown> = {}) =>
-    claimsFault(registeredOf(jwtClaims), configured(config), now) === undefined
+    claimsError(registeredOf(jwtClaims), configured(config), now) === undefined
 
   test('allows a clock skew of one minute, or the configured one', () => {
     assert.deepEqual(
@@ -103,7 +103,7 @@ test('only matching rules apply, and only valid names are bound', () => {
     rule(type, 'never', 'value.unknown == 1 and value.name is empty'),
   ])
   for (const each of rules) {
-    assert.equal(ruleFault(each, blank) === undefined, each.BindName !== 'never')
+    assert.equal(bindingRuleError(each, blank) === undefined, each.BindName !== 'never')
   }
   const word = fc.string({ unit: fc.constantFrom('a', 'B', '-', '_', ' ', '9', '/', '\x24{', '}'), maxLength: 6 })
   fc.assert(

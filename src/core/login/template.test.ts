@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { fillIn, TemplateFault } from './template.ts'
+import { interpolate, TemplateError } from './template.ts'
 
 const interpolation = (text: string) => `\x24{${text}}`
 
@@ -19,7 +19,7 @@ suite('bind name templates', () => {
     [interpolation('value.port > 100 || !(1 == 2) && value.port != "80" ? 1.5 : 2'), '2'],
     [interpolation(`"a \\"${interpolation('value.name')}\\"\\n"`), 'a "web"\n'],
   ] as const) {
-    test(JSON.stringify(template), () => assert.equal(fillIn(template, names), expected))
+    test(JSON.stringify(template), () => assert.equal(interpolate(template, names), expected))
   }
 
   test('concatenates literals and variables in order', () => {
@@ -31,7 +31,7 @@ suite('bind name templates', () => {
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 8 }), (pieces) => {
         const [template, expected] = [0, 1].map((side) => pieces.map((each) => each[side]).join(''))
-        assert.equal(fillIn(template!, names), expected)
+        assert.equal(interpolate(template!, names), expected)
       }),
     )
   })
@@ -50,7 +50,7 @@ suite('bind name templates', () => {
       fc.property(expression, (text) => {
         const expected: number = new Function(`return ${text}`)()
         fc.pre(Number.isSafeInteger(expected))
-        assert.equal(fillIn(interpolation(text), {}), String(expected === 0 ? 0 : expected))
+        assert.equal(interpolate(interpolation(text), {}), String(expected === 0 ? 0 : expected))
       }),
     )
   })
@@ -81,15 +81,15 @@ suite('bind name templates', () => {
     fc.assert(
       fc.property(fc.string({ unit, maxLength: 30 }), (template) => {
         try {
-          assert.equal(typeof fillIn(template, names), 'string')
+          assert.equal(typeof interpolate(template, names), 'string')
         } catch (error) {
-          assert.ok(error instanceof TemplateFault, String(error))
+          assert.ok(error instanceof TemplateError, String(error))
         }
       }),
       { numRuns: 2000 },
     )
     for (const deep of ['(', '-', '!', `"\x24{`, 'f(', 'a?']) {
-      assert.throws(() => fillIn(`\x24{${deep.repeat(5000)}`, {}), TemplateFault)
+      assert.throws(() => interpolate(`\x24{${deep.repeat(5000)}`, {}), TemplateError)
     }
   })
 })

@@ -27,7 +27,7 @@ interface Token {
 }
 
 /** A syntax or evaluation error. */
-export class TemplateFault extends Error {
+export class TemplateError extends Error {
   override name = 'TemplateFault'
 }
 
@@ -46,8 +46,8 @@ const NAME = /[\p{L}_](?:[\p{L}\p{N}\p{M}_.-]|(?<=\.)\*(?![\p{L}\p{N}\p{M}_*-]))
  * @param names the values of the variables
  * @throws TemplateError
  */
-export function fillIn(template: string, names: Record<string, string>): string {
-  return template.includes('${') ? new Reader(template, names).whole() : template
+export function interpolate(template: string, names: Record<string, string>): string {
+  return template.includes('${') ? new Reader(template, names).evaluate() : template
 }
 
 class Reader {
@@ -66,9 +66,9 @@ class Reader {
     this.#names = names
   }
 
-  whole(): string {
+  evaluate(): string {
     const found = this.#sequence(false)
-    if (this.#error !== undefined) throw new TemplateFault(this.#error)
+    if (this.#error !== undefined) throw new TemplateError(this.#error)
     return found
   }
 
@@ -109,7 +109,7 @@ class Reader {
 
   #expression(): Value {
     this.#depth += 1
-    if (this.#depth > DEPTH_MAX) throw new TemplateFault('nested too deeply')
+    if (this.#depth > DEPTH_MAX) throw new TemplateError('nested too deeply')
     const { at } = this.#peek()
     const condition = this.#binary(0)
     if (!this.#accept('?')) {
@@ -175,7 +175,7 @@ class Reader {
     if (text !== '-' && text !== '!')
       return this.#syntaxError(at, `expected expression but found ${describeToken(token)}`)
     this.#depth += 1
-    if (this.#depth > DEPTH_MAX) throw new TemplateFault('nested too deeply')
+    if (this.#depth > DEPTH_MAX) throw new TemplateError('nested too deeply')
     const operand = this.#term()
     this.#depth -= 1
     return text === '-'
@@ -319,7 +319,7 @@ class Reader {
   }
 
   #syntaxError({ line, column }: Position, reason: string): never {
-    throw new TemplateFault(`parse error at ${line}:${column}: ${reason}`)
+    throw new TemplateError(`parse error at ${line}:${column}: ${reason}`)
   }
 
   #typeError({ line, column }: Position, reason: string): void {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { askedId } from './requests.ts'
+import { authorizeCsr } from './requests.ts'
 
 const NEEDED = {
   '/ns/default/dc/dc1/svc/web': 'service:write:web',
@@ -15,7 +15,7 @@ for (const [path, needed] of Object.entries(NEEDED)) {
     const names = [{ type: 'url' as const, value: `spiffe://cluster.consul${path}` }]
     const onlyThat: Authorizer = { all: false, allowed: (...args) => args.join(':') === needed }
     const allButThat: Authorizer = { all: false, allowed: (...args) => args.join(':') !== needed }
-    assert.equal(askedId(names, onlyThat, 'dc1').host, 'cluster.consul')
-    assert.throws(() => askedId(names, allButThat, 'dc1'), { code: 'permission-denied' })
+    assert.equal(authorizeCsr(names, onlyThat, 'dc1').host, 'cluster.consul')
+    assert.throws(() => authorizeCsr(names, allButThat, 'dc1'), { code: 'permission-denied' })
   })
 }

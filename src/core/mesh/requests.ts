@@ -10,12 +10,12 @@ export interface Name {
   value: string
 }
 
-export type AskingId = Exclude<MeshId, { kind: 'authority' }>
+export type LeafId = Exclude<MeshId, { kind: 'authority' }>
 
 /**
  * Returns the SPIFFE ID of a CSR. @throws ConsulError if the names are invalid or the token is not authorized for them
  */
-export function askedId(names: readonly Name[], authorizer: Authorizer, datacenter: string): AskingId {
+export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, datacenter: string): LeafId {
   const ids = names.filter(({ type }) => type === 'url')
   if (ids.length !== 1) throw refused(`CSR SAN contains an invalid number of URIs: ${ids.length}`)
   if (names.some(({ type }) => type === 'email')) throw refused('CSR SAN does not allow specifying email addresses')
@@ -44,7 +44,7 @@ export function askedId(names: readonly Name[], authorizer: Authorizer, datacent
  * Returns the SANs for the certificate. Agents request their first certificate before they know the trust domain, so it
  * is filled in for them. @throws ConsulError for a foreign trust domain
  */
-export function grantedNames(names: readonly Name[], id: AskingId, trustDomain: string): Name[] {
+export function grantedNames(names: readonly Name[], id: LeafId, trustDomain: string): Name[] {
   if (id.kind !== 'agent') {
     if (id.host.toLowerCase() === trustDomain) return [...names]
     throw refused(`SPIFFE ID in CSR from a different trust domain: ${id.host}, we are ${trustDomain}`)

@@ -5,7 +5,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../model/acl.ts'
 import { IDENTITY_NAME } from '../acl/names.ts'
-import { policyNamed, roleNamed } from '../store/acl/acl-reads.ts'
+import { policyByName, roleByName } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { refused } from './refuse.ts'
@@ -13,15 +13,15 @@ import { refused } from './refuse.ts'
 const NAME_RULE = "Only lowercase alphanumeric characters, '-' and '_' are allowed"
 
 const KINDS = {
-  policy: { table: 'acl-policies', named: policyNamed },
-  role: { table: 'acl-roles', named: roleNamed },
+  policy: { table: 'acl-policies', named: policyByName },
+  role: { table: 'acl-roles', named: roleByName },
 } as const
 
 /**
  * Deduplicates the links and reduces them to IDs, since names may change.
  * @throws ConsulError refused if a link's target does not exist
  */
-export function settledLinks(
+export function normalizeLinks(
   txn: ReadTxn,
   kind: 'policy' | 'role',
   links: AclLink[] | null,
@@ -44,7 +44,7 @@ export function settledLinks(
  * @param owner used in error messages
  * @param local a local token is valid only in its own datacenter, so it cannot list others
  */
-export function settledServices(
+export function normalizeServiceIdentities(
   identities: AclServiceIdentity[] | null,
   owner: 'token' | 'role',
   local = false,
@@ -67,7 +67,10 @@ export function settledServices(
   return found.size === 0 ? null : [...found.values()]
 }
 
-export function settledNodes(identities: AclNodeIdentity[] | null, owner: 'token' | 'role'): AclNodeIdentity[] | null {
+export function normalizeNodeIdentities(
+  identities: AclNodeIdentity[] | null,
+  owner: 'token' | 'role',
+): AclNodeIdentity[] | null {
   const found = new Map<string, AclNodeIdentity>()
   for (const identity of identities ?? []) {
     const { NodeName, Datacenter } = identity

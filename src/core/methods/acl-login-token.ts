@@ -8,7 +8,7 @@ import { ConsulError } from '../../model/errors.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { bindingsFor } from '../login/bindings.ts'
 import type { Identity } from '../login/identity.ts'
-import { roleNamed } from '../store/acl/acl-reads.ts'
+import { roleByName } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { newToken } from './acl-token.ts'
@@ -24,7 +24,7 @@ export function loginCommand(
 ): Command {
   const all = [...txn.prefix('acl-binding-rules', '')]
   const rules = all.filter(({ AuthMethod }) => fold(AuthMethod) === fold(method.Name))
-  const bindings = bindingsFor(rules, identity, env.datacenter, (name) => roleNamed(txn, name)?.ID)
+  const bindings = bindingsFor(rules, identity, env.datacenter, (name) => roleByName(txn, name)?.ID)
   if (Object.values(bindings).every(({ length }) => length === 0)) throw new ConsulError('permission-denied')
   const draft: AclToken = {
     ...{ AccessorID: '', SecretID: '', Description, Policies: null, ...bindings, Type: '', Rules: '' },

@@ -4,9 +4,9 @@
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import type { AclAuthMethod, AclBindingRule } from '../../model/acl.ts'
-import { ruleFault } from '../login/bindings.ts'
+import { bindingRuleError } from '../login/bindings.ts'
 import { configOf } from '../login/config.ts'
 import { blankIdentity } from '../login/identity.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -25,17 +25,17 @@ export const aclLoginMethods = {
     run(txn, { BindingRuleID }, authorizer) {
       demand(authorizer, 'acl', 'read', '')
       vetId('binding rule', BindingRuleID)
-      return { Index: txn.counter('acl-binding-rules'), BindingRule: rule(txn, BindingRuleID) ?? null }
+      return { Index: txn.tableIndex('acl-binding-rules'), BindingRule: rule(txn, BindingRuleID) ?? null }
     },
   },
 
   'ACL.BindingRuleSet': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply binding rule upsert request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply binding rule upsert request: ',
     propose(txn, { BindingRule: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       return { command: { type: 'ACLBindingRuleSet', body: { BindingRules: [normalizeRule(txn, requested, env)] } } }
     },
     reply(_result, command, _index, _authorizer, state) {
@@ -48,10 +48,10 @@ export const aclLoginMethods = {
 
   'ACL.BindingRuleDelete': {
     kind: 'write',
-    refusal: 'Failed to apply binding rule delete request: ',
+    errorPrefix: 'Failed to apply binding rule delete request: ',
     propose(txn, { BindingRuleID }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       vetId('binding rule', BindingRuleID)
       if (rule(txn, BindingRuleID) === undefined) throw notFound('binding rule does not exist')
       return { command: { type: 'ACLBindingRuleDelete', body: { BindingRuleIDs: [BindingRuleID] } } }
@@ -65,7 +65,7 @@ export const aclLoginMethods = {
       demand(authorizer, 'acl', 'read', '')
       const all = [...txn.prefix('acl-binding-rules', '')]
       const BindingRules = all.filter((each) => AuthMethod === '' || fold(each.AuthMethod) === fold(AuthMethod))
-      return { Index: txn.counter('acl-binding-rules'), BindingRules }
+      return { Index: txn.tableIndex('acl-binding-rules'), BindingRules }
     },
   },
 
@@ -73,24 +73,24 @@ export const aclLoginMethods = {
     kind: 'read',
     run(txn, { AuthMethodName }, authorizer) {
       demand(authorizer, 'acl', 'read', '')
-      return { Index: txn.counter('acl-auth-methods'), AuthMethod: method(txn, AuthMethodName) ?? null }
+      return { Index: txn.tableIndex('acl-auth-methods'), AuthMethod: method(txn, AuthMethodName) ?? null }
     },
   },
 
   'ACL.AuthMethodSet': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply auth method upsert request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply auth method upsert request: ',
     async before(state, { AuthMethod: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       const normalized = state.read((txn) => normalizeMethod(txn, requested, env))
-      const problem = await env.authMethodFault?.(normalized)
+      const problem = await env.validateAuthMethod?.(normalized)
       if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`)
     },
     propose(txn, { AuthMethod: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       return { command: { type: 'ACLAuthMethodSet', body: { AuthMethods: [normalizeMethod(txn, requested, env)] } } }
     },
     reply(_result, command, _index, _authorizer, state) {
@@ -103,10 +103,10 @@ export const aclLoginMethods = {
 
   'ACL.AuthMethodDelete': {
     kind: 'write',
-    refusal: 'Failed to apply auth method delete request: ',
+    errorPrefix: 'Failed to apply auth method delete request: ',
     propose(txn, { AuthMethodName }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
-      refuseUnlessTokens(env)
+      requireLocalTokens(env)
       if (method(txn, AuthMethodName) === undefined) throw notFound('auth method does not exist')
       return { command: { type: 'ACLAuthMethodDelete', body: { AuthMethodNames: [AuthMethodName] } } }
     },
@@ -118,7 +118,7 @@ export const aclLoginMethods = {
     run(txn, _args, authorizer) {
       demand(authorizer, 'acl', 'read', '')
       const AuthMethods = Array.from(txn.prefix('acl-auth-methods', ''), ({ Config: _config, ...rest }) => rest)
-      return { Index: txn.counter('acl-auth-methods'), AuthMethods }
+      return { Index: txn.tableIndex('acl-auth-methods'), AuthMethods }
     },
   },
 
@@ -132,13 +132,13 @@ const rule = (txn: ReadTxn, id: string): AclBindingRule | undefined => txn.get('
 const method = (txn: ReadTxn, name: string): AclAuthMethod | undefined => txn.get('acl-auth-methods', fold(name))
 
 /** A login creates a token in the local datacenter, so that datacenter must store tokens. */
-export function refuseUnlessTokens({ tokens = 'all' }: Pick<Env, 'tokens'>): void {
+export function requireLocalTokens({ tokens = 'all' }: Pick<Env, 'tokens'>): void {
   if (tokens === 'none') throw refused('Token replication is required for auth methods to function')
 }
 
 function normalizeRule(txn: ReadTxn, requested: AclBindingRule, env: Env): AclBindingRule {
   const { ID } = requested
-  if (ID !== '' && uuidFault(ID) !== undefined) throw refused('Binding Rule ID invalid UUID')
+  if (ID !== '' && uuidError(ID) !== undefined) throw refused('Binding Rule ID invalid UUID')
   const before = ID === '' ? undefined : rule(txn, ID)
   if (ID !== '' && before === undefined) throw refused(`cannot find binding rule ${ID}`)
   const AuthMethod = requested.AuthMethod || (before?.AuthMethod ?? '')
@@ -152,7 +152,7 @@ function normalizeRule(txn: ReadTxn, requested: AclBindingRule, env: Env): AclBi
   if (typeof config === 'string') {
     throw refused(`auth method validator for ${quoteGo(authMethod.Name)} could not be initialized: ${config}`)
   }
-  const problem = ruleFault(requested, blankIdentity(config))
+  const problem = bindingRuleError(requested, blankIdentity(config))
   if (problem !== undefined) throw refused(problem)
   return { ...requested, ID: ID === '' ? env.uuid() : ID, AuthMethod }
 }

@@ -1,15 +1,15 @@
 /** RPC methods for ACL policies and roles. Source: Consul's agent/consul/acl_endpoint.go. */
 import { quoteGo } from '../../base/go-quote.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { ROLE_NAME } from '../acl/names.ts'
 import { parseRules, repeatedKeyWarning, validateNewRules } from '../acl/rules.ts'
 import { policyHash, roleHash } from '../store/acl/acl-hash.ts'
-import { policyNamed, roleNamed, shownRole } from '../store/acl/acl-reads.ts'
+import { policyByName, roleByName, roleWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
-import { settledLinks, settledNodes, settledServices } from './acl-grants.ts'
+import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
 import { notFound } from './acl-token.ts'
 import { demand, refused } from './refuse.ts'
@@ -24,15 +24,15 @@ export const aclPolicyMethods = {
     run(txn, { PolicyID = '', PolicyName = '' }, authorizer) {
       demand(authorizer, 'acl', 'read', '')
       if (PolicyID !== '') vetId('policy', PolicyID)
-      const Policy = PolicyID === '' ? policyNamed(txn, PolicyName) : policy(txn, PolicyID)
-      return { Index: txn.counter('acl-policies'), Policy: Policy ?? null }
+      const Policy = PolicyID === '' ? policyByName(txn, PolicyName) : policy(txn, PolicyID)
+      return { Index: txn.tableIndex('acl-policies'), Policy: Policy ?? null }
     },
   },
 
   'ACL.PolicySet': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply policy upsert request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply policy upsert request: ',
     propose(txn, { Policy: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
       const ID = vetPolicy(txn, requested, env)
@@ -53,7 +53,7 @@ export const aclPolicyMethods = {
 
   'ACL.PolicyDelete': {
     kind: 'write',
-    refusal: 'Failed to apply policy delete request: ',
+    errorPrefix: 'Failed to apply policy delete request: ',
     propose(txn, { PolicyID }, authorizer) {
       demand(authorizer, 'acl', 'write', '')
       vetId('policy', PolicyID)
@@ -72,7 +72,7 @@ export const aclPolicyMethods = {
       demand(authorizer, 'acl', 'read', '')
       const rows = txn.by('acl-policies-by-name', '')
       const Policies = Array.from(rows, ({ Rules: _rules, Syntax: _syntax, ...rest }) => rest)
-      return { Index: txn.counter('acl-policies'), Policies }
+      return { Index: txn.tableIndex('acl-policies'), Policies }
     },
   },
 
@@ -82,7 +82,7 @@ export const aclPolicyMethods = {
       const Policies = authorizer.allowed('acl', 'read', '')
         ? (PolicyIDs ?? []).flatMap((id) => policy(txn, id) ?? [])
         : []
-      return { Index: txn.counter('acl-policies'), Policies }
+      return { Index: txn.tableIndex('acl-policies'), Policies }
     },
   },
 
@@ -95,23 +95,23 @@ export const aclRoleMethods = {
     run(txn, { RoleID = '', RoleName = '' }, authorizer) {
       demand(authorizer, 'acl', 'read', '')
       if (RoleID !== '') vetId('role', RoleID)
-      const row = RoleID === '' ? roleNamed(txn, RoleName) : role(txn, RoleID)
-      return { Index: txn.counter('acl-roles'), Role: row === undefined ? null : shownRole(txn, row) }
+      const row = RoleID === '' ? roleByName(txn, RoleName) : role(txn, RoleID)
+      return { Index: txn.tableIndex('acl-roles'), Role: row === undefined ? null : roleWithCurrentLinks(txn, row) }
     },
   },
 
   'ACL.RoleSet': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply role upsert request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply role upsert request: ',
     propose(txn, { Role: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
       const normalized = {
         ...requested,
         ID: vetRole(txn, requested, env),
-        Policies: settledLinks(txn, 'policy', requested.Policies, 'role'),
-        ServiceIdentities: settledServices(requested.ServiceIdentities, 'role'),
-        NodeIdentities: settledNodes(requested.NodeIdentities, 'role'),
+        Policies: normalizeLinks(txn, 'policy', requested.Policies, 'role'),
+        ServiceIdentities: normalizeServiceIdentities(requested.ServiceIdentities, 'role'),
+        NodeIdentities: normalizeNodeIdentities(requested.NodeIdentities, 'role'),
       }
       const Roles = [{ ...normalized, Hash: roleHash(normalized) }]
       return { command: { type: 'ACLRoleSet', body: { Roles, AllowMissingLinks: false } } }
@@ -121,14 +121,14 @@ export const aclRoleMethods = {
       return state.read((txn) => {
         const row = role(txn, id)
         if (row === undefined) throw notFound('role does not exist')
-        return shownRole(txn, row)
+        return roleWithCurrentLinks(txn, row)
       })
     },
   },
 
   'ACL.RoleDelete': {
     kind: 'write',
-    refusal: 'Failed to apply role delete request: ',
+    errorPrefix: 'Failed to apply role delete request: ',
     propose(txn, { RoleID }, authorizer) {
       demand(authorizer, 'acl', 'write', '')
       vetId('role', RoleID)
@@ -146,7 +146,7 @@ export const aclRoleMethods = {
       const has = ({ Policies }: AclRole) => Policies?.some(({ ID }) => fold(ID) === fold(Policy)) === true
       if (Policy !== '') vetId('role', Policy)
       const found = Policy === '' ? [...txn.by('acl-roles-by-name', '')] : [...txn.prefix('acl-roles', '')].filter(has)
-      return { Index: txn.counter('acl-roles'), Roles: found.map((each) => shownRole(txn, each)) }
+      return { Index: txn.tableIndex('acl-roles'), Roles: found.map((each) => roleWithCurrentLinks(txn, each)) }
     },
   },
 
@@ -154,7 +154,7 @@ export const aclRoleMethods = {
     kind: 'read',
     run(txn, { RoleIDs }, authorizer) {
       const found = authorizer.allowed('acl', 'read', '') ? (RoleIDs ?? []).flatMap((id) => role(txn, id) ?? []) : []
-      return { Index: txn.counter('acl-roles'), Roles: found.map((each) => shownRole(txn, each)) }
+      return { Index: txn.tableIndex('acl-roles'), Roles: found.map((each) => roleWithCurrentLinks(txn, each)) }
     },
   },
 
@@ -173,12 +173,12 @@ function vetPolicy(txn: ReadTxn, requested: AclPolicy, env: Env): string {
   const nameError = policyNameError(Name)
   const existing = ID === '' ? undefined : policy(txn, ID)
   if (nameError !== undefined) throw refused(`Invalid Policy: ${nameError}`)
-  const sameName = policyNamed(txn, Name)
+  const sameName = policyByName(txn, Name)
   if (ID === '') {
     if (sameName !== undefined) throw refused(`Invalid Policy: A Policy with Name ${quoteGo(Name)} already exists`)
     return env.uuid()
   }
-  if (uuidFault(ID) !== undefined) throw refused('Policy ID invalid UUID')
+  if (uuidError(ID) !== undefined) throw refused('Policy ID invalid UUID')
   if (existing === undefined) throw refused(`cannot find policy ${ID}`)
   if (existing.Name !== Name && sameName !== undefined) {
     throw refused(`Invalid Policy: A policy with name ${quoteGo(Name)} already exists`)
@@ -214,12 +214,12 @@ function vetRole(txn: ReadTxn, { ID, Name }: AclRole, env: Env): string {
   if (!ROLE_NAME.test(Name)) {
     throw refused("Invalid Role: invalid Name. Only alphanumeric characters, '-' and '_' are allowed")
   }
-  const sameName = roleNamed(txn, Name)
+  const sameName = roleByName(txn, Name)
   if (ID === '') {
     if (sameName !== undefined) throw refused(`Invalid Role: A Role with Name ${quoteGo(Name)} already exists`)
     return env.uuid()
   }
-  if (uuidFault(ID) !== undefined) throw refused('Role ID invalid UUID')
+  if (uuidError(ID) !== undefined) throw refused('Role ID invalid UUID')
   const existing = role(txn, ID)
   if (existing === undefined) throw refused(`cannot find role ${ID}`)
   if (existing.Name !== Name && sameName !== undefined) {

@@ -5,7 +5,7 @@
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../base/units.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import { type AclToken, ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../model/acl-methods.ts'
 import type { Command } from '../../model/command.ts'
@@ -13,15 +13,15 @@ import { ConsulError } from '../../model/errors.ts'
 import { type GoTime, msOf, timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { policiesOf } from '../acl/grants.ts'
-import { quietly } from '../acl/noting.ts'
+import { untracked } from '../acl/noting.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
 import { policyHash, tokenHash } from '../store/acl/acl-hash.ts'
-import { shownRole, shownToken, tokenBySecret } from '../store/acl/acl-reads.ts'
+import { roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter } from '../store/engine/slices.ts'
 import { fold } from '../store/engine/tables.ts'
 import type { Store } from '../store/store.ts'
-import { settledLinks, settledNodes, settledServices } from './acl-grants.ts'
+import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
 import { demand, refused } from './refuse.ts'
 import { type Env, type MethodTable, type Read, sliced } from './table.ts'
@@ -36,12 +36,12 @@ export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'mana
 
 export const aclTokenMethods = {
   'ACL.BootstrapTokens': { kind: 'handler' },
-  ...answeringTokens({ defaultPolicy: '', downPolicy: '', nodeName: '', datacenter: '', now: () => 0 }),
+  ...tokenReadMethods({ defaultPolicy: '', downPolicy: '', nodeName: '', datacenter: '', now: () => 0 }),
 
   'ACL.TokenSet': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply token write request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply token write request: ',
     propose(txn, { ACLToken, Create }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
       const isNew = ACLToken.AccessorID === '' || Create === true
@@ -54,8 +54,8 @@ export const aclTokenMethods = {
 
   'ACL.TokenClone': {
     kind: 'write',
-    inTurn: true,
-    refusal: 'Failed to apply token write request: ',
+    serialized: true,
+    errorPrefix: 'Failed to apply token write request: ',
     propose(txn, { ACLToken: requested }, authorizer, env) {
       demand(authorizer, 'acl', 'write', '')
       vetId('token', requested.AccessorID)
@@ -72,10 +72,10 @@ export const aclTokenMethods = {
 
   'ACL.TokenDelete': {
     kind: 'write',
-    refusal: 'Failed to apply token delete request: ',
+    errorPrefix: 'Failed to apply token delete request: ',
     propose(txn, { TokenID, Token }, authorizer) {
       demand(authorizer, 'acl', 'write', '')
-      if (uuidFault(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
+      if (uuidError(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
       if (TokenID === ANONYMOUS_TOKEN_ID) throw refused('Delete operation not permitted on the anonymous token')
       const token = tokenByAccessor(txn, TokenID)
       if (token === undefined) throw notFound('token does not exist')
@@ -90,18 +90,18 @@ export const aclTokenMethods = {
   'ACL.TokenBatchRead': {
     kind: 'read',
     run(txn, { AccessorIDs }, authorizer) {
-      const Index = txn.counter('acl-tokens')
+      const Index = txn.tableIndex('acl-tokens')
       const found = (AccessorIDs ?? []).flatMap((id) => tokenByAccessor(txn, id) ?? [])
       if (!authorizer.allowed('acl', 'read', ''))
         return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
-      const Tokens = found.map((token) => visibleToken(shownToken(txn, token), authorizer))
+      const Tokens = found.map((token) => visibleToken(tokenWithCurrentLinks(txn, token), authorizer))
       return { Index, Tokens, Redacted: Tokens.some(({ SecretID }) => SecretID === HIDDEN), Removed: false }
     },
   },
 } satisfies Partial<MethodTable>
 
 /** Server settings that are included in an expanded token response. */
-export interface Answering {
+export interface TokenReadContext {
   defaultPolicy: string
   downPolicy: string
   nodeName: string
@@ -111,21 +111,22 @@ export interface Answering {
 }
 
 /** The token read methods that depend on server settings. */
-export function answeringTokens(server: Answering) {
+export function tokenReadMethods(server: TokenReadContext) {
   return { 'ACL.TokenRead': tokenRead(server), 'ACL.TokenList': tokenList(server) }
 }
 
-function tokenList({ now }: Answering): Read<'ACL.TokenList'> {
+function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
   return sliced(function* (txn, args, authorizer) {
     demand(authorizer, 'acl', 'read', '')
-    const showSecrets = quietly(authorizer).allowed('acl', 'write', '')
+    const showSecrets = untracked(authorizer).allowed('acl', 'write', '')
     const matches = filterOf(args)
     const date = now()
-    const Index = txn.counter('acl-tokens')
+    const Index = txn.tableIndex('acl-tokens')
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
     for (const token of txn.prefix('acl-tokens', '')) {
-      if (matches(token) && !isExpired(token, date)) Tokens.push(tokenListEntry(shownToken(txn, token), showSecrets))
+      if (matches(token) && !isExpired(token, date))
+        Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
       if (slice.full()) yield
     }
     return { Index, Tokens }
@@ -133,7 +134,7 @@ function tokenList({ now }: Answering): Read<'ACL.TokenList'> {
 }
 
 /** Reading a token by its secret requires no permission. */
-function tokenRead(server: Answering): Read<'ACL.TokenRead'> {
+function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
   return {
     kind: 'read',
     run(txn, { TokenID, TokenIDType, Expanded }, authorizer) {
@@ -145,11 +146,11 @@ function tokenRead(server: Answering): Read<'ACL.TokenRead'> {
       const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
       if (found === undefined) throw notFound('token does not exist')
       if (isExpired(found, server.now())) throw notFound('token has expired')
-      const shown = shownToken(txn, found)
+      const shown = tokenWithCurrentLinks(txn, found)
       const Token = byAccessor ? visibleToken(shown, authorizer) : shown
       const Redacted = Token.SecretID === HIDDEN
       const expansion = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
-      return { Index: txn.counter('acl-tokens'), Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
+      return { Index: txn.tableIndex('acl-tokens'), Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
     },
   }
 }
@@ -161,9 +162,9 @@ const NOT_EXPANDED: ExpandedToken = {
 }
 
 /** Includes policies that are scoped to other datacenters. */
-function expanded(txn: ReadTxn, token: AclToken, server: Answering): ExpandedToken {
+function expanded(txn: ReadTxn, token: AclToken, server: TokenReadContext): ExpandedToken {
   const role = (id: string) => txn.get('acl-roles', fold(id))
-  const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => shownRole(txn, each))
+  const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => roleWithCurrentLinks(txn, each))
   const policies = policiesOf(token, { policy: (id) => txn.get('acl-policies', fold(id)), role })
   // The synthetic policies of identities are not stored, so they have no hash yet.
   const hashed = policies.map((policy) => ({ ...policy, Hash: policy.Hash ?? policyHash(policy) }))
@@ -188,7 +189,7 @@ export function isExpired({ ExpirationTime }: AclToken, now: number): boolean {
 }
 
 export function visibleToken(token: AclToken, authorizer: Authorizer): AclToken {
-  return quietly(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
+  return untracked(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
 }
 
 function tokenWrite(token: AclToken): Command {
@@ -201,7 +202,7 @@ export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclT
   const secret = command.type === 'ACLTokenSet' ? (command.body.Tokens?.[0]?.SecretID ?? '') : ''
   const token = state.read((txn) => {
     const row = tokenBySecret(txn, secret)
-    return row === undefined ? undefined : shownToken(txn, row)
+    return row === undefined ? undefined : tokenWithCurrentLinks(txn, row)
   })
   if (token === undefined) throw refused('Failed to retrieve token after insertion')
   return token
@@ -229,7 +230,7 @@ export function newToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken 
 function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
   requireWritableHere(requested, env)
   const { AccessorID } = requested
-  if (uuidFault(AccessorID) !== undefined) throw refused('AccessorID is not a valid UUID')
+  if (uuidError(AccessorID) !== undefined) throw refused('AccessorID is not a valid UUID')
   if (ROOT_SECRETS.has(requested.SecretID)) {
     throw new ConsulError('permission-denied', 'Permission denied: Cannot modify root ACL')
   }
@@ -255,10 +256,10 @@ function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
 function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
   const normalized = {
     ...token,
-    Roles: settledLinks(txn, 'role', token.Roles, 'token'),
-    Policies: settledLinks(txn, 'policy', token.Policies, 'token'),
-    ServiceIdentities: settledServices(token.ServiceIdentities, 'token', token.Local),
-    NodeIdentities: settledNodes(token.NodeIdentities, 'token'),
+    Roles: normalizeLinks(txn, 'role', token.Roles, 'token'),
+    Policies: normalizeLinks(txn, 'policy', token.Policies, 'token'),
+    ServiceIdentities: normalizeServiceIdentities(token.ServiceIdentities, 'token', token.Local),
+    NodeIdentities: normalizeNodeIdentities(token.NodeIdentities, 'token'),
   }
   return { ...normalized, Hash: tokenHash(normalized) }
 }
@@ -278,7 +279,7 @@ function unusedId(txn: ReadTxn, given: string, name: 'AccessorID' | 'SecretID', 
   if (given.startsWith(RESERVED)) {
     throw refused(`Invalid Token: ${name} - UUIDs with the prefix ${quoteGo(RESERVED)} are reserved`)
   }
-  if (uuidFault(given) !== undefined) throw refused(`Invalid Token: ${name} - not a valid UUID`)
+  if (uuidError(given) !== undefined) throw refused(`Invalid Token: ${name} - not a valid UUID`)
   if (inUse(given)) throw refused(`Invalid Token: ${name} is already in use`)
   return given
 }

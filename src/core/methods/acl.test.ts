@@ -5,7 +5,7 @@ import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { allowAll } from '../acl/authorizer.ts'
 import { makeCompiler } from '../acl/compile.ts'
-import { answeringTokens } from './acl-token.ts'
+import { tokenReadMethods } from './acl-token.ts'
 
 const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
@@ -110,7 +110,7 @@ suite('tokens and policies', () => {
     call('ACL.TokenSet', { ACLToken: TOKEN })
     const readAt = (now: number) => {
       const server = { defaultPolicy: 'deny', downPolicy: 'deny', nodeName: 'n', datacenter: 'dc1', now: () => now }
-      const { 'ACL.TokenList': list, 'ACL.TokenRead': read } = answeringTokens(server)
+      const { 'ACL.TokenList': list, 'ACL.TokenRead': read } = tokenReadMethods(server)
       const all = store.read((txn) => list.run(txn, { IncludeLocal: true, IncludeGlobal: true }, allowAll))
       const one = () => store.read((txn) => read.run(txn, { TokenID: AccessorID, TokenIDType: 'accessor' }, allowAll))
       return { count: all.Tokens!.length, one }

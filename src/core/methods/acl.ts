@@ -16,7 +16,7 @@ export const aclMethods = {
 } satisfies Partial<MethodTable>
 
 /** Replaces the ACL methods when ACLs are disabled. Only the replication status stays available. */
-export const aclOff: Partial<MethodTable> = Object.fromEntries(
+export const aclDisabledMethods: Partial<MethodTable> = Object.fromEntries(
   Object.keys(aclMethods)
     .filter((method) => method !== 'ACL.ReplicationStatus')
     .map((method) => [method, { kind: 'once', run: throwAclDisabled }]),

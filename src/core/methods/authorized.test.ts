@@ -15,7 +15,7 @@ import type { Args, Method } from '../../model/rpc.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { METHOD_NEEDS, type Needs, type Right } from '../acl/needs.ts'
+import { METHOD_PERMISSIONS, type Permission, type RequiredPermissions } from '../acl/needs.ts'
 import { methods } from './index.ts'
 
 const SECRET = 'hidden'
@@ -184,16 +184,16 @@ const ANY = { Node: SECRET, Key: SECRET, Prefix: SECRET, ServiceName: SECRET, St
 /** Allows everything except one permission (or denies everything), and records the permissions checked. */
 class RecordingAuthorizer implements Authorizer {
   readonly all = false
-  readonly asked = new Set<string>()
-  readonly #denied: Right | 'everything' | undefined
+  readonly checked = new Set<string>()
+  readonly #denied: Permission | 'everything' | undefined
 
-  constructor(denied?: Right | 'everything') {
+  constructor(denied?: Permission | 'everything') {
     this.#denied = denied
   }
 
   allowed(resource: string, access: string): boolean {
     const permission = `${resource}:${access.replace(/-.*/, '')}`
-    this.asked.add(permission)
+    this.checked.add(permission)
     return this.#denied !== 'everything' && this.#denied !== permission
   }
 }
@@ -216,13 +216,13 @@ function outcomeOf(run: () => unknown): { reply?: unknown; error?: unknown } {
 
 suite('method permissions', () => {
   const stateMethods = (Object.keys(methods) as Method[]).filter((method) => methods[method].kind !== 'handler')
-  const all = ({ refused = [], filtered = [], secrets = [] }: Needs) => [
+  const all = ({ refused = [], filtered = [], secrets = [] }: RequiredPermissions) => [
     ...new Set([...refused, ...filtered, ...secrets]),
   ]
 
   for (const method of stateMethods) {
-    test(`${method}: ${all(METHOD_NEEDS[method]).join(', ') || 'none'}`, () => {
-      const permissions = all(METHOD_NEEDS[method])
+    test(`${method}: ${all(METHOD_PERMISSIONS[method]).join(', ') || 'none'}`, () => {
+      const permissions = all(METHOD_PERMISSIONS[method])
       // Some permissions are checked only after another one is denied.
       const recorders = [
         new RecordingAuthorizer(),
@@ -235,7 +235,7 @@ suite('method permissions', () => {
           outcomeOf(() => cluster.call(method, samplesOf(method, ids)[i]!, recorder))
         }
       }
-      const checked = new Set(recorders.flatMap((recorder) => [...recorder.asked]))
+      const checked = new Set(recorders.flatMap((recorder) => [...recorder.checked]))
       assert.deepEqual([...checked].sort(), permissions.sort())
     })
 
@@ -244,7 +244,7 @@ suite('method permissions', () => {
       const before = cluster.store.applied
       for (const args of samplesOf(method, ids)) {
         const { reply, error } = outcomeOf(() => cluster.call(method, args, new RecordingAuthorizer('everything')))
-        const { refused } = METHOD_NEEDS[method]
+        const { refused } = METHOD_PERMISSIONS[method]
         if (refused !== undefined && !method.startsWith('Txn.')) {
           assert.equal(error instanceof ConsulError && error.code, 'permission-denied')
         }
@@ -258,7 +258,7 @@ suite('method permissions', () => {
 
   test('a token with all permissions sees the filtered data', () => {
     const lists = stateMethods.filter(
-      (method) => METHOD_NEEDS[method].filtered !== undefined && !method.startsWith('ACL.'),
+      (method) => METHOD_PERMISSIONS[method].filtered !== undefined && !method.startsWith('ACL.'),
     )
     assert.ok(lists.length > 20)
     for (const method of lists) {
@@ -272,7 +272,7 @@ suite('method permissions', () => {
   })
 
   test('methods without permissions skip token resolution', () => {
-    const open = stateMethods.filter((method) => all(METHOD_NEEDS[method]).length === 0)
+    const open = stateMethods.filter((method) => all(METHOD_PERMISSIONS[method]).length === 0)
     assert.deepEqual(open, ['ConnectCA.Roots'])
     for (const method of open) assert.equal('skipToken' in methods[method], true)
   })

@@ -14,7 +14,7 @@ import { nodeById } from '../store/catalog/catalog.ts'
 import { changesNode } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
-import { standingEntry } from '../store/mesh/config-entry.ts'
+import { effectiveEntry } from '../store/mesh/config-entry.ts'
 import { demand, refused } from './refuse.ts'
 
 /**
@@ -135,8 +135,8 @@ export function demandProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node:
   if (authorizer.all) return
   demandOverrides(authorizer, proxyOverrides(service.Proxy), () => [
     ...proxyOverrides(txn.get('services', serviceKey(node, service.ID))?.Service.Proxy),
-    ...entryOverrides(standingEntry(txn, 'proxy-defaults', 'global')),
-    ...entryOverrides(standingEntry(txn, 'service-defaults', defaultsName(service))),
+    ...entryOverrides(effectiveEntry(txn, 'proxy-defaults', 'global')),
+    ...entryOverrides(effectiveEntry(txn, 'service-defaults', defaultsName(service))),
   ])
 }
 

@@ -9,8 +9,8 @@
 import type { ServiceRow } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { quietly } from '../acl/noting.ts'
-import { type MetaFilters, pairs } from '../store/catalog/catalog-reads.ts'
+import { untracked } from '../acl/noting.ts'
+import { type MetaFilters, metaPairs } from '../store/catalog/catalog-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { serviceNamePrefix } from '../store/engine/tables.ts'
@@ -39,7 +39,7 @@ export function* flagHidden<Row>(
 }
 
 export function hasMeta({ NodeMetaFilters }: { NodeMetaFilters?: MetaFilters }): boolean {
-  return pairs(NodeMetaFilters).length > 0
+  return metaPairs(NodeMetaFilters).length > 0
 }
 
 /** All instances of a service or, with `connect`, all that accept its mesh connections. */
@@ -65,5 +65,5 @@ export function checkReader(txn: ReadTxn, authorizer: Authorizer): (check: Healt
 }
 
 function readsAll(authorizer: Authorizer, resource: 'node' | 'service'): boolean {
-  return authorizer.all || quietly(authorizer).allowed(resource, 'read-all', '')
+  return authorizer.all || untracked(authorizer).allowed(resource, 'read-all', '')
 }

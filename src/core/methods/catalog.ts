@@ -2,7 +2,7 @@
  * Catalog RPC methods: validation and defaults of a registration before it is proposed, and the reads. Source: Consul's
  * agent/consul/catalog_endpoint.go, and agent/consul/acl.go for authorization.
  */
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import type {
   DeregisterRequest,
   Empty,
@@ -16,18 +16,18 @@ import type {
 import { checkType } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Found } from '../../model/query.ts'
-import { serviceFault } from '../../model/service-rules.ts'
+import { serviceError } from '../../model/service-rules.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { quietly } from '../acl/noting.ts'
+import { untracked } from '../acl/noting.ts'
 import { makeFilter, NODE_FIELDS, NODE_SERVICE_FIELDS, SERVICE_NODE_FIELDS } from '../filter/filter.ts'
 import {
   addressNodes,
   type MetaFilters,
+  matchesMeta,
+  metaPairs,
   nodeServiceList,
   nodeServices,
   nodes,
-  pairs,
-  satisfies,
   serviceNodes,
   services,
 } from '../store/catalog/catalog-reads.ts'
@@ -37,7 +37,7 @@ import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { demandProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
 import { wantedTags } from './health.ts'
-import { alsoOfPeers } from './imported.ts'
+import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
 import { demand, refused } from './refuse.ts'
@@ -48,7 +48,7 @@ const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
 const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
 const DONE: Empty = {}
 
-export const catalogMethods = alsoOfPeers({
+export const catalogMethods = withPeerReads({
   'Catalog.Register': {
     kind: 'write',
     propose(txn, args, authorizer, env) {
@@ -102,7 +102,7 @@ export const catalogMethods = alsoOfPeers({
 
   'Catalog.ServiceNodes': sliced<'Catalog.ServiceNodes'>(function* (txn, args, authorizer) {
     if (!args.ServiceName && !args.ServiceAddress) throw refused('Must provide service name')
-    if (args.Connect && !quietly(authorizer).allowed('service', 'read', args.ServiceName)) {
+    if (args.Connect && !untracked(authorizer).allowed('service', 'read', args.ServiceName)) {
       return { Index: 0, ServiceNodes: null }
     }
     const filter = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
@@ -198,12 +198,12 @@ function* selectedServices(
   meta: MetaFilters,
   filter: ReturnType<typeof makeFilter>,
 ): Slices<Found<IndexedServices>> {
-  const required = pairs(meta)
-  const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : quietly(authorizer))
+  const required = metaPairs(meta)
+  const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : untracked(authorizer))
   return yield* services(txn, null, (instance) => {
     if (!authorizer.allowed('service', 'read', instance.ServiceName)) return false
     const masked = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
-    return satisfies(masked.NodeMeta, required) && filter?.(masked) !== false
+    return matchesMeta(masked.NodeMeta, required) && filter?.(masked) !== false
   })
 }
 
@@ -212,10 +212,10 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
   if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
   if (!args.Node) throw refused('Must provide node')
-  const idError = args.ID ? uuidFault(args.ID) : undefined
+  const idError = args.ID ? uuidError(args.ID) : undefined
   if (idError !== undefined) throw refused(`Bad node ID: ${idError}`)
   if (!args.Address && !args.SkipNodeUpdate) throw refused('Must provide address if SkipNodeUpdate is not set')
-  const service = args.Service ? vetOwnService(args.Service, authorizer) : null
+  const service = args.Service ? authorizeService(args.Service, authorizer) : null
   const checks = args.Check ? [...(args.Checks ?? []), args.Check] : (args.Checks ?? null)
   return {
     ...args,
@@ -231,7 +231,7 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
  * an instance of that service.
  * @throws ConsulError
  */
-export function vetOwnService(requested: NodeService, authorizer: Authorizer): NodeService {
+export function authorizeService(requested: NodeService, authorizer: Authorizer): NodeService {
   const service = vetService(requested)
   demand(authorizer, 'service', 'write', service.Service)
   if (service.Kind === 'connect-proxy') demand(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
@@ -243,7 +243,7 @@ export function vetOwnService(requested: NodeService, authorizer: Authorizer): N
  * @throws ConsulError refused
  */
 export function vetService(requested: NodeService): NodeService {
-  const problem = serviceFault(requested)
+  const problem = serviceError(requested)
   if (problem !== undefined) throw refused(problem)
   const service = requested.ID === '' && requested.Service !== '' ? { ...requested, ID: requested.Service } : requested
   if (service.ID !== '' && service.Service === '') throw refused('Must provide service name with ID')

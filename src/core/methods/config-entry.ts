@@ -8,21 +8,21 @@ import {
   type ServiceIntentions,
 } from '../../model/config-entries/config-entry.ts'
 import { withHash } from '../../model/config-entries/content-hash.ts'
-import { entryFault, entryWarnings, normalizedEntry } from '../../model/config-entries/rules.ts'
+import { configEntryError, entryWarnings, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
 import { demandOverrides, entryOverrides } from '../acl/envoy-overrides.ts'
-import { judged } from '../acl/noting.ts'
-import { makeFilter, SERVICE_DEFAULTS_FIELDS, syntaxFault } from '../filter/filter.ts'
+import { trackVisibility } from '../acl/noting.ts'
+import { filterSyntaxError, makeFilter, SERVICE_DEFAULTS_FIELDS } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { relatedServices } from '../store/mesh/chain-entries.ts'
-import { configEntries, configIndex, hasEntries, standingEntry, storedEntry } from '../store/mesh/config-entry.ts'
+import { configEntries, configIndex, effectiveEntry, hasEntries, storedEntry } from '../store/mesh/config-entry.ts'
 import { checkGraph } from '../store/mesh/config-graph.ts'
-import { allServiceIntentions, intentionsTo, withKeptIds } from '../store/mesh/service-intentions.ts'
-import { demand, denied, refused, refuseOlder } from './refuse.ts'
+import { allServiceIntentions, intentionsTo, withPreservedIds } from '../store/mesh/service-intentions.ts'
+import { demand, denied, refused, requireUpgradedServers } from './refuse.ts'
 import { serviceConfig } from './service-config.ts'
 import { demandIntentions, demandServiceRead } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
@@ -30,7 +30,7 @@ import type { Env, MethodTable } from './table.ts'
 export const configEntryMethods = {
   'ConfigEntry.Apply': {
     kind: 'write',
-    inTurn: true,
+    serialized: true,
     propose(txn, args, authorizer, env) {
       // Only Consul's internal controllers write this kind.
       if (args.Entry.Kind === 'bound-api-gateway') {
@@ -39,18 +39,18 @@ export const configEntryMethods = {
       // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
       demandWrite(txn, authorizer, args.Entry)
       const normalized = normalizedEntry(args.Entry)
-      const problem = entryFault(normalized) ?? subsetsError(normalized) ?? certificateError(normalized, env)
+      const problem = configEntryError(normalized) ?? subsetsError(normalized) ?? certificateError(normalized, env)
       if (problem !== undefined) throw refused(problem)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
-      const before = standingEntry(txn, normalized.Kind, normalized.Name)
+      const before = effectiveEntry(txn, normalized.Kind, normalized.Name)
       if (!env.envoyOverridesUnrestricted)
         demandOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
       const Entry =
         normalized.Kind === 'service-intentions'
-          ? withKeptIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
+          ? withPreservedIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
           : normalized
       if (before !== undefined && sameContent(before, Entry)) return { response: true }
-      if (!FIRST_KINDS.includes(Entry.Kind)) refuseOlder(env, `entries of kind ${Entry.Kind}`)
+      if (!FIRST_KINDS.includes(Entry.Kind)) requireUpgradedServers(env, `entries of kind ${Entry.Kind}`)
       if (Entry.Kind === 'proxy-defaults' && env.olderServer?.() !== undefined) {
         // Use the strict validation of Consul 1.8, which would otherwise reject an entry that the other servers apply.
         checkGraph(txn, { kind: Entry.Kind, name: Entry.Name, next: Entry, strict: true })
@@ -72,12 +72,12 @@ export const configEntryMethods = {
 
   'ConfigEntry.Delete': {
     kind: 'write',
-    inTurn: true,
+    serialized: true,
     propose(txn, args, authorizer, env) {
       const requested = normalizedEntry(args.Entry)
       rejectUnknownKind(txn, requested.Kind)
       demandWrite(txn, authorizer, requested)
-      const before = standingEntry(txn, requested.Kind, requested.Name)
+      const before = effectiveEntry(txn, requested.Kind, requested.Name)
       if (before === undefined) return { response: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
       if (cas && before.ModifyIndex !== args.Entry.ModifyIndex) return { response: { Deleted: false } }
@@ -100,7 +100,7 @@ export const configEntryMethods = {
     run(txn, args, authorizer) {
       const Name = args.Name ?? ''
       rejectUnknownKind(txn, args.Kind)
-      const Entry = standingEntry(txn, args.Kind, Name) ?? null
+      const Entry = effectiveEntry(txn, args.Kind, Name) ?? null
       for (const name of [Name, Entry?.Name ?? Name]) {
         if (mayRead(authorizer, args.Kind, name)) continue
         const [resource, segment] = readPermission(args.Kind, name)
@@ -157,14 +157,14 @@ function sameContent(a: ConfigEntry, b: ConfigEntry): boolean {
 function subsetsError(entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-resolver') return undefined
   for (const [name, { Filter }] of Object.entries(entry.Subsets ?? {})) {
-    const problem = syntaxFault(Filter)
+    const problem = filterSyntaxError(Filter)
     if (problem !== undefined) return `Filter for subset "${name}" is not a valid expression: ${problem}`
   }
   return undefined
 }
 
 function certificateError(entry: ConfigEntry, env: Env): string | undefined {
-  return entry.Kind === 'inline-certificate' ? env.keyPairFault?.(entry.Certificate, entry.PrivateKey) : undefined
+  return entry.Kind === 'inline-certificate' ? env.validateKeyPair?.(entry.Certificate, entry.PrivateKey) : undefined
 }
 
 const NO_OP = { KV: null, Node: null, Service: null, Check: null, Session: null }
@@ -186,7 +186,7 @@ const MESH_KINDS = ['exported-services', 'http-route', 'tcp-route', 'inline-cert
  */
 function mayRead(authorizer: Authorizer, kind: string, name: string): boolean {
   if (authorizer.all || OPEN_KINDS.includes(kind)) return true
-  return judged(authorizer, (inner) => {
+  return trackVisibility(authorizer, (inner) => {
     if (kind === JWT_PROVIDER && inner.allowed('service', 'write-any', '')) return true
     const [resource, segment] = readPermission(kind, name)
     return inner.allowed(resource, 'read', segment)

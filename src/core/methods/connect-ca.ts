@@ -41,12 +41,12 @@ export const connectCaMethods = {
 } satisfies Partial<MethodTable>
 
 /** Replaces the CA's read methods when Connect is disabled. */
-export const connectOff: Pick<MethodTable, 'ConnectCA.Roots' | 'ConnectCA.ConfigurationGet'> = {
-  'ConnectCA.Roots': { kind: 'read', run: refuse },
-  'ConnectCA.ConfigurationGet': { kind: 'read', run: refuse },
+export const connectDisabledMethods: Pick<MethodTable, 'ConnectCA.Roots' | 'ConnectCA.ConfigurationGet'> = {
+  'ConnectCA.Roots': { kind: 'read', run: throwConnectDisabled },
+  'ConnectCA.ConfigurationGet': { kind: 'read', run: throwConnectDisabled },
 }
 
-export function refuse(): never {
+export function throwConnectDisabled(): never {
   throw refused('Connect must be enabled in order to use this endpoint')
 }
 

@@ -3,7 +3,7 @@
 import { compileChain, DEFAULT_NAMESPACE } from '../discovery-chain/discovery-chain.ts'
 import { CA_CONFIG_KEY } from '../store/engine/tables.ts'
 import { chainEntries } from '../store/mesh/chain-entries.ts'
-import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
+import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { refused } from './refuse.ts'
 import { demandServiceRead } from './stored-names.ts'
@@ -21,7 +21,7 @@ export const discoveryChainMethods = {
     run(txn, args, authorizer) {
       demandServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
-      const Index = txn.counter(CONFIG_COUNTER)
+      const Index = txn.tableIndex(CONFIG_INDEX_KEY)
       const datacenter = args.Datacenter || DEFAULT_DATACENTER
       const clusterId = txn.get('ca-config', CA_CONFIG_KEY)?.ClusterID || NO_CLUSTER_ID
       const request = {

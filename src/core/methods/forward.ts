@@ -21,7 +21,7 @@ const IDEMPOTENT_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.AutopilotState',
 ])
 
-export function isSafe(method: Method): boolean {
+export function isIdempotent(method: Method): boolean {
   const { kind } = methods[method]
   return kind === 'read' || kind === 'once' || IDEMPOTENT_HANDLERS.has(method)
 }

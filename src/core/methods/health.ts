@@ -4,20 +4,20 @@ import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } 
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { CHECK_SERVICE_NODE_FIELDS, HEALTH_CHECK_FIELDS, makeFilter } from '../filter/filter.ts'
-import { foldTag, hasTags, pairs, satisfies } from '../store/catalog/catalog-reads.ts'
+import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../store/catalog/health-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { drain } from '../store/engine/slices.ts'
 import { serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectInstances, ingressInstances } from '../store/mesh/connect-reads.ts'
 import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
-import { alsoOfPeers } from './imported.ts'
+import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
 import { demand, refused } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 
-export const healthMethods = alsoOfPeers({
+export const healthMethods = withPeerReads({
   'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, authorizer) {
     const filter = checkFilter(args)
     const found = yield* checksInState(txn, args.State, args.NodeMetaFilters)
@@ -88,11 +88,11 @@ function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<Indexed
  */
 export function selectionOf(args: ServiceSpecificRequest): ((instance: CheckServiceNode) => boolean) | undefined {
   const matches = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
-  const meta = pairs(args.NodeMetaFilters)
+  const meta = metaPairs(args.NodeMetaFilters)
   const tags = args.Connect ? [] : (wantedTags(args) ?? []).map(foldTag)
   if (matches === undefined && meta.length === 0 && tags.length === 0) return undefined
   return (instance) =>
-    hasTags(instance.Service, tags) && satisfies(instance.Node.Meta, meta) && (matches?.(instance) ?? true)
+    hasTags(instance.Service, tags) && matchesMeta(instance.Node.Meta, meta) && (matches?.(instance) ?? true)
 }
 
 /** The tags that an instance must have. Clients before 1.3 send a single `ServiceTag`. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aRegistration, makeCluster } from '../../../test/support/cluster.ts'
 import type { Access, Authorizer, Resource } from '../acl/authorizer.ts'
-import { rightsToImported } from './imported.ts'
+import { importedAuthorizer } from './imported.ts'
 
 function allowing(...permissions: [Resource, Access, string][]): Authorizer {
   const known = new Set(permissions.map((permission) => permission.join(' ')))
@@ -11,13 +11,13 @@ function allowing(...permissions: [Resource, Access, string][]): Authorizer {
 
 test('imported data requires write access to any service, or read access to all of its kind', () => {
   const readable = (authorizer: Authorizer) =>
-    (['node', 'service'] as const).map((kind) => rightsToImported(authorizer).allowed(kind, 'read', 'web'))
+    (['node', 'service'] as const).map((kind) => importedAuthorizer(authorizer).allowed(kind, 'read', 'web'))
   assert.deepEqual(readable(allowing(['service', 'write-any', ''])), [true, true])
   assert.deepEqual(readable(allowing(['service', 'read-all', ''])), [false, true])
   assert.deepEqual(readable(allowing(['node', 'read-all', ''])), [true, false])
   // A rule for a name applies only to the local object of that name.
   assert.deepEqual(readable(allowing(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
-  assert.equal(rightsToImported(allowing(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
+  assert.equal(importedAuthorizer(allowing(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
 })
 
 test('a read with PeerName returns the data imported from that peer', () => {

@@ -5,12 +5,12 @@
 import type { Imported } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { judged } from '../acl/noting.ts'
+import { trackVisibility } from '../acl/noting.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import type { MethodTable, Read } from './table.ts'
 
 /** Adds `PeerName` support to every read method of a table. */
-export function alsoOfPeers<T extends Partial<MethodTable>>(table: T): T {
+export function withPeerReads<T extends Partial<MethodTable>>(table: T): T {
   const entries = Object.entries(table).map(([name, method]) => [
     name,
     method.kind === 'read' ? withPeerRead(method as Read<Method>) : method,
@@ -25,12 +25,12 @@ function withPeerRead<M extends Method>(read: Read<M>): Read<M> {
     ...read,
     run(txn, args, authorizer) {
       const peer = peerOf(args)
-      return peer ? run(catalogOf(txn, peer), args, rightsToImported(authorizer)) : run(txn, args, authorizer)
+      return peer ? run(catalogOf(txn, peer), args, importedAuthorizer(authorizer)) : run(txn, args, authorizer)
     },
     ...(slices && {
       slices(txn, args, authorizer) {
         const peer = peerOf(args)
-        return peer ? slices(catalogOf(txn, peer), args, rightsToImported(authorizer)) : slices(txn, args, authorizer)
+        return peer ? slices(catalogOf(txn, peer), args, importedAuthorizer(authorizer)) : slices(txn, args, authorizer)
       },
     }),
   }
@@ -40,17 +40,17 @@ function withPeerRead<M extends Method>(read: Read<M>): Read<M> {
  * ACL rules cannot name imported nodes or services. Reading them requires write access to any local service (which
  * every mesh service has), or read access to all local nodes or services respectively.
  */
-export function rightsToImported(authorizer: Authorizer): Authorizer {
+export function importedAuthorizer(authorizer: Authorizer): Authorizer {
   if (authorizer.all) return authorizer
   return {
     all: false,
     ...(authorizer.accessor !== undefined && { accessor: authorizer.accessor }),
-    ...(authorizer.connects !== undefined && { connects: authorizer.connects }),
+    ...(authorizer.intentionDefaultAllow !== undefined && { intentionDefaultAllow: authorizer.intentionDefaultAllow }),
     allowed(resource, access, segment) {
       if (access !== 'read' || (resource !== 'node' && resource !== 'service')) {
         return authorizer.allowed(resource, access, segment)
       }
-      return judged(
+      return trackVisibility(
         authorizer,
         (each) => each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', ''),
       )

@@ -7,7 +7,7 @@
 import { blake2b256 } from '../../base/blake2b.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { byteKey, bytesFromText } from '../../base/text.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import {
   completeEntry,
   type ServiceIntentions,
@@ -15,7 +15,7 @@ import {
   WILDCARD,
 } from '../../model/config-entries/config-entry.ts'
 import { withHash as withContentHash } from '../../model/config-entries/content-hash.ts'
-import { entryFault, normalizedEntry } from '../../model/config-entries/rules.ts'
+import { configEntryError, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { ConsulError } from '../../model/errors.ts'
 import {
   type Intention,
@@ -24,11 +24,11 @@ import {
   type IntentionRequest,
   NO_INTENTION,
 } from '../../model/intention.ts'
-import { intentionFault, isDefaultNamespace, NO_NAMESPACES, precedenceOf } from '../../model/intention-rules.ts'
+import { intentionError, isDefaultNamespace, NO_NAMESPACES, precedenceOf } from '../../model/intention-rules.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { demandStored } from '../acl/denied.ts'
-import { judged, quietly } from '../acl/noting.ts'
+import { trackVisibility, untracked } from '../acl/noting.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -42,12 +42,12 @@ import {
 } from '../store/mesh/intention.ts'
 import {
   intentionsTo,
-  isKeptInEntry,
+  isStoredInEntry,
   serviceIntentions,
   sourceOf,
   storedIntentions,
 } from '../store/mesh/service-intentions.ts'
-import { demand, refused, refuseOlder } from './refuse.ts'
+import { demand, refused, requireUpgradedServers } from './refuse.ts'
 import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
@@ -57,7 +57,7 @@ const CONSUL_SOURCE = 'consul'
 export const intentionMethods = {
   'Intention.Apply': {
     kind: 'write',
-    inTurn: true,
+    serialized: true,
     propose(txn, args, authorizer, env) {
       const Datacenter = args.Datacenter || env.datacenter
       const change = changeOf(txn, args, authorizer, env)
@@ -106,7 +106,7 @@ export const intentionMethods = {
       if (authorizer.all) return found
       // A wildcard match is covered by the check above. Other matches may differ in case and need their own check.
       const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
-      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(quietly(authorizer), row)
+      const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(untracked(authorizer), row)
       return { ...found, Matches: found.Matches.map((rows) => rows?.filter(readable) ?? null) }
     },
   },
@@ -122,7 +122,7 @@ export const intentionMethods = {
         if (row.DestinationName !== Check.DestinationName)
           demandStored(authorizer, 'service', 'read', row.DestinationName)
       }
-      return { Allowed: allowed(txn, check, authorizer.connects !== false) }
+      return { Allowed: allowed(txn, check, authorizer.intentionDefaultAllow !== false) }
     },
   },
 } satisfies Partial<MethodTable>
@@ -172,7 +172,7 @@ function lookUp(txn: ReadTxn, id: string, names: IntentionQueryExact | null) {
 
 /** The error of Consul's intention index for a malformed ID. */
 function idError(id: string): string | undefined {
-  const problem = uuidFault(id)
+  const problem = uuidError(id)
   if (problem === undefined) return undefined
   const detail = problem === 'uuid string is wrong length' ? 'UUID must be 36 characters' : `Invalid UUID: ${problem}`
   return `failed intention lookup: index error: ${detail}`
@@ -195,7 +195,7 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, authorizer: Authorizer, 
       demandWrite(txn, authorizer, requested)
       if (requested.ID !== '') throw refused('ID must be empty when creating a new intention')
       const row = normalizeIntention({ ...requested, ID: env.uuid(), CreatedAt: now, UpdatedAt: now })
-      if (!isKeptInEntry(txn, row.DestinationName)) return { op: 'create', row }
+      if (!isStoredInEntry(txn, row.DestinationName)) return { op: 'create', row }
       const duplicate = duplicateOf(txn, row)
       if (duplicate !== undefined) throw refused(duplicate)
       return putInEntry(txn, row)
@@ -206,7 +206,7 @@ function changeOf(txn: ReadTxn, args: IntentionRequest, authorizer: Authorizer, 
       if (requested.DestinationName !== '') demandWrite(txn, authorizer, requested)
       const row = normalizeIntention({ ...requested, CreatedAt: before.CreatedAt, UpdatedAt: now })
       const moves = before.DestinationName !== row.DestinationName
-      if (!before.fromEntry && !(moves && isKeptInEntry(txn, row.DestinationName))) return { op: 'update', row }
+      if (!before.fromEntry && !(moves && isStoredInEntry(txn, row.DestinationName))) return { op: 'update', row }
       if (moves)
         throw refused('Cannot modify the destination of an intention that is stored in a service-intentions entry')
       return putInEntry(txn, row, before)
@@ -271,8 +271,9 @@ function setByName(txn: ReadTxn, requested: Intention, env: Env): Change {
   const times = { CreatedAt: before?.CreatedAt ?? now, UpdatedAt: now }
   const row = { ...requested, ...times, ID, Meta: before?.Meta ?? null }
   if (before !== undefined && sameContent(before, row)) return undefined
-  if (isKeptInEntry(txn, row.DestinationName) || env.olderServer?.() === undefined) return putInEntry(txn, row, before)
-  if (row.Permissions !== null) refuseOlder(env, 'intentions with permissions')
+  if (isStoredInEntry(txn, row.DestinationName) || env.olderServer?.() === undefined)
+    return putInEntry(txn, row, before)
+  if (row.Permissions !== null) requireUpgradedServers(env, 'intentions with permissions')
   if (before !== undefined) return { op: 'update', row: withHash(row) }
   return { op: 'create', row: withHash({ ...row, ID: env.uuid() }) }
 }
@@ -306,7 +307,7 @@ function isSourceOf({ Name, Peer }: SourceIntention, row: Intention): boolean {
 
 function changedEntry(entry: ServiceIntentions, Sources: SourceIntention[], id: string): Change {
   const next = normalizedEntry({ ...entry, Sources }) as ServiceIntentions
-  const problem = entryFault(next)
+  const problem = configEntryError(next)
   if (problem !== undefined) throw refused(problem)
   return { entry: withContentHash(next), id }
 }
@@ -320,7 +321,7 @@ function normalizeIntention(requested: Intention, byName = false): Intention {
   row.Precedence = precedenceOf(row)
   if (!byName && row.SourcePeer !== '') throw refused('SourcePeer can only be set in a service-intentions entry')
   if (!byName && (row.Permissions ?? []).length > 0) throw refused('Permissions must be set by name, or in an entry')
-  const problem = intentionFault(
+  const problem = intentionError(
     (row.Permissions ?? []).length > 0 && row.Action === '' ? { ...row, Action: 'deny' } : row,
   )
   if (problem !== undefined) throw refused(problem)
@@ -350,7 +351,9 @@ export function mayReadIntention(
 ): boolean {
   if (authorizer.all) return true
   const names = [SourcePeer === '' ? SourceName : '', DestinationName]
-  return judged(authorizer, (inner) => names.some((name) => name !== '' && inner.allowed('intention', 'read', name)))
+  return trackVisibility(authorizer, (inner) =>
+    names.some((name) => name !== '' && inner.allowed('intention', 'read', name)),
+  )
 }
 
 /** An intention without a destination is always denied. */

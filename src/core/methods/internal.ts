@@ -11,16 +11,16 @@ import { gatewayInstances, gatewayServices } from '../store/mesh/connect-reads.t
 import { matchingIntentions } from '../store/mesh/intention.ts'
 import { serviceTopology } from '../store/mesh/topology.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { PEERING_COUNTER, peeringNames } from '../store/peering/peering.ts'
+import { PEERING_INDEX_KEY, peeringNames } from '../store/peering/peering.ts'
 import { mayReadInstance } from './health.ts'
-import { alsoOfPeers, rightsToImported } from './imported.ts'
+import { importedAuthorizer, withPeerReads } from './imported.ts'
 import { mayReadIntention } from './intention.ts'
 import { demand, refused } from './refuse.ts'
 import { demandServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const internalMethods = {
-  ...alsoOfPeers({
+  ...withPeerReads({
     'Internal.NodeInfo': {
       kind: 'read',
       run: (txn, args, authorizer) => visible(nodeInfo(txn, args.Node), authorizer),
@@ -36,10 +36,10 @@ export const internalMethods = {
       return found
     }
     const local = yield* dumpOf('', authorizer)
-    let Index = Math.max(local.Index, txn.counter(PEERING_COUNTER))
+    let Index = Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
     const ImportedDump: NodeInfo[] = []
     for (const peer of peeringNames(txn)) {
-      const found = yield* dumpOf(peer, rightsToImported(authorizer))
+      const found = yield* dumpOf(peer, importedAuthorizer(authorizer))
       Index = Math.max(Index, found.Index)
       for (const node of found.Dump ?? []) ImportedDump.push(node)
     }
@@ -56,10 +56,10 @@ export const internalMethods = {
       return { ...found, Nodes }
     }
     const local: Found<IndexedInstances> = args.PeerName ? { Index: 0, Nodes: null } : yield* dumpOf('', authorizer)
-    let Index = args.PeerName ? 0 : Math.max(local.Index, txn.counter(PEERING_COUNTER))
+    let Index = args.PeerName ? 0 : Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
     const ImportedNodes: CheckServiceNode[] = []
     for (const peer of args.PeerName ? [args.PeerName] : peeringNames(txn)) {
-      const found = yield* dumpOf(peer, rightsToImported(authorizer))
+      const found = yield* dumpOf(peer, importedAuthorizer(authorizer))
       Index = Math.max(Index, found.Index)
       for (const node of found.Nodes ?? []) ImportedNodes.push(node)
     }
@@ -104,7 +104,7 @@ export const internalMethods = {
     if (ServiceName === '') throw refused('Must provide a service name')
     demandServiceRead(txn, authorizer, ServiceName)
     if (!TOPOLOGY_KINDS.includes(ServiceKind)) throw refused(`unsupported kind ${quoteGo(ServiceKind)}`)
-    const found = yield* serviceTopology(txn, ServiceName, ServiceKind, authorizer.connects !== false)
+    const found = yield* serviceTopology(txn, ServiceName, ServiceKind, authorizer.intentionDefaultAllow !== false)
     const visibleRows = authorizer.all ? found.ServiceTopology : visibleTopology(found.ServiceTopology, authorizer)
     return {
       Index: found.Index,

@@ -21,7 +21,7 @@ const OPS: Record<KVOp, true> = {
 export const kvMethods = {
   'KVS.Apply': {
     kind: 'write',
-    refusal: 'raft apply failed: ',
+    errorPrefix: 'raft apply failed: ',
     propose(_txn, args, authorizer, env) {
       const key = args.DirEnt.Key
       if (key === '' && args.Op !== 'delete-tree') throw refused('Must provide key')
@@ -49,7 +49,7 @@ export const kvMethods = {
 } satisfies Partial<MethodTable>
 
 /** Replaces the list methods when listing requires `key:list` (acl.enable_key_list_policy). */
-export const listingAsks: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'> = {
+export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'> = {
   'KVS.List': sliced<'KVS.List'>((txn, args, authorizer) => {
     demand(authorizer, 'key', 'list', args.Key)
     return kvMethods['KVS.List'].slices!(txn, args, authorizer)

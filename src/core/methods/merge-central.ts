@@ -4,18 +4,18 @@
  * agent/configentry/merge_service_config.go.
  */
 import { NO_SERVICE, type NodeService, type ServiceNode } from '../../model/catalog.ts'
-import { centralQuestion, isCentral, mergedService } from '../../model/config-entries/central-config.ts'
+import { centralConfigRequest, isCentral, mergedService } from '../../model/config-entries/central-config.ts'
 import type { ServiceConfigResponse } from '../../model/config-entries/config-entry.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
+import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { serviceConfig } from './service-config.ts'
 
 /** Merge results by row. Rows are immutable, so a result is valid until a config entry changes. */
 const mergeCache = new WeakMap<object, { at: number; row: object }>()
 
 function cached<Row extends object>(txn: ReadTxn, row: Row, make: () => Row): Row {
-  const at = txn.counter(CONFIG_COUNTER)
+  const at = txn.tableIndex(CONFIG_INDEX_KEY)
   const before = mergeCache.get(row)
   if (before?.at === at) return before.row as Row
   const result = make()
@@ -28,7 +28,7 @@ function merged(txn: ReadTxn, service: NodeService): NodeService {
 }
 
 function merge(txn: ReadTxn, service: NodeService): NodeService {
-  const config = serviceConfig(txn, centralQuestion(service, '', ''))
+  const config = serviceConfig(txn, centralConfigRequest(service, '', ''))
   return mergedService(service, { ...config, UpstreamConfigs: withoutUnset(config.UpstreamConfigs) })
 }
 
@@ -54,7 +54,7 @@ function isSet([name, value]: [string, unknown]): boolean {
 
 /** The index of a response with merged services, which also depends on the config entries. */
 export function mergedIndex(txn: ReadTxn, index: number): number {
-  return Math.max(index, txn.counter(CONFIG_COUNTER))
+  return Math.max(index, txn.tableIndex(CONFIG_INDEX_KEY))
 }
 
 export function mergedServices(txn: ReadTxn, services: readonly NodeService[]): NodeService[] {

@@ -236,7 +236,7 @@ suite('KVS.Apply', () => {
 
   test('a key in its lock delay can be set but not locked', () => {
     const cluster = makeCluster()
-    cluster.resting.add('k')
+    cluster.lockDelayed.add('k')
     const DirEnt = anEntry({ Key: 'k', Session: ID })
     assert.equal(cluster.propose('KVS.Apply', { Op: 'lock', DirEnt }), undefined)
     assert.equal(cluster.call('KVS.Apply', { Op: 'lock', DirEnt }), false)

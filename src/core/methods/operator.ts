@@ -14,7 +14,7 @@ export const operatorMethods = {
   'Operator.AutopilotGetConfiguration': { kind: 'handler' },
   'Operator.AutopilotSetConfiguration': {
     kind: 'write',
-    refusal: 'raft apply failed: ',
+    errorPrefix: 'raft apply failed: ',
     propose(_txn, args, authorizer) {
       demand(authorizer, 'operator', 'write', '')
       return { command: { type: 'Autopilot', body: args } }

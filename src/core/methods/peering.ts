@@ -4,7 +4,7 @@
  */
 import type { Empty } from '../../model/catalog.ts'
 import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
-import { PEERING_COUNTER, peeringByName } from '../store/peering/peering.ts'
+import { PEERING_INDEX_KEY, peeringByName } from '../store/peering/peering.ts'
 import { demand } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
@@ -24,7 +24,7 @@ export const peeringMethods = {
     run(txn, _, authorizer) {
       demand(authorizer, 'peering', 'read', '')
       return {
-        Index: txn.counter(PEERING_COUNTER),
+        Index: txn.tableIndex(PEERING_INDEX_KEY),
         Peerings: Array.from(txn.by('peerings-by-name', ''), withStreamStatus),
       }
     },
@@ -34,7 +34,7 @@ export const peeringMethods = {
     kind: 'read',
     run(txn, { Name }, authorizer) {
       demand(authorizer, 'peering', 'read', '')
-      const index = txn.counter(PEERING_COUNTER)
+      const index = txn.tableIndex(PEERING_INDEX_KEY)
       const row = peeringByName(txn, Name)
       return { Index: row?.ModifyIndex ?? index, Peering: row === undefined ? null : withStreamStatus(row) }
     },

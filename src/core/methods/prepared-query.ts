@@ -3,7 +3,7 @@
  * instance, the failover targets are tried in order. Source: Consul's agent/consul/prepared_query_endpoint.go.
  */
 
-import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { shuffle } from '../../base/random.ts'
 import { isAuthenticated } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -18,18 +18,18 @@ import type {
 } from '../../model/prepared-query.ts'
 import type { QueryOptions, QuerySource } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { Noting, quietly } from '../acl/noting.ts'
-import { foldTag, hasTags, pairs, satisfies } from '../store/catalog/catalog-reads.ts'
+import { DenialTracker, untracked } from '../acl/noting.ts'
+import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes } from '../store/catalog/health-reads.ts'
-import { metadataFault } from '../store/catalog/metadata.ts'
+import { metadataError } from '../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../store/catalog/prepared-query.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { connectInstances } from '../store/mesh/connect-reads.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { rightsToImported } from './imported.ts'
+import { importedAuthorizer } from './imported.ts'
 import { sortByDistance } from './near.ts'
 import { demand, refused } from './refuse.ts'
-import type { Elsewhere, Env, FoundOnce, MethodTable, Surroundings } from './table.ts'
+import type { Env, FoundOnce, MethodTable, QueryContext, RemoteQuery } from './table.ts'
 
 const REDACTED_TOKEN = '<hidden>'
 /** The source node is moved to the front if it is among this many nearest results. */
@@ -40,7 +40,7 @@ type ExecuteResult = FoundOnce<'PreparedQuery.Execute'>
 export const preparedQueryMethods = {
   'PreparedQuery.Apply': {
     kind: 'write',
-    refusal: 'raft apply failed: ',
+    errorPrefix: 'raft apply failed: ',
     propose: (txn, args, authorizer, env) => ({
       command: { type: 'PreparedQuery', body: validateRequest(txn, args, authorizer, env) },
     }),
@@ -171,7 +171,7 @@ function visible(queries: readonly PreparedQuery[], authorizer: Authorizer): Pre
 }
 
 function managesTokens(authorizer: Authorizer): boolean {
-  return quietly(authorizer).allowed('acl', 'write', '')
+  return untracked(authorizer).allowed('acl', 'write', '')
 }
 
 /** Redacts the query's token unless the caller has `acl:write`. */
@@ -191,13 +191,13 @@ function queryError({ Name, Template, Session, Token, Service, DNS }: PreparedQu
     return 'Targets cannot be populated with NearestN or Datacenters'
   }
   if (Service.SamenessGroup) return 'Sameness groups are a Consul Enterprise feature'
-  return metadataFault('', Service.NodeMeta, { reserved: true }) ?? ttlError(DNS.TTL)
+  return metadataError('', Service.NodeMeta, { reserved: true }) ?? ttlError(DNS.TTL)
 }
 
 function ttlError(text: string): string | undefined {
   if (text === '') return undefined
   const ttl = parseGoDuration(text)
-  if (ttl === undefined) return `Bad DNS TTL '${text}': ${goDurationFault(text)}`
+  if (ttl === undefined) return `Bad DNS TTL '${text}': ${goDurationError(text)}`
   return ttl < 0 ? `DNS TTL '${ttl}', must be >=0` : undefined
 }
 
@@ -219,14 +219,14 @@ function search(
   state: ReadTxn,
   query: PreparedQuery,
   { Connect: connect, Token: callerToken }: QueryOptions & { Connect?: boolean },
-  { datacenter, random, authorize }: Surroundings,
+  { datacenter, random, authorize }: QueryContext,
 ): LocalResult {
   const { Service: serviceQuery, DNS } = query
   const { Peer } = serviceQuery
   const txn = catalogOf(state, Peer)
   const token = query.Token || callerToken || ''
   const tokenAuthorizer = authorize(token)
-  const reader = new Noting(Peer ? rightsToImported(tokenAuthorizer) : tokenAuthorizer)
+  const reader = new DenialTracker(Peer ? importedAuthorizer(tokenAuthorizer) : tokenAuthorizer)
   const matches = instanceFilter(serviceQuery)
   const inMesh = serviceQuery.Connect || connect
   const all = inMesh ? connectInstances(txn, serviceQuery.Service) : checkServiceNodes(txn, serviceQuery.Service)
@@ -235,7 +235,7 @@ function search(
     ...{ Service: serviceQuery.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
-  return reader.refused && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
+  return reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
 }
 
 function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): boolean {
@@ -244,8 +244,8 @@ function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): b
 
 function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode) => boolean {
   const ignored = new Set(serviceQuery.IgnoreCheckIDs ?? [])
-  const nodeMeta = pairs(serviceQuery.NodeMeta)
-  const serviceMeta = pairs(serviceQuery.ServiceMeta)
+  const nodeMeta = metaPairs(serviceQuery.NodeMeta)
+  const serviceMeta = metaPairs(serviceQuery.ServiceMeta)
   const tags = (serviceQuery.Tags ?? []).map(foldTag)
   const requiredTags = tags.filter((tag) => !tag.startsWith('!'))
   const excludedTags = tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1))
@@ -254,8 +254,8 @@ function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode
       ({ CheckID, Status }) =>
         ignored.has(CheckID) || (Status !== 'critical' && (Status === 'passing' || !serviceQuery.OnlyPassing)),
     ) &&
-    satisfies(Node.Meta, nodeMeta) &&
-    satisfies(Service.Meta, serviceMeta) &&
+    matchesMeta(Node.Meta, nodeMeta) &&
+    matchesMeta(Service.Meta, serviceMeta) &&
     hasTags(Service, requiredTags) &&
     excludedTags.every((tag) => !hasTags(Service, [tag]))
 }
@@ -266,7 +266,7 @@ function sortNearest(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
-  { datacenter }: Surroundings,
+  { datacenter }: QueryContext,
 ): void {
   const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
   source.Node = nearNode(txn, source.Node || query.Service.Near, args)
@@ -305,8 +305,8 @@ function failover(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
-  { datacenter, datacenters }: Surroundings,
-): ExecuteResult | Elsewhere<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
+  { datacenter, datacenters }: QueryContext,
+): ExecuteResult | RemoteQuery<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
   const { Failover } = query.Service
   if (Failover.NearestN <= 0 && !Failover.Datacenters?.length && !Failover.Targets?.length) return found
   const others = datacenters().filter((name) => name !== datacenter)
@@ -325,7 +325,7 @@ function* queryTargets(
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
   others: readonly QueryFailoverTarget[],
-): Elsewhere<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
+): RemoteQuery<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
   const { QueryIDOrName: _name, Source: _source, Agent: _agent, ...rest } = args
   let result: ExecuteResult | PreparedQueryExecuteResponse = found
   let failovers = 0

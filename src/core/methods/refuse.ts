@@ -13,7 +13,7 @@ export function refused(message: string): ConsulError {
  * Guards commands that an older server would crash on or misinterpret when it applies the log.
  * @throws ConsulError naming such a server, if there is one
  */
-export function refuseOlder(env: Pick<Env, 'olderServer'>, what: string): void {
+export function requireUpgradedServers(env: Pick<Env, 'olderServer'>, what: string): void {
   const older = env.olderServer?.()
   if (older === undefined) return
   throw refused(`${what} must wait until server "${older}" is upgraded or has left: its version does not support them`)

@@ -20,7 +20,7 @@ import { withDefaults } from '../../model/fields.ts'
 import type { Found } from '../../model/query.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { configKey } from '../store/engine/tables.ts'
-import { CONFIG_COUNTER } from '../store/mesh/config-entry.ts'
+import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 
 const TRANSPARENT = 'transparent'
 
@@ -32,7 +32,7 @@ export function serviceConfig(txn: ReadTxn, args: ServiceConfigRequest): Found<S
   const transparent = serviceDefaults?.TransparentProxy
   const extensions = [...(proxyDefaults?.EnvoyExtensions ?? []), ...(serviceDefaults?.EnvoyExtensions ?? [])]
   const shared = {
-    Index: txn.counter(CONFIG_COUNTER),
+    Index: txn.tableIndex(CONFIG_INDEX_KEY),
     ProxyConfig: proxyConfig(proxyDefaults, serviceDefaults),
     MeshGateway: { Mode: serviceDefaults?.MeshGateway.Mode || (proxyDefaults?.MeshGateway.Mode ?? '') },
     Expose: exposed(proxyDefaults?.Expose, serviceDefaults?.Expose),

@@ -3,7 +3,7 @@
  * deterministic. Source: Consul's agent/consul/session_endpoint.go.
  */
 
-import { formatGoDuration, goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { formatGoDuration, goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { Found } from '../../model/query.ts'
@@ -23,7 +23,7 @@ const TTL_MAX_NANOS = 24 * 3600 * NANOS_PER_SECOND
 export const sessionMethods = {
   'Session.Apply': {
     kind: 'write',
-    refusal: 'apply failed: ',
+    errorPrefix: 'apply failed: ',
     propose(txn, args, authorizer, env) {
       switch (args.Op) {
         case 'create':
@@ -98,7 +98,7 @@ function withBehavior(session: Session): Session {
 
 function checkTtl(text: string, min: Nanos): void {
   const ttl = parseGoDuration(text)
-  if (ttl === undefined) throw refused(`Session TTL '${text}' invalid: ${goDurationFault(text)}`)
+  if (ttl === undefined) throw refused(`Session TTL '${text}' invalid: ${goDurationError(text)}`)
   if (ttl !== 0 && (ttl < min || ttl > TTL_MAX_NANOS)) {
     const bounds = `${formatGoDuration(min)}=${formatGoDuration(TTL_MAX_NANOS)}`
     throw refused(`Invalid Session TTL '${ttl}', must be between [${bounds}]`)

@@ -32,9 +32,9 @@ export interface Env {
    */
   olderServer?(): string | undefined
   /** Validates a PEM certificate and its key, and returns the error message if any. */
-  keyPairFault?(certificate: string, key: string): string | undefined
+  validateKeyPair?(certificate: string, key: string): string | undefined
   /** Checks that the auth method is usable (keys parse, providers respond), and returns the error message if not. */
-  authMethodFault?(method: AclAuthMethod): Promise<string | undefined>
+  validateAuthMethod?(method: AclAuthMethod): Promise<string | undefined>
   /** Envoy overrides need no `mesh:write` (core/acl/envoy-overrides.ts). */
   envoyOverridesUnrestricted?: boolean
   /** Logs a warning about input that is accepted anyway. */
@@ -69,7 +69,7 @@ export type Write<M extends Method> = {
    * The command depends on the state that `propose` reads. Such writes run one at a time, so that none reads state that
    * another is about to change.
    */
-  inTurn?: true
+  serialized?: true
   /**
    * Asynchronous validation that runs first, such as contacting an external server. It does not block other writes.
    * Rejects with `ConsulError`.
@@ -86,7 +86,7 @@ export type Write<M extends Method> = {
     env: Env,
   ): { command: Command; done?: Reply<M> } | { response: Reply<M> }
   /** Prefix for the error message when applying the command fails. */
-  refusal?: string
+  errorPrefix?: string
   /**
    * Builds the reply after a successful apply. The dispatcher throws failed results.
    * @param state the state after the command, or a later one
@@ -95,7 +95,7 @@ export type Write<M extends Method> = {
 }
 
 /** Inputs of a non-blocking query besides the state. */
-export interface Surroundings extends Pick<Env, 'lockDelayed' | 'datacenter'> {
+export interface QueryContext extends Pick<Env, 'lockDelayed' | 'datacenter'> {
   random: Random
   /** All known datacenters including the local one, nearest first. */
   datacenters(): readonly string[]
@@ -111,7 +111,7 @@ export type FoundOnce<M extends Method> =
  * The remote part of a query: yields calls to other datacenters and receives their replies. The error of a failed call
  * is thrown into the generator.
  */
-export type Elsewhere<M extends Method, R extends Method> = Generator<
+export type RemoteQuery<M extends Method, R extends Method> = Generator<
   { method: R; args: Args<R> },
   FoundOnce<M> | Reply<M>,
   Reply<R>
@@ -127,12 +127,12 @@ export type Once<M extends Method> = {
     txn: ReadTxn,
     args: Args<M>,
     authorizer: Authorizer,
-    context: Surroundings,
-  ): FoundOnce<M> | Elsewhere<M, 'PreparedQuery.ExecuteRemote'>
+    context: QueryContext,
+  ): FoundOnce<M> | RemoteQuery<M, 'PreparedQuery.ExecuteRemote'>
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
-export type Act = { kind: 'handler' }
+export type Handler = { kind: 'handler' }
 
-export type Meaning<M extends Method> = Read<M> | Once<M> | Write<M> | Act
-export type MethodTable = { [M in Method]: Meaning<M> }
+export type MethodDefinition<M extends Method> = Read<M> | Once<M> | Write<M> | Handler
+export type MethodTable = { [M in Method]: MethodDefinition<M> }

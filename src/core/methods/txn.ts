@@ -4,7 +4,7 @@
  * filter.go.
  */
 import { quoteGo } from '../../base/go-flags.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import { isAuthenticated } from '../../model/acl.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -17,7 +17,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { sessionGet } from '../store/kv/session.ts'
 import { intentionById } from '../store/mesh/intention.ts'
 import { readTxn } from '../store/txn.ts'
-import { vetOwnService } from './catalog.ts'
+import { authorizeService } from './catalog.ts'
 import {
   demandCheckSet,
   demandImported,
@@ -28,8 +28,8 @@ import {
   demandStoredService,
   storedNodeName,
 } from './catalog-acl.ts'
-import { rightsToImported } from './imported.ts'
-import { demand, refused, refuseOlder } from './refuse.ts'
+import { importedAuthorizer } from './imported.ts'
+import { demand, refused, requireUpgradedServers } from './refuse.ts'
 import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 import { isDelete } from './write-scope.ts'
@@ -37,11 +37,12 @@ import { isDelete } from './write-scope.ts'
 export const txnMethods = {
   'Txn.Apply': {
     kind: 'write',
-    refusal: 'raft apply failed: ',
+    errorPrefix: 'raft apply failed: ',
     propose(txn, args, authorizer, env) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
-      if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty')) refuseOlder(env, 'writes combined with get-or-empty')
+      if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
+        requireUpgradedServers(env, 'writes combined with get-or-empty')
       return { command: { type: 'Txn', body: { ...args, Ops: ops } } }
     },
     reply(result, _command, _index, authorizer, state) {
@@ -101,14 +102,14 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     if (op.Node.Verb === 'get') return op
     const { ID, Node } = op.Node.Node
     if (Node === '') throw refused('Must provide node')
-    const problem = ID === '' ? undefined : uuidFault(ID)
+    const problem = ID === '' ? undefined : uuidError(ID)
     if (problem !== undefined) throw refused(`Bad node ID: ${problem}`)
     if (isDelete(op.Node.Verb)) demandNode(txn, authorizer, Node)
     else demandNodeSet(txn, authorizer, op.Node.Node)
     demandImported(authorizer, op.Node.Node)
   } else if (op.Service !== null) {
     if (op.Service.Verb === 'get') return op
-    const Service: NodeService = vetOwnService(op.Service.Service, authorizer)
+    const Service: NodeService = authorizeService(op.Service.Service, authorizer)
     demandStoredService(txn, authorizer, op.Service.Node, Service.ID)
     demandImported(authorizer, Service)
     if (!isDelete(op.Service.Verb) && !env.envoyOverridesUnrestricted) {
@@ -167,7 +168,7 @@ function visible(txn: ReadTxn, response: TxnResponse, authorizer: Authorizer): T
 }
 
 function mayRead(txn: ReadTxn, { KV, Node, Service, Check }: TxnResult, local: Authorizer): boolean {
-  const authorizer = (Node ?? Service ?? Check)?.PeerName ? rightsToImported(local) : local
+  const authorizer = (Node ?? Service ?? Check)?.PeerName ? importedAuthorizer(local) : local
   if (KV !== null) return authorizer.allowed('key', 'read', KV.Key)
   if (Node !== null) return authorizer.allowed('node', 'read', Node.Node)
   if (Service !== null) return authorizer.allowed('service', 'read', Service.Service)

@@ -3,7 +3,7 @@
  * internal_endpoint.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { addressOf, manualVirtualIpLosers, virtualIp } from '../store/mesh/virtual-ip.ts'
+import { addressOf, manualVirtualIpHolders, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
@@ -23,7 +23,7 @@ export const virtualIpMethods = {
 
   'Internal.AssignManualServiceVIPs': {
     kind: 'write',
-    inTurn: true,
+    serialized: true,
     propose(txn, { Service, ManualVIPs }, authorizer, env) {
       demand(authorizer, 'mesh', 'write', '')
       const addresses = ManualVIPs ?? []
@@ -37,7 +37,7 @@ export const virtualIpMethods = {
       if (virtualIp(txn, Service) === undefined || env.olderServer?.() !== undefined) {
         return { response: { Found: false, UnassignedFrom: null } }
       }
-      const unassignedFrom = manualVirtualIpLosers(txn, Service, addresses)
+      const unassignedFrom = manualVirtualIpHolders(txn, Service, addresses)
       const named = { ServiceName: { Name: Service }, Peer: '' }
       const body = { Service: named, IP: null, ManualIPs: ManualVIPs, CreateIndex: 0, ModifyIndex: 0 }
       return { command: { type: 'ManualVirtualIPs', body }, done: { Found: true, UnassignedFrom: unassignedFrom } }

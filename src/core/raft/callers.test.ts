@@ -18,52 +18,52 @@ suite('a verified read (thesis, section 6.4)', () => {
 
   test('needs a quorum to acknowledge heartbeats sent after the request', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
+    script.step({ kind: 'applied', index: 2 })
     script.wait(200)
     const [before] = script.heartbeatsTo('s2')
-    script.forget().tell({ kind: 'verify', ticket: 1 })
-    script.tell({ kind: 'reply', id: before!.id, body: ack(script) })
-    assert.deepEqual(script.seen('resolved'), [])
+    script.clearEffects().step({ kind: 'verify', ticket: 1 })
+    script.step({ kind: 'reply', id: before!.id, body: ack(script) })
+    assert.deepEqual(script.takeEffects('resolved'), [])
     const [after] = script.heartbeatsTo('s2')
-    script.tell({ kind: 'reply', id: after!.id, body: ack(script) })
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    script.step({ kind: 'reply', id: after!.id, body: ack(script) })
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
   })
 
   test('shares a round with concurrent requests', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
-    script.forget().tell({ kind: 'verify', ticket: 1 }, { kind: 'verify', ticket: 2 })
+    script.step({ kind: 'applied', index: 2 })
+    script.clearEffects().step({ kind: 'verify', ticket: 1 }, { kind: 'verify', ticket: 2 })
     const [first, ...none] = script.heartbeatsTo('s2')
     assert.deepEqual(none, [])
-    script.tell({ kind: 'verify', ticket: 3 }).tell({ kind: 'verify', ticket: 4 })
+    script.step({ kind: 'verify', ticket: 3 }).step({ kind: 'verify', ticket: 4 })
     assert.deepEqual(script.heartbeatsTo('s2'), [], 'the next round waits for this one')
-    script.tell({ kind: 'reply', id: first!.id, body: ack(script) })
-    assert.deepEqual(tickets(script.seen('resolved')), [1, 2])
+    script.step({ kind: 'reply', id: first!.id, body: ack(script) })
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1, 2])
     const [second] = script.heartbeatsTo('s2')
-    script.tell({ kind: 'reply', id: second!.id, body: ack(script) })
-    assert.deepEqual(tickets(script.seen('resolved')), [3, 4])
+    script.step({ kind: 'reply', id: second!.id, body: ack(script) })
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [3, 4])
   })
 
   test('waits until the leader has committed and applied an entry of its term', () => {
     const script = new Script({ entries: [command(2, 1, 'maybe committed')] }).lead()
     const [append] = script.sentTo('s2')
-    script.forget().tell({ kind: 'verify', ticket: 1 })
-    script.tell({ kind: 'reply', id: script.heartbeatsTo('s2')[0]!.id, body: ack(script) })
-    assert.deepEqual(script.seen('resolved'), [])
+    script.clearEffects().step({ kind: 'verify', ticket: 1 })
+    script.step({ kind: 'reply', id: script.heartbeatsTo('s2')[0]!.id, body: ack(script) })
+    assert.deepEqual(script.takeEffects('resolved'), [])
     script.accept(append!)
-    script.tell({ kind: 'applied', index: 2 })
-    assert.deepEqual(script.seen('resolved'), [])
-    script.tell({ kind: 'applied', index: 3 })
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    script.step({ kind: 'applied', index: 2 })
+    assert.deepEqual(script.takeEffects('resolved'), [])
+    script.step({ kind: 'applied', index: 3 })
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
   })
 
   test('is rejected after leadership is lost', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'verify', ticket: 1 })
-    script.asked(heartbeatOf(9))
-    script.tell({ kind: 'verify', ticket: 2 })
+    script.step({ kind: 'verify', ticket: 1 })
+    script.receive(heartbeatOf(9))
+    script.step({ kind: 'verify', ticket: 2 })
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+      script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
       [
         [1, 'lost-leadership'],
         [2, 'not-leader'],
@@ -78,34 +78,34 @@ suite('configuration changes (thesis, section 4.1)', () => {
 
   test('a change takes effect when appended and resolves when committed', () => {
     const script = new Script().leadAll()
-    script.tell(change(1, add))
+    script.step(change(1, add))
     assert.deepEqual(ids(script), ['s1 voter', 's2 voter', 's3 voter', 's4 voter'])
     assert.equal(script.status.committedConfiguration.servers.length, 3)
     assert(
       script.lines().some((line) => line.startsWith('[INFO] updating configuration: command=AddStaging server-id=s4')),
     )
     script.accept(script.sentTo('s2')[0]!)
-    assert.deepEqual(script.seen('resolved'), [], 'two of four is not a quorum')
+    assert.deepEqual(script.takeEffects('resolved'), [], 'two of four is not a quorum')
     script.accept(script.sentTo('s3')[0]!)
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
     assert.equal(script.status.committedConfiguration.servers.length, 4)
   })
 
   test('changes run one at a time', () => {
     const script = new Script().leadAll()
-    script.tell(change(1, add), change(2, { kind: 'remove', id: 's3' }))
+    script.step(change(1, add), change(2, { kind: 'remove', id: 's3' }))
     assert.equal(script.status.configuration.servers.length, 4)
     script.accept(script.sentTo('s2')[0]!)
     script.accept(script.sentTo('s3')[0]!)
     assert.deepEqual(ids(script), ['s1 voter', 's2 voter', 's4 voter'])
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
   })
 
   test('a change waits until the leader has committed an entry of its term', () => {
     const snapshot = { index: 5, term: 1, configuration: votersOf(3), configurationIndex: 1 }
     const script = new Script({ snapshot }).lead()
     const [append] = script.sentTo('s2')
-    script.tell(change(1, add))
+    script.step(change(1, add))
     assert.equal(script.status.configuration.servers.length, 3)
     script.accept(append!)
     assert.equal(script.status.configuration.servers.length, 4)
@@ -114,7 +114,7 @@ suite('configuration changes (thesis, section 4.1)', () => {
   test("a change waits until an earlier leader's configuration is committed", () => {
     const script = new Script({ entries: [configurationEntry(2, 1, votersOf(4))] }).lead('s2', 's3')
     const appends = [script.sentTo('s2'), script.sentTo('s3')].map((sent) => sent.at(-1)!)
-    script.tell(change(1, { kind: 'remove', id: 's4' }))
+    script.step(change(1, { kind: 'remove', id: 's4' }))
     script.accept(appends[0]!)
     assert.equal(script.status.configuration.servers.length, 4)
     script.accept(appends[1]!)
@@ -125,25 +125,25 @@ suite('configuration changes (thesis, section 4.1)', () => {
     const script = new Script({ voters: 1 })
     script.wait(0)
     const other = { kind: 'add-voter', id: 's9', address: serverOf(1).address } as const
-    script.tell(change(1, { kind: 'remove', id: 's1' }), change(2, { kind: 'demote', id: 's1' }), change(3, other))
+    script.step(change(1, { kind: 'remove', id: 's1' }), change(2, { kind: 'demote', id: 's1' }), change(3, other))
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why, message }) => [ticket, why, message]),
+      script.takeEffects('refused').map(({ ticket, why, message }) => [ticket, why, message]),
       [
         [1, 'invalid', 'Need at least one voter in configuration: {[]}'],
         [2, 'invalid', 'Need at least one voter in configuration: {[{Nonvoter s1 10.0.0.1:8300}]}'],
         [3, 'invalid', `two servers have the address ${serverOf(1).address}`],
       ],
     )
-    script.tell(change(4, { kind: 'remove', id: 'nobody' }))
-    assert.deepEqual(tickets(script.seen('resolved')), [4])
+    script.step(change(4, { kind: 'remove', id: 'nobody' }))
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [4])
     assert.equal(script.status.lastIndex, 2)
   })
 
   test('a non-voter receives entries but does not count towards the quorum', () => {
     const script = new Script({ voters: 1 })
     script.wait(0)
-    script.tell(change(1, { kind: 'add-nonvoter', id: 's2', address: serverOf(2).address }))
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    script.step(change(1, { kind: 'add-nonvoter', id: 's2', address: serverOf(2).address }))
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
     assert.equal(script.sentTo('s2').length, 1)
     script.wait(10_000)
     assert.equal(script.status.role, 'leader', 'an unresponsive non-voter does not affect the lease')
@@ -151,25 +151,25 @@ suite('configuration changes (thesis, section 4.1)', () => {
 
   test('a leader that removes itself steps down once the change is committed', () => {
     const script = new Script().leadAll()
-    script.tell(change(1, { kind: 'remove', id: 's1' }))
+    script.step(change(1, { kind: 'remove', id: 's1' }))
     script.accept(script.sentTo('s2')[0]!)
     assert.equal(script.status.role, 'leader', 'its own copy does not count')
     script.accept(script.sentTo('s3')[0]!)
-    assert.deepEqual(tickets(script.seen('resolved')), [1])
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [1])
     assert.equal(script.status.role, 'follower')
     assert(script.lines().includes('[INFO] removed ourself, transitioning to follower'))
   })
 
   test('a removed server receives its removal and nothing after that', () => {
     const script = new Script().leadAll()
-    script.tell(change(1, { kind: 'remove', id: 's3' }))
+    script.step(change(1, { kind: 'remove', id: 's3' }))
     const [lastAppend] = script.sentTo('s3')
     assert(lastAppend?.body.type === 'append')
     assert.equal(lastAppend.body.entries?.[0]?.type, 'configuration')
     script.accept(lastAppend)
-    script.forget().wait(400)
+    script.clearEffects().wait(400)
     assert.deepEqual(
-      script.seen('send').filter(({ peer }) => peer === 's3'),
+      script.takeEffects('send').filter(({ peer }) => peer === 's3'),
       [],
     )
   })
@@ -178,26 +178,26 @@ suite('configuration changes (thesis, section 4.1)', () => {
 suite('leadership transfer (thesis, section 3.10)', () => {
   test('catches the target up, then sends TimeoutNow, and rejects proposals meanwhile', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
-    script.tell({ kind: 'transfer-leadership', ticket: 2, to: 's2' })
+    script.step({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
+    script.step({ kind: 'transfer-leadership', ticket: 2, to: 's2' })
     const [append, ...none] = script.sentTo('s2')
     assert.deepEqual(none, [])
-    script.tell({ kind: 'propose', ticket: 3, data: new Uint8Array(1) })
-    assert.deepEqual(script.seen('refused'), [{ kind: 'refused', ticket: 3, why: 'transfer-in-progress' }])
+    script.step({ kind: 'propose', ticket: 3, data: new Uint8Array(1) })
+    assert.deepEqual(script.takeEffects('refused'), [{ kind: 'refused', ticket: 3, why: 'transfer-in-progress' }])
     script.accept(append!)
     assert.deepEqual(
       script.sentTo('s2').map(({ body }) => body.type),
       ['timeout-now'],
     )
-    script.asked(heartbeatOf(script.status.term + 1))
-    assert.deepEqual(tickets(script.seen('resolved')), [2])
+    script.receive(heartbeatOf(script.status.term + 1))
+    assert.deepEqual(tickets(script.takeEffects('resolved')), [2])
   })
 
   test('picks the most up-to-date voter by default', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
+    script.step({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
     script.accept(script.sentTo('s3')[0]!)
-    script.tell({ kind: 'transfer-leadership', ticket: 2, to: null })
+    script.step({ kind: 'transfer-leadership', ticket: 2, to: null })
     assert.deepEqual(
       script.sentTo('s3').map(({ body }) => body.type),
       ['timeout-now'],
@@ -206,14 +206,14 @@ suite('leadership transfer (thesis, section 3.10)', () => {
 
   test('the leader resumes if the transfer fails', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
-    script.tell({ kind: 'lost', id: script.sentTo('s2').at(-1)!.id })
+    script.step({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
+    script.step({ kind: 'lost', id: script.sentTo('s2').at(-1)!.id })
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+      script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
       [[1, 'invalid']],
     )
-    script.tell({ kind: 'propose', ticket: 2, data: new Uint8Array(1) })
-    assert.deepEqual(tickets(script.seen('accepted')), [2])
+    script.step({ kind: 'propose', ticket: 2, data: new Uint8Array(1) })
+    assert.deepEqual(tickets(script.takeEffects('accepted')), [2])
   })
 
   test('does not pick an unresponsive voter, even with an equally long log', () => {
@@ -221,26 +221,26 @@ suite('leadership transfer (thesis, section 3.10)', () => {
     const alive = ['s3', 's4', 's5']
     for (let round = 0; round < 10; round++) {
       script.wait(100)
-      for (const effect of script.seen('send')) {
+      for (const effect of script.takeEffects('send')) {
         if (effect.body.type === 'append' && alive.includes(effect.peer)) script.accept(effect)
       }
     }
-    script.tell({ kind: 'transfer-leadership', ticket: 1, to: null })
+    script.step({ kind: 'transfer-leadership', ticket: 1, to: null })
     assert.deepEqual(
-      script.seen('send').flatMap(({ peer, body }) => (body.type === 'timeout-now' ? [peer] : [])),
+      script.takeEffects('send').flatMap(({ peer, body }) => (body.type === 'timeout-now' ? [peer] : [])),
       ['s3'],
     )
   })
 
   test('is rejected for the leader itself, for an unknown target and on a follower', () => {
     const script = new Script().leadAll()
-    script.tell(
+    script.step(
       { kind: 'transfer-leadership', ticket: 1, to: 's1' },
       { kind: 'transfer-leadership', ticket: 2, to: 's9' },
     )
-    const follower = new Script().tell({ kind: 'transfer-leadership', ticket: 3, to: null })
+    const follower = new Script().step({ kind: 'transfer-leadership', ticket: 3, to: null })
     assert.deepEqual(
-      [...script.seen('refused'), ...follower.seen('refused')].map(({ ticket, why }) => [ticket, why]),
+      [...script.takeEffects('refused'), ...follower.takeEffects('refused')].map(({ ticket, why }) => [ticket, why]),
       [
         [1, 'invalid'],
         [2, 'invalid'],
@@ -251,8 +251,8 @@ suite('leadership transfer (thesis, section 3.10)', () => {
 
   test('TimeoutNow starts an election at once, with the leadership transfer flag', () => {
     const script = new Script({ options: { preVote: true } })
-    script.asked(heartbeatOf(1))
-    assert.deepEqual(script.asked({ type: 'timeout-now', term: null }), { type: 'timeout-now' })
+    script.receive(heartbeatOf(1))
+    assert.deepEqual(script.receive({ type: 'timeout-now', term: null }), { type: 'timeout-now' })
     const [voteRequest] = script.sentTo('s2')
     assert(voteRequest?.body.type === 'vote')
     assert.equal(voteRequest.body.leadershipTransfer, true)
@@ -261,10 +261,10 @@ suite('leadership transfer (thesis, section 3.10)', () => {
 
   test('TimeoutNow from an earlier term is ignored, since the current leader may hold a lease', () => {
     const script = new Script()
-    script.asked(heartbeatOf(3))
-    assert.deepEqual(script.asked({ type: 'timeout-now', term: 2 }), { type: 'timeout-now' })
+    script.receive(heartbeatOf(3))
+    assert.deepEqual(script.receive({ type: 'timeout-now', term: 2 }), { type: 'timeout-now' })
     assert.deepEqual([script.status.role, script.sentTo('s2')], ['follower', []])
-    script.asked({ type: 'timeout-now', term: 3 })
+    script.receive({ type: 'timeout-now', term: 3 })
     assert.equal(script.status.role, 'candidate')
   })
 })
@@ -280,101 +280,101 @@ suite('restoring a user-supplied snapshot', () => {
       [100, 101],
     ] as const) {
       const script = new Script().leadAll()
-      script.tell({ kind: 'applied', index: 2 }).tell({ kind: 'propose', ticket: 1, data: command(3, 2, 'x').data })
-      script.forget().tell(restore(2, index))
+      script.step({ kind: 'applied', index: 2 }).step({ kind: 'propose', ticket: 1, data: command(3, 2, 'x').data })
+      script.clearEffects().step(restore(2, index))
       assert.deepEqual(
-        script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+        script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
         [[1, 'restored']],
         'pending proposals are rejected',
       )
-      const { meta } = script.seen('replace')[0]!
+      const { meta } = script.takeEffects('replace')[0]!
       assert.deepEqual([meta.index, meta.term], [expected, script.status.term])
-      script.tell({ kind: 'propose', ticket: 3, data: command(4, 2, 'y').data }, restore(4, 1))
+      script.step({ kind: 'propose', ticket: 3, data: command(4, 2, 'y').data }, restore(4, 1))
       assert.deepEqual(
-        script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+        script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
         [
           [3, 'restore-in-progress'],
           [4, 'restore-in-progress'],
         ],
       )
-      script.forget().tell({ kind: 'replaced', ticket: 2, ok: true })
+      script.clearEffects().step({ kind: 'replaced', ticket: 2, ok: true })
       assert.deepEqual([script.status.snapshotIndex, script.status.lastIndex], [expected, expected + 1])
       script.wait(400)
       const sent = script.sentTo('s2').filter(({ body }) => body.type === 'install')
       assert.equal(sent.length, 1)
-      script.tell({ kind: 'verify', ticket: 5 })
+      script.step({ kind: 'verify', ticket: 5 })
       for (const heartbeat of script.heartbeatsTo('s2')) script.accept(heartbeat)
-      assert.deepEqual(script.seen('resolved'), [], 'no quorum has the snapshot yet')
+      assert.deepEqual(script.takeEffects('resolved'), [], 'no quorum has the snapshot yet')
       assert.equal(script.status.leaseValid, false, 'lease reads are not served either')
       const { id, body } = sent[0]!
       assert.ok(body.type === 'install')
       assert.deepEqual([body.lastIndex, body.configuration.servers.length], [expected, 3])
-      script.tell({ kind: 'reply', id, body: { type: 'install', term: body.term, success: true } })
+      script.step({ kind: 'reply', id, body: { type: 'install', term: body.term, success: true } })
       script.accept(script.sentTo('s2')[0]!)
-      script.tell({ kind: 'applied', index: expected + 1 })
-      assert.deepEqual(tickets(script.seen('resolved')).sort(), [2, 5])
+      script.step({ kind: 'applied', index: expected + 1 })
+      assert.deepEqual(tickets(script.takeEffects('resolved')).sort(), [2, 5])
       assert.deepEqual([script.status.commitIndex, script.status.leaseValid], [expected + 1, true])
     }
   })
 
   test('changes nothing if the snapshot cannot be stored', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
+    script.step({ kind: 'applied', index: 2 })
     const before = script.status.lastIndex
-    script.tell(restore(1, 50)).forget().tell({ kind: 'replaced', ticket: 1, ok: false })
+    script.step(restore(1, 50)).clearEffects().step({ kind: 'replaced', ticket: 1, ok: false })
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+      script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
       [[1, 'disk']],
     )
     assert.equal(script.status.lastIndex, before)
-    script.tell({ kind: 'propose', ticket: 2, data: command(4, 2, 'y').data })
-    assert.equal(script.seen('accepted').length, 1)
+    script.step({ kind: 'propose', ticket: 2, data: command(4, 2, 'y').data })
+    assert.equal(script.takeEffects('accepted').length, 1)
   })
 
   test('is aborted when leadership is lost', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
-    script.tell(restore(1, 50)).forget()
-    script.asked(heartbeatOf(9))
-    assert.deepEqual(tickets(script.seen('refused')), [1])
-    script.tell({ kind: 'replaced', ticket: 1, ok: true })
+    script.step({ kind: 'applied', index: 2 })
+    script.step(restore(1, 50)).clearEffects()
+    script.receive(heartbeatOf(9))
+    assert.deepEqual(tickets(script.takeEffects('refused')), [1])
+    script.step({ kind: 'replaced', ticket: 1, ok: true })
     assert.equal(script.status.snapshotIndex, 0)
-    script.tell(restore(2, 50))
+    script.step(restore(2, 50))
     assert.deepEqual(
-      script.seen('refused').map(({ why }) => why),
+      script.takeEffects('refused').map(({ why }) => why),
       ['not-leader'],
     )
   })
 
   test('a deposed leader neither accepts entries nor campaigns while the snapshot is still being stored', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
+    script.step({ kind: 'applied', index: 2 })
     const last = script.status.lastIndex
     const { term } = script.status
-    script.tell(restore(1, 50)).forget()
+    script.step(restore(1, 50)).clearEffects()
     const append = appendOf(term + 1, [last, term], [command(last + 1, term + 1, 'theirs')])
-    assert.equal(isAccepted(script.asked(append)), false)
+    assert.equal(isAccepted(script.receive(append)), false)
     const { configuration } = script.status
     const position = { lastIndex: 90, lastTerm: term + 1, configuration, configurationIndex: 1 }
     const install = { type: 'install', term: term + 1, leader: append.leader, ...position, size: 0 } as const
-    assert.equal(isAccepted(script.asked(install)), false)
+    assert.equal(isAccepted(script.receive(install)), false)
     script.wait(10_000)
-    script.asked({ type: 'timeout-now', term: term + 1 })
+    script.receive({ type: 'timeout-now', term: term + 1 })
     assert.deepEqual([script.status.role, script.status.lastIndex], ['follower', last])
-    script.tell({ kind: 'replaced', ticket: 1, ok: false })
-    assert.equal(isAccepted(script.asked(append)), true)
+    script.step({ kind: 'replaced', ticket: 1, ok: false })
+    assert.equal(isAccepted(script.receive(append)), true)
     script.wait(10_000)
     assert.equal(script.status.role, 'candidate')
   })
 
   test('is rejected while a configuration change is pending', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'applied', index: 2 })
+    script.step({ kind: 'applied', index: 2 })
     script
-      .tell(change(1, { kind: 'remove', id: 's3' }))
-      .forget()
-      .tell(restore(2, 50))
-    const { message } = script.seen('refused')[0]!
+      .step(change(1, { kind: 'remove', id: 's3' }))
+      .clearEffects()
+      .step(restore(2, 50))
+    const { message } = script.takeEffects('refused')[0]!
     assert.match(
       message ?? '',
       /^cannot restore snapshot now, wait until the configuration entry at 3 has been applied/,
@@ -384,7 +384,7 @@ suite('restoring a user-supplied snapshot', () => {
   test('a server whose restore did not commit rejects entries from the next leader', () => {
     const snapshot = { index: 10, term: 3, configuration: votersOf(3), configurationIndex: 1 }
     const script = new Script({ snapshot, hardState: { term: 3, votedTerm: 0, votedFor: '', floor: null } })
-    const response = script.asked({
+    const response = script.receive({
       type: 'append',
       term: 4,
       leader: serverOf(2).address,
@@ -413,11 +413,11 @@ suite('restoring a user-supplied snapshot', () => {
     })
     const needsSnapshot = { type: 'append', term: 4, lastIndex: 0, success: false, noRetryBackoff: false }
     const theirs = [command(8, 4, 'theirs')]
-    assert.deepEqual(restoredAlone().asked(append(4, [7, 3], theirs)), needsSnapshot)
-    assert.deepEqual(restoredAlone().asked(append(4, [8, 4], [])), needsSnapshot)
-    assert.deepEqual(restoredAlone().asked(append(4, [100, 4], [])), needsSnapshot)
+    assert.deepEqual(restoredAlone().receive(append(4, [7, 3], theirs)), needsSnapshot)
+    assert.deepEqual(restoredAlone().receive(append(4, [8, 4], [])), needsSnapshot)
+    assert.deepEqual(restoredAlone().receive(append(4, [100, 4], [])), needsSnapshot)
     // Entries of older terms may precede the snapshot, so they are no conflict.
-    const older = restoredAlone().asked(append(4, [7, 2], [command(8, 3, 'older')]))
+    const older = restoredAlone().receive(append(4, [7, 2], [command(8, 3, 'older')]))
     assert(older?.type === 'append')
     assert.equal(older.success, true)
   })
@@ -436,24 +436,24 @@ suite('restoring a user-supplied snapshot', () => {
       size: 0,
     })
     assert.deepEqual(
-      script.asked(install(9, 3)),
+      script.receive(install(9, 3)),
       { type: 'install', term: 4, success: true },
       'this snapshot may be a prefix of our own history',
     )
-    assert.equal(script.asked(install(9, 4)), undefined)
-    const [restore] = script.seen('restore')
+    assert.equal(script.receive(install(9, 4)), undefined)
+    const [restore] = script.takeEffects('restore')
     assert.equal(restore?.meta.index, 9)
-    script.forget().tell({ kind: 'restored', id: restore!.id, ok: true })
-    assert.deepEqual(script.answerTo(restore!.id), { type: 'install', term: 4, success: true })
+    script.clearEffects().step({ kind: 'restored', id: restore!.id, ok: true })
+    assert.deepEqual(script.responseTo(restore!.id), { type: 'install', term: 4, success: true })
     const { commitIndex, lastIndex, appliedIndex, snapshotIndex, configurationIndex } = script.status
     assert.deepEqual(
       { commitIndex, lastIndex, appliedIndex, snapshotIndex, configurationIndex },
       { commitIndex: 9, lastIndex: 9, appliedIndex: 9, snapshotIndex: 9, configurationIndex: 5 },
     )
     // A local snapshot of the old state that finishes late is ignored.
-    script.tell({ kind: 'snapshot-taken', meta: { ...snapshot, index: 101 } })
+    script.step({ kind: 'snapshot-taken', meta: { ...snapshot, index: 101 } })
     assert.equal(script.status.snapshotIndex, 9)
-    const next = script.asked({
+    const next = script.receive({
       type: 'append',
       term: 4,
       leader: serverOf(2).address,
@@ -469,12 +469,12 @@ suite('restoring a user-supplied snapshot', () => {
 
   test('a leader sends a snapshot of its applied state, then the later entries', () => {
     const script = new Script({ entries: [command(2, 1), command(3, 1)] }).leadAll()
-    script.tell({ kind: 'applied', index: 4 }).forget()
-    script.tell({ kind: 'propose', ticket: 1, data: command(5, 2, 'x').data })
+    script.step({ kind: 'applied', index: 4 }).clearEffects()
+    script.step({ kind: 'propose', ticket: 1, data: command(5, 2, 'x').data })
     const [append] = script.sentTo('s2')
     assert(append?.body.type === 'append')
     const { term } = append.body
-    script.tell({
+    script.step({
       kind: 'reply',
       id: append.id,
       body: { type: 'append', term, lastIndex: 0, success: false, noRetryBackoff: false },
@@ -482,8 +482,8 @@ suite('restoring a user-supplied snapshot', () => {
     const [sent] = script.wait(100).sentTo('s2')
     assert(sent?.body.type === 'install')
     assert.deepEqual([sent.body.lastIndex, sent.body.lastTerm], [4, term])
-    script.tell({ kind: 'propose', ticket: 2, data: command(6, 2, 'y').data })
-    script.tell({ kind: 'reply', id: sent.id, body: { type: 'install', term, success: true } })
+    script.step({ kind: 'propose', ticket: 2, data: command(6, 2, 'y').data })
+    script.step({ kind: 'reply', id: sent.id, body: { type: 'install', term, success: true } })
     const [after] = script.sentTo('s2')
     assert(after?.body.type === 'append')
     assert.deepEqual([after.body.prevIndex, after.body.entries?.length], [4, 2])

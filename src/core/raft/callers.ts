@@ -5,8 +5,8 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, ServerId } from '../../base/units.ts'
-import { changed, describeServers, faultOf } from './configuration.ts'
-import { type Awaiting, CHANGES_WAITING_MAX, type Leading } from './leading.ts'
+import { applyChange, describeServers, validateConfiguration } from './configuration.ts'
+import { type LeaderState, PENDING_CHANGES_MAX, type PendingRequest } from './leading.ts'
 import type { ServerChange, SnapshotMeta } from './messages.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
 import { NO_DATA, type RaftState } from './state.ts'
@@ -22,11 +22,11 @@ export function propose(raft: RaftState, ticket: number, data: Uint8Array, exten
 export function barrier(raft: RaftState, ticket: number): void {
   const leaderState = writableLeader(raft, ticket)
   if (leaderState === null) return
-  leaderState.applying.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
+  leaderState.awaitingApply.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
 }
 
 export function verify(raft: RaftState, ticket: number): void {
-  const { leading: leaderState } = raft
+  const { leaderState } = raft
   if (leaderState === null) {
     raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
     return
@@ -37,8 +37,8 @@ export function verify(raft: RaftState, ticket: number): void {
 }
 
 /** Returns the leader state if this server may append now. Otherwise rejects the request and returns null. */
-function writableLeader(raft: RaftState, ticket: number): Leading | null {
-  const { leading: leaderState } = raft
+function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
+  const { leaderState } = raft
   if (leaderState === null) raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
   else if (leaderState.transfer !== null) raft.refuse(ticket, 'transfer-in-progress')
   else if (leaderState.restore !== null) raft.refuse(ticket, 'restore-in-progress')
@@ -48,7 +48,7 @@ function writableLeader(raft: RaftState, ticket: number): Leading | null {
 }
 
 /** Only one round is in flight at a time. Requests that arrive meanwhile share the next round. */
-export function beginVerifyRound(raft: RaftState, leaderState: Leading): void {
+export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   leaderState.round++
   leaderState.verifyNow = leaderState.verifyNext
   leaderState.verifyNext = []
@@ -59,27 +59,27 @@ export function beginVerifyRound(raft: RaftState, leaderState: Leading): void {
   settleVerifyRound(raft, leaderState)
 }
 
-export function settleVerifyRound(raft: RaftState, leaderState: Leading): void {
+export function settleVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return
-  for (const read of leaderState.verifyNow) leaderState.applying.push(read)
+  for (const read of leaderState.verifyNow) leaderState.awaitingApply.push(read)
   leaderState.verifyNow = []
   settleApplied(raft, leaderState)
 }
 
-export function settleApplied(raft: RaftState, leaderState: Leading): void {
-  if (leaderState.applying.length === 0) return
-  const waiting: Awaiting[] = []
-  for (const each of leaderState.applying) {
+export function settleApplied(raft: RaftState, leaderState: LeaderState): void {
+  if (leaderState.awaitingApply.length === 0) return
+  const waiting: PendingRequest[] = []
+  for (const each of leaderState.awaitingApply) {
     if (each.index <= raft.appliedIndex) raft.resolve(each.ticket)
     else waiting.push(each)
   }
-  leaderState.applying = waiting
+  leaderState.awaitingApply = waiting
 }
 
 export function changeServers(raft: RaftState, ticket: number, change: ServerChange): void {
   const leaderState = writableLeader(raft, ticket)
   if (leaderState === null) return
-  if (leaderState.changes.length >= CHANGES_WAITING_MAX) {
+  if (leaderState.changes.length >= PENDING_CHANGES_MAX) {
     raft.refuse(ticket, 'invalid', 'too many pending configuration changes')
     return
   }
@@ -92,7 +92,7 @@ export function changeServers(raft: RaftState, ticket: number, change: ServerCha
  * second condition, two leaders could each apply a single-server change to different configurations (Ongaro, raft-dev,
  * "bug in single-server changes").
  */
-export function startChange(raft: RaftState, leaderState: Leading): void {
+export function startChange(raft: RaftState, leaderState: LeaderState): void {
   const { configurations } = raft
   while (
     leaderState.changes.length > 0 &&
@@ -102,14 +102,14 @@ export function startChange(raft: RaftState, leaderState: Leading): void {
     raft.commitIndex >= configurations.latestIndex
   ) {
     const { ticket, change } = leaderState.changes.shift()!
-    const next = changed(configurations.latest, change)
-    const error = faultOf(next)
+    const next = applyChange(configurations.latest, change)
+    const error = validateConfiguration(next)
     if (error !== undefined) {
       raft.refuse(ticket, 'invalid', error)
     } else if (next === configurations.latest) {
       raft.resolve(ticket)
     } else {
-      raft.say('info', 'updating configuration', {
+      raft.emitLog('info', 'updating configuration', {
         command: CHANGE_NAMES[change.kind],
         'server-id': 'id' in change ? change.id : change.servers.map(({ id }) => id).join(','),
         'server-addr': 'address' in change ? change.address : '',
@@ -151,13 +151,13 @@ export function restoreSnapshot(raft: RaftState, ticket: number, index: Index): 
 }
 
 /** Handles the result of storing a user-supplied snapshot and replacing the state with it. */
-export function replaced(raft: RaftState, ticket: number, ok: boolean): void {
+export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): void {
   if (raft.replacing !== ticket) return
   raft.replacing = null
-  const { leading: leaderState } = raft
+  const { leaderState } = raft
   // We lost leadership meanwhile, which already rejected the request and discarded the snapshot.
   if (leaderState === null || leaderState.restore === null) {
-    raft.awaitLeader()
+    raft.resetElectionTimer()
     return
   }
   const { meta } = leaderState.restore
@@ -174,12 +174,12 @@ export function replaced(raft: RaftState, ticket: number, ok: boolean): void {
   configurations.reset(meta.configuration, meta.configurationIndex, Number.POSITIVE_INFINITY)
   raft.snapshot = meta
   raft.commitIndex = meta.index
-  raft.commitKnown = meta.index
+  raft.clusterCommitIndex = meta.index
   raft.appliedIndex = meta.index
-  raft.say('info', 'restored user snapshot', { index: meta.index })
+  raft.emitLog('info', 'restored user snapshot', { index: meta.index })
   // The old state can still win, so serve no reads from the new one until a quorum has it.
   leaderState.startIndex = raft.append('noop', NO_DATA, null)
-  leaderState.applying.push({ ticket, index: leaderState.startIndex })
+  leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })
   settleApplied(raft, leaderState)
 }
 
@@ -201,13 +201,13 @@ export function transferLeadership(raft: RaftState, ticket: number, to: ServerId
     return
   }
   const { id, address } = peer.server
-  raft.say('debug', 'starting leadership transfer', { id, address })
+  raft.emitLog('debug', 'starting leadership transfer', { id, address })
   leaderState.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false }
-  pushTransfer(raft, leaderState)
+  advanceTransfer(raft, leaderState)
 }
 
 /** Sends TimeoutNow once the transfer target has our whole log. */
-export function pushTransfer(raft: RaftState, leaderState: Leading): void {
+export function advanceTransfer(raft: RaftState, leaderState: LeaderState): void {
   const { transfer } = leaderState
   if (transfer === null || transfer.sent) return
   const peer = leaderState.peers.get(transfer.to)
@@ -217,9 +217,9 @@ export function pushTransfer(raft: RaftState, leaderState: Leading): void {
   raft.send(peer.server, { type: 'timeout-now', term: raft.term }, { kind: 'timeout-now', peer: transfer.to })
 }
 
-export function giveUpTransfer(raft: RaftState, leaderState: Leading, message: string): void {
+export function abortTransfer(raft: RaftState, leaderState: LeaderState, message: string): void {
   if (leaderState.transfer === null) return
-  raft.say('debug', message, {})
+  raft.emitLog('debug', message, {})
   raft.refuse(leaderState.transfer.ticket, 'invalid', message)
   leaderState.transfer = null
   startChange(raft, leaderState)

@@ -5,18 +5,18 @@ import { appendOf, command, heartbeatOf, Script } from './script.suite.ts'
 
 suite('a restarted server', () => {
   const restarted = () => new Script({ entries: [command(2, 1), command(3, 1)] })
-  const applied = (script: Script, index: number) => script.tell({ kind: 'applied', index })
+  const applied = (script: Script, index: number) => script.step({ kind: 'applied', index })
 
   test("is caught up once it has applied the leader's commit index", () => {
     const script = restarted()
     assert.equal(script.raft.isCaughtUp(), false)
-    script.asked(heartbeatOf(1))
-    script.asked(appendOf(1, [3, 1], [], 0))
+    script.receive(heartbeatOf(1))
+    script.receive(appendOf(1, [3, 1], [], 0))
     assert.equal(script.raft.isCaughtUp(), false, 'the commit index is not known yet')
-    script.asked(appendOf(1, [3, 1], [command(4, 1)], 5))
+    script.receive(appendOf(1, [3, 1], [command(4, 1)], 5))
     applied(script, 4)
     assert.equal(script.raft.isCaughtUp(), false)
-    script.asked(appendOf(1, [4, 1], [command(5, 1)], 9))
+    script.receive(appendOf(1, [4, 1], [command(5, 1)], 9))
     assert.equal(script.raft.isCaughtUp(), false, 'committed, not applied')
     applied(script, 5)
     assert.equal(script.raft.isCaughtUp(), true, 'later commits only make reads stale')
@@ -26,10 +26,10 @@ suite('a restarted server', () => {
 
   test('does not trust the commit index of a new leader until an entry of its term commits', () => {
     const script = restarted()
-    script.asked(appendOf(2, [3, 1], [], 2))
+    script.receive(appendOf(2, [3, 1], [], 2))
     applied(script, 2)
     assert.equal(script.raft.isCaughtUp(), false, 'entry 3 may have been acknowledged')
-    script.asked(appendOf(2, [3, 1], [command(4, 2)], 4))
+    script.receive(appendOf(2, [3, 1], [command(4, 2)], 4))
     applied(script, 3)
     assert.equal(script.raft.isCaughtUp(), false)
     applied(script, 4)

@@ -6,7 +6,7 @@
 import type { RaftState } from './state.ts'
 
 /** @param commit the leader's commit index; 0 means unknown */
-export function toldCommit(raft: RaftState, commit: number): void {
+export function noteLeaderCommit(raft: RaftState, commit: number): void {
   if (commit > 0) raft.catchUpTo ??= commit
 }
 
@@ -17,8 +17,8 @@ export function toldCommit(raft: RaftState, commit: number): void {
 export function isCaughtUp(raft: RaftState): boolean {
   if (raft.abstains) return false
   if (raft.caughtUp) return true
-  const { leading, appliedIndex, catchUpTo } = raft
-  if (leading !== null) raft.caughtUp = appliedIndex >= leading.startIndex
+  const { leaderState, appliedIndex, catchUpTo } = raft
+  if (leaderState !== null) raft.caughtUp = appliedIndex >= leaderState.startIndex
   else if (catchUpTo !== null && appliedIndex >= catchUpTo) raft.caughtUp = raft.log.termAt(appliedIndex) === raft.term
   return raft.caughtUp
 }

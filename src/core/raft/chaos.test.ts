@@ -28,9 +28,9 @@ const FAULTS: [weight: number, Fault][] = [
     },
   ],
   [10, (sim, random) => sim.propose(randomNode(sim, random), 'to any server')],
-  [15, (sim, random) => void sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'verify' })],
-  [5, (sim, random) => void sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'barrier' })],
-  [3, (sim, random) => void sim.ask(randomNode(sim, random), { kind: 'verify' })],
+  [15, (sim, random) => void sim.submit(sim.leader() ?? randomNode(sim, random), { kind: 'verify' })],
+  [5, (sim, random) => void sim.submit(sim.leader() ?? randomNode(sim, random), { kind: 'barrier' })],
+  [3, (sim, random) => void sim.submit(randomNode(sim, random), { kind: 'verify' })],
   [
     6,
     (sim, random) =>
@@ -104,12 +104,12 @@ function changeServers(sim: Simulation, random: Random): void {
     { kind: 'remove', id },
   ]
   const change = changes[random.int(changes.length)]!
-  sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'change-servers', change })
+  sim.submit(sim.leader() ?? randomNode(sim, random), { kind: 'change-servers', change })
 }
 
 function transfer(sim: Simulation, random: Random): void {
   const to = random.float() < 0.5 ? null : randomNode(sim, random).server.id
-  sim.ask(sim.leader() ?? randomNode(sim, random), { kind: 'transfer-leadership', to })
+  sim.submit(sim.leader() ?? randomNode(sim, random), { kind: 'transfer-leadership', to })
 }
 
 function run(seed: number): Simulation {
@@ -121,7 +121,7 @@ function run(seed: number): Simulation {
   const preVote = random.int(3)
   for (const node of sim.nodes) {
     node.preVote = preVote > 0
-    node.knowsPreVote = preVote < 2 || random.float() < 0.5
+    node.supportsPreVote = preVote < 2 || random.float() < 0.5
     sim.start(node)
   }
   sim.bootstrap(Array.from({ length: size }, (_, n) => serverOf(n + 1)))
@@ -154,18 +154,18 @@ function recover(sim: Simulation): void {
   const converged = sim.runUntil(() => {
     const leader = sim.leader()
     if (leader === undefined) return false
-    if (last < 0 || (sim.judge.outcome(last) !== 'open' && sim.judge.outcome(last) !== 'committed')) {
+    if (last < 0 || (sim.invariants.outcome(last) !== 'open' && sim.invariants.outcome(last) !== 'committed')) {
       last = sim.propose(leader, 'after recovery')
     }
-    if (sim.judge.outcome(last) !== 'committed') return false
+    if (sim.invariants.outcome(last) !== 'committed') return false
     const members = leader.raft!.status(sim.now).configuration.servers
-    return members.every(({ id }) => sim.node(id).state.index === sim.judge.lastCommitted)
+    return members.every(({ id }) => sim.node(id).state.index === sim.invariants.lastCommitted)
   }, RECOVERY_MS)
   assert(converged, `did not converge within ${RECOVERY_MS} ms: ${sim.nodes.map(describe).join('; ')}`)
-  assert.equal(sim.judge.entryAt(sim.judge.lastCommitted) !== undefined, true)
+  assert.equal(sim.invariants.entryAt(sim.invariants.lastCommitted) !== undefined, true)
   // Let pending transfers and configuration changes time out.
   sim.run(3000)
-  sim.judge.assertAllSettled()
+  sim.invariants.assertAllSettled()
 }
 
 function describe({ server, raft, role, state }: Node): string {
@@ -179,7 +179,7 @@ test(`${seeds.length} chaos runs preserve Raft's invariants`, () => {
   const totals = { elections: 0, commits: 0, refused: 0, verified: 0, changes: 0 }
   for (const seed of seeds) {
     try {
-      const { counts } = run(seed).judge
+      const { counts } = run(seed).invariants
       for (const key of Object.keys(totals) as (keyof typeof totals)[]) totals[key] += counts[key]
     } catch (error) {
       throw new Error(`seed ${seed} (PROCONSUL_RAFT_SEED=${seed}): ${String(error)}`, { cause: error })

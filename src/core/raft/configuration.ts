@@ -16,52 +16,52 @@ interface ConfigurationEntry {
 /** The latest committed configuration and all later ones in the log. */
 export class Configurations {
   /** Never empty; the first is the committed one. */
-  private placed: ConfigurationEntry[]
+  private entries: ConfigurationEntry[]
   /** Voters of the latest configuration. */
   voters: Server[] = []
 
   constructor(configuration: Configuration, index: Index) {
-    this.placed = [{ index, configuration }]
-    this.settle()
+    this.entries = [{ index, configuration }]
+    this.updateVoters()
   }
 
   get committed(): Configuration {
-    return this.placed[0]!.configuration
+    return this.entries[0]!.configuration
   }
 
   get committedIndex(): Index {
-    return this.placed[0]!.index
+    return this.entries[0]!.index
   }
 
   get latest(): Configuration {
-    return this.placed[this.placed.length - 1]!.configuration
+    return this.entries[this.entries.length - 1]!.configuration
   }
 
   get latestIndex(): Index {
-    return this.placed[this.placed.length - 1]!.index
+    return this.entries[this.entries.length - 1]!.index
   }
 
   append(index: Index, configuration: Configuration): void {
-    this.placed.push({ index, configuration })
-    this.settle()
+    this.entries.push({ index, configuration })
+    this.updateVoters()
   }
 
   /** Call when the log is truncated from `index`. The committed configuration is never removed. */
   truncateFrom(index: Index): void {
-    while (this.placed.length > 1 && this.latestIndex >= index) this.placed.pop()
-    this.settle()
+    while (this.entries.length > 1 && this.latestIndex >= index) this.entries.pop()
+    this.updateVoters()
   }
 
   commitTo(index: Index): void {
     let newest = 0
-    while (newest + 1 < this.placed.length && this.placed[newest + 1]!.index <= index) newest++
-    this.placed.splice(0, newest)
+    while (newest + 1 < this.entries.length && this.entries[newest + 1]!.index <= index) newest++
+    this.entries.splice(0, newest)
   }
 
   /** Call when a snapshot replaces the log up to `upTo`. Later configurations are retained. */
   reset(configuration: Configuration, index: Index, upTo: Index): void {
-    this.placed = [{ index, configuration }, ...this.placed.filter((each) => each.index > upTo)]
-    this.settle()
+    this.entries = [{ index, configuration }, ...this.entries.filter((each) => each.index > upTo)]
+    this.updateVoters()
   }
 
   find(id: ServerId): Server | undefined {
@@ -80,13 +80,13 @@ export class Configurations {
    * Voters may campaign. So may a voter whose removal is not yet known to be committed: it may be the only server with
    * that entry, in which case no other could win (thesis, section 4.2.2).
    */
-  mayStand(id: ServerId): boolean {
+  mayCampaign(id: ServerId): boolean {
     if (this.isVoter(id)) return true
-    const before = this.placed[this.placed.length - 2]?.configuration.servers ?? []
+    const before = this.entries[this.entries.length - 2]?.configuration.servers ?? []
     return before.some((server) => server.id === id && server.suffrage === 'voter')
   }
 
-  private settle(): void {
+  private updateVoters(): void {
     this.voters = this.latest.servers.filter((server) => server.suffrage === 'voter')
   }
 }
@@ -96,7 +96,7 @@ export function noConfiguration(): Configurations {
 }
 
 /** @returns an error message, or undefined if the configuration is valid */
-export function faultOf(configuration: Configuration): string | undefined {
+export function validateConfiguration(configuration: Configuration): string | undefined {
   const ids = new Set<string>()
   const addresses = new Set<string>()
   let voters = 0
@@ -119,7 +119,7 @@ export function faultOf(configuration: Configuration): string | undefined {
  * adding it as a non-voter never demotes it.
  * @returns the same object if nothing changes
  */
-export function changed(from: Configuration, change: ServerChange): Configuration {
+export function applyChange(from: Configuration, change: ServerChange): Configuration {
   if (change.kind === 're-address') return withAddresses(from, change.servers)
   const existing = from.servers.find((server) => server.id === change.id)
   switch (change.kind) {

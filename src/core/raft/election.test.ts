@@ -11,20 +11,20 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
   test('a vote is persisted before it is granted', () => {
     const script = new Script(longRunning)
     script.durable = false
-    assert.equal(script.asked(voteFor(2, 2, [1, 1])), undefined)
-    const [write] = script.seen('persist')
+    assert.equal(script.receive(voteFor(2, 2, [1, 1])), undefined)
+    const [write] = script.takeEffects('persist')
     assert.deepEqual(write?.hardState, { term: 2, votedTerm: 2, votedFor: serverOf(2).address, floor: null })
-    script.tell({ kind: 'persisted', write: write!.write })
-    assert.deepEqual(script.answerTo(1), { type: 'vote', term: 2, granted: true })
+    script.step({ kind: 'persisted', write: write!.write })
+    assert.deepEqual(script.responseTo(1), { type: 'vote', term: 2, granted: true })
   })
 
   test('a vote that cannot be persisted is not granted', () => {
     const script = new Script(longRunning)
     script.durable = false
-    script.asked(voteFor(2, 2, [1, 1]))
-    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
-    assert.deepEqual(script.answerTo(1), { type: 'vote', term: 2, granted: false })
-    assert.deepEqual(script.asked(voteFor(2, 2, [1, 1])), { type: 'vote', term: 2, granted: false })
+    script.receive(voteFor(2, 2, [1, 1]))
+    script.step({ kind: 'persist-failed', write: script.takeEffects('persist')[0]!.write, why: 'full' })
+    assert.deepEqual(script.responseTo(1), { type: 'vote', term: 2, granted: false })
+    assert.deepEqual(script.receive(voteFor(2, 2, [1, 1])), { type: 'vote', term: 2, granted: false })
   })
 
   test('grants one vote per term, across restarts, and repeats it for the same candidate', () => {
@@ -32,14 +32,14 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
       ...longRunning,
       hardState: { term: 2, votedTerm: 2, votedFor: serverOf(2).address, floor: null },
     })
-    assert.deepEqual(script.asked(voteFor(3, 2, [9, 1])), { type: 'vote', term: 2, granted: false })
-    assert.deepEqual(script.asked(voteFor(2, 2, [1, 1])), { type: 'vote', term: 2, granted: true })
-    assert.deepEqual(script.asked(voteFor(3, 3, [9, 1])), { type: 'vote', term: 3, granted: true })
+    assert.deepEqual(script.receive(voteFor(3, 2, [9, 1])), { type: 'vote', term: 2, granted: false })
+    assert.deepEqual(script.receive(voteFor(2, 2, [1, 1])), { type: 'vote', term: 2, granted: true })
+    assert.deepEqual(script.receive(voteFor(3, 3, [9, 1])), { type: 'vote', term: 3, granted: true })
   })
 
   test('rejects a candidate with an outdated log but adopts its term', () => {
     const entries = [command(2, 1), command(3, 2)]
-    const ask = (last: [number, number]) => new Script({ ...longRunning, entries }).asked(voteFor(2, 5, last))
+    const ask = (last: [number, number]) => new Script({ ...longRunning, entries }).receive(voteFor(2, 5, last))
     assert.deepEqual(ask([9, 1]), { type: 'vote', term: 5, granted: false })
     assert.deepEqual(ask([2, 2]), { type: 'vote', term: 5, granted: false })
     assert.deepEqual(ask([3, 2]), { type: 'vote', term: 5, granted: true })
@@ -48,13 +48,13 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
 
   test('rejects a candidate with an older term', () => {
     const script = new Script({ hardState: { term: 4, votedTerm: 0, votedFor: '', floor: null } })
-    assert.deepEqual(script.asked(voteFor(2, 3, [9, 3])), { type: 'vote', term: 4, granted: false })
+    assert.deepEqual(script.receive(voteFor(2, 3, [9, 3])), { type: 'vote', term: 4, granted: false })
   })
 
   test('a server with a live leader rejects candidates without adopting their term (thesis, section 4.2.3)', () => {
     const script = new Script()
-    script.asked(heartbeatOf(2))
-    assert.deepEqual(script.asked(voteFor(3, 7, [9, 2])), { type: 'vote', term: 2, granted: false })
+    script.receive(heartbeatOf(2))
+    assert.deepEqual(script.receive(voteFor(3, 7, [9, 2])), { type: 'vote', term: 2, granted: false })
     assert.deepEqual(
       script.lines().at(-1),
       [
@@ -63,23 +63,23 @@ suite('votes (paper, sections 5.2 and 5.4.1)', () => {
       ].join(''),
     )
     // The exceptions: a leadership transfer, and a leader that has timed out.
-    assert.deepEqual(script.asked(voteFor(3, 7, [9, 2], true)), { type: 'vote', term: 7, granted: true })
+    assert.deepEqual(script.receive(voteFor(3, 7, [9, 2], true)), { type: 'vote', term: 7, granted: true })
     const silent = new Script()
-    silent.asked(heartbeatOf(2))
+    silent.receive(heartbeatOf(2))
     silent.wait(2 * TIMING.heartbeatTimeoutMs)
     assert.equal(silent.status.leader, null)
-    assert.deepEqual(silent.asked(voteFor(3, 7, [9, 2])), { type: 'vote', term: 7, granted: true })
+    assert.deepEqual(silent.receive(voteFor(3, 7, [9, 2])), { type: 'vote', term: 7, granted: true })
   })
 })
 
 suite('campaigning (paper, section 5.2)', () => {
   test('a follower campaigns after one to two heartbeat timeouts, once its own vote is durable', () => {
     const script = new Script()
-    script.asked(heartbeatOf(2))
+    script.receive(heartbeatOf(2))
     script.durable = false
     script.wait(TIMING.heartbeatTimeoutMs - 1)
     assert.equal(script.status.role, 'follower')
-    script.forget().wait(TIMING.heartbeatTimeoutMs + 1)
+    script.clearEffects().wait(TIMING.heartbeatTimeoutMs + 1)
     assert.equal(script.status.role, 'candidate')
     assert.deepEqual(script.lines().slice(0, 3), [
       `[WARN] heartbeat timeout reached, starting election: last-leader=${serverOf(2).address}`,
@@ -87,7 +87,7 @@ suite('campaigning (paper, section 5.2)', () => {
       '[DEBUG] votes: needed=2',
     ])
     assert.deepEqual(script.sentTo('s2'), [], 'no votes are requested before that')
-    script.tell({ kind: 'persisted', write: script.seen('persist').at(-1)!.write })
+    script.step({ kind: 'persisted', write: script.takeEffects('persist').at(-1)!.write })
     assert.deepEqual(script.sentTo('s2')[0]?.body, {
       type: 'vote',
       term: 3,
@@ -104,14 +104,14 @@ suite('campaigning (paper, section 5.2)', () => {
     const { term } = script.status
     const voteRequests = ['s2', 's3', 's4'].map((peer) => script.sentTo(peer)[0]!.id)
     const grant = (id: number, granted: boolean) =>
-      script.tell({ kind: 'reply', id, body: { type: 'vote', term, granted } })
+      script.step({ kind: 'reply', id, body: { type: 'vote', term, granted } })
     grant(voteRequests[0]!, true)
     grant(voteRequests[0]!, true)
     grant(voteRequests[1]!, false)
     assert.equal(script.status.role, 'candidate', 'two of five, one of them twice')
     grant(voteRequests[2]!, true)
     assert.equal(script.status.role, 'leader')
-    const entries = script.seen('persist').at(-1)?.entries
+    const entries = script.takeEffects('persist').at(-1)?.entries
     assert.deepEqual(
       entries?.map((entry) => [entry.type, entry.index, entry.term]),
       [['noop', 2, term]],
@@ -122,7 +122,7 @@ suite('campaigning (paper, section 5.2)', () => {
     const script = new Script()
     script.wait(2000)
     const { term } = script.status
-    script.forget().wait(2 * TIMING.electionTimeoutMs)
+    script.clearEffects().wait(2 * TIMING.electionTimeoutMs)
     assert(script.status.term > term)
     assert.equal(script.lines()[0], '[WARN] Election timeout reached, restarting election')
   })
@@ -133,23 +133,23 @@ suite('campaigning (paper, section 5.2)', () => {
     const [stale] = script.sentTo('s2')
     script.wait(2 * TIMING.electionTimeoutMs)
     const { term } = script.status
-    script.tell({ kind: 'reply', id: stale!.id, body: { type: 'vote', term: term - 1, granted: true } })
+    script.step({ kind: 'reply', id: stale!.id, body: { type: 'vote', term: term - 1, granted: true } })
     assert.equal(script.status.role, 'candidate')
   })
 
   test('a candidate steps down for a leader of its term or for a newer term', () => {
     const script = new Script()
     script.wait(2000)
-    script.asked(heartbeatOf(script.status.term))
+    script.receive(heartbeatOf(script.status.term))
     assert.equal(script.status.role, 'follower')
     assert.equal(script.status.leader?.id, 's2')
 
     const other = new Script()
     other.wait(2000)
-    other.tell({ kind: 'reply', id: other.sentTo('s2')[0]!.id, body: { type: 'vote', term: 9, granted: false } })
+    other.step({ kind: 'reply', id: other.sentTo('s2')[0]!.id, body: { type: 'vote', term: 9, granted: false } })
     assert.equal(other.status.role, 'follower')
     assert.equal(other.status.term, 9)
-    assert.equal(other.seen('persist').at(-1)?.hardState?.term, 9)
+    assert.equal(other.takeEffects('persist').at(-1)?.hardState?.term, 9)
   })
 
   test('a non-voter does not campaign, and warns once', () => {
@@ -177,8 +177,8 @@ suite('pre-votes (thesis, section 9.6)', () => {
     assert.equal(script.status.term, 1)
     const [ask] = script.sentTo('s2')
     assert.equal(ask?.body.type, 'pre-vote')
-    assert.deepEqual(script.seen('persist'), [])
-    script.tell({ kind: 'reply', id: ask!.id, body: { type: 'pre-vote', term: 1, granted: true } })
+    assert.deepEqual(script.takeEffects('persist'), [])
+    script.step({ kind: 'reply', id: ask!.id, body: { type: 'pre-vote', term: 1, granted: true } })
     assert.equal(script.status.term, 2)
     assert.equal(script.status.role, 'candidate')
   })
@@ -186,24 +186,24 @@ suite('pre-votes (thesis, section 9.6)', () => {
   test('a peer that does not support pre-vote counts as granting it', () => {
     const script = new Script({ options })
     script.wait(2000)
-    script.tell({ kind: 'lost', id: script.sentTo('s2')[0]!.id, unknownType: true })
+    script.step({ kind: 'lost', id: script.sentTo('s2')[0]!.id, unknownType: true })
     assert.equal(script.status.role, 'candidate')
     const dead = new Script({ options })
     dead.wait(2000)
-    dead.tell({ kind: 'lost', id: dead.sentTo('s2')[0]!.id })
+    dead.step({ kind: 'lost', id: dead.sentTo('s2')[0]!.id })
     assert.equal(dead.status.role, 'follower')
   })
 
   test('a pre-vote follows the rules of a vote and changes no state', () => {
     const script = new Script(longRunning)
     const ask = (term: number, lastIndex: number) =>
-      script.asked({ type: 'pre-vote', term, candidate: serverOf(3).address, lastIndex, lastTerm: 1 })
+      script.receive({ type: 'pre-vote', term, candidate: serverOf(3).address, lastIndex, lastTerm: 1 })
     assert.deepEqual(ask(2, 1), { type: 'pre-vote', term: 1, granted: true })
     assert.deepEqual(ask(2, 0), { type: 'pre-vote', term: 1, granted: false })
-    script.asked(heartbeatOf(1))
+    script.receive(heartbeatOf(1))
     assert.deepEqual(ask(2, 1), { type: 'pre-vote', term: 1, granted: false }, 'there is a leader')
     assert.equal(script.status.term, 1)
-    assert.deepEqual(script.seen('persist'), [])
+    assert.deepEqual(script.takeEffects('persist'), [])
   })
 })
 
@@ -212,7 +212,7 @@ suite('leader leases (thesis, section 6.4.1)', () => {
   const acknowledge = (script: Script, { id, body }: { id: number; body: { type: string } }) => {
     assert.equal(body.type, 'append')
     const { term } = script.status
-    script.tell({
+    script.step({
       kind: 'reply',
       id,
       body: { type: 'append', term, lastIndex: 0, success: true, noRetryBackoff: false },
@@ -223,7 +223,7 @@ suite('leader leases (thesis, section 6.4.1)', () => {
     const script = new Script().leadAll()
     script.wait(lease - 100)
     const asked = script.now
-    script.tell({ kind: 'verify', ticket: 1 })
+    script.step({ kind: 'verify', ticket: 1 })
     const heartbeat = script.heartbeatsTo('s2').at(-1)!
     script.wait(90)
     acknowledge(script, heartbeat)
@@ -243,14 +243,14 @@ suite('leader leases (thesis, section 6.4.1)', () => {
 
   test('sending TimeoutNow ends the lease', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
+    script.step({ kind: 'transfer-leadership', ticket: 1, to: 's2' })
     assert.equal(script.status.role, 'leader')
     assert.equal(script.raft.leaseHolds(script.now), false)
   })
 
   test('a restarted server grants no votes until earlier leases have expired', () => {
     const script = new Script()
-    const ask = () => script.asked(voteFor(3, 7, [9, 2]))
+    const ask = () => script.receive(voteFor(3, 7, [9, 2]))
     assert.deepEqual(ask(), { type: 'vote', term: 1, granted: false })
     script.now += lease
     assert.deepEqual(ask(), { type: 'vote', term: 1, granted: false }, 'clocks run at different speeds')
@@ -258,7 +258,7 @@ suite('leader leases (thesis, section 6.4.1)', () => {
     assert.deepEqual(ask(), { type: 'vote', term: 7, granted: true })
     const fresh = new Script({ hardState: { term: 0, votedTerm: 0, votedFor: '', floor: null } })
     assert.deepEqual(
-      fresh.asked(voteFor(3, 7, [9, 2])),
+      fresh.receive(voteFor(3, 7, [9, 2])),
       { type: 'vote', term: 7, granted: true },
       'a new server has granted no lease',
     )
@@ -269,11 +269,11 @@ suite('leader leases (thesis, section 6.4.1)', () => {
     script.wait(2000)
     const [voteRequest] = script.sentTo('s3')
     const { term } = script.status
-    script.asked(heartbeatOf(term))
+    script.receive(heartbeatOf(term))
     // A late response to its own campaign carries a newer term, but the leader's lease is still valid.
-    script.tell({ kind: 'reply', id: voteRequest!.id, body: { type: 'vote', term: term + 3, granted: false } })
+    script.step({ kind: 'reply', id: voteRequest!.id, body: { type: 'vote', term: term + 3, granted: false } })
     assert.equal(script.status.leader, null)
-    const ask = () => script.asked(voteFor(3, term + 4, [9, 2]))
+    const ask = () => script.receive(voteFor(3, term + 4, [9, 2]))
     assert.deepEqual(ask(), { type: 'vote', term: term + 3, granted: false })
     script.now += TIMING.heartbeatTimeoutMs
     assert.deepEqual(ask(), { type: 'vote', term: term + 4, granted: true })
@@ -283,12 +283,12 @@ suite('leader leases (thesis, section 6.4.1)', () => {
 suite('stepping down', () => {
   test('a leader without a quorum steps down when its lease expires (thesis, section 6.2)', () => {
     const script = new Script().leadAll()
-    script.tell({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
+    script.step({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
     assert.equal(script.status.leaseValid, true)
     script.wait(TIMING.leaderLeaseTimeoutMs + 20)
     assert.equal(script.status.role, 'follower')
     assert(script.lines().includes('[WARN] failed to contact quorum of nodes, stepping down'))
-    assert.deepEqual(script.seen('refused'), [{ kind: 'refused', ticket: 1, why: 'lost-leadership' }])
+    assert.deepEqual(script.takeEffects('refused'), [{ kind: 'refused', ticket: 1, why: 'lost-leadership' }])
   })
 
   test('a leader of three stays in office while one follower responds', () => {
@@ -303,7 +303,7 @@ suite('stepping down', () => {
           success: true,
           noRetryBackoff: false,
         } as const
-        script.tell({ kind: 'reply', id, body })
+        script.step({ kind: 'reply', id, body })
       }
     }
     assert.equal(script.status.role, 'leader')
@@ -311,13 +311,13 @@ suite('stepping down', () => {
 
   test('a leader steps down on a newer term in a request or a response', () => {
     const asked = new Script().leadAll()
-    asked.asked(appendOf(7, [1, 1], []))
+    asked.receive(appendOf(7, [1, 1], []))
     assert.deepEqual([asked.status.role, asked.status.term, asked.status.leader?.id], ['follower', 7, 's2'])
 
     const replied = new Script().lead()
     const [append] = replied.sentTo('s2')
     const body = { type: 'append', term: 7, lastIndex: 0, success: false, noRetryBackoff: false } as const
-    replied.tell({ kind: 'reply', id: append!.id, body })
+    replied.step({ kind: 'reply', id: append!.id, body })
     assert.deepEqual([replied.status.role, replied.status.term], ['follower', 7])
   })
 })

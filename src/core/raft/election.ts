@@ -7,16 +7,16 @@ import { becomeLeader } from './leader.ts'
 import { endsBefore } from './log.ts'
 import type { PreVoteRequest, VoteRequest } from './messages.ts'
 import { majority } from './quorum.ts'
-import type { RaftState, Standing } from './state.ts'
+import type { Campaign, RaftState } from './state.ts'
 import { RETRY_MS } from './writes.ts'
 
-export function tickWithoutLeading(raft: RaftState): void {
-  if (raft.role === 'shutdown' || raft.unsettled || raft.now < raft.electionDeadline) return
+export function tickNonLeader(raft: RaftState): void {
+  if (raft.role === 'shutdown' || raft.isRestoring || raft.now < raft.electionDeadline) return
   if (raft.role === 'follower') {
     heartbeatTimedOut(raft)
     return
   }
-  if (!mayStand(raft)) {
+  if (!mayCampaign(raft)) {
     raft.becomeFollower(raft.term)
     return
   }
@@ -24,20 +24,20 @@ export function tickWithoutLeading(raft: RaftState): void {
     postponeElection(raft)
     return
   }
-  raft.say('warn', 'Election timeout reached, restarting election', {})
+  raft.emitLog('warn', 'Election timeout reached, restarting election', {})
   startCampaign(raft)
 }
 
 function heartbeatTimedOut(raft: RaftState): void {
   const lastLeader = raft.leader
-  raft.awaitLeader()
+  raft.resetElectionTimer()
   raft.follow('')
-  raft.standing = null
+  raft.campaign = null
   if (raft.configurations.latest.servers.length === 0) {
     warnOnce(raft, 'no known peers, aborting election')
     return
   }
-  if (!mayStand(raft)) {
+  if (!mayCampaign(raft)) {
     warnOnce(raft, 'not part of stable configuration, aborting election')
     return
   }
@@ -45,7 +45,7 @@ function heartbeatTimedOut(raft: RaftState): void {
     postponeElection(raft)
     return
   }
-  raft.say('warn', 'heartbeat timeout reached, starting election', { 'last-leader': lastLeader })
+  raft.emitLog('warn', 'heartbeat timeout reached, starting election', { 'last-leader': lastLeader })
   startCampaign(raft)
 }
 
@@ -56,12 +56,12 @@ function postponeElection(raft: RaftState): void {
 function warnOnce(raft: RaftState, message: string): void {
   if (raft.warned) return
   raft.warned = true
-  raft.say('warn', message, {})
+  raft.emitLog('warn', message, {})
 }
 
 function startCampaign(raft: RaftState): void {
   if (raft.preVote && !raft.isSoleVoter()) requestPreVotes(raft)
-  else elect(raft, false)
+  else startElection(raft, false)
 }
 
 /** Checks whether we could win before disrupting the cluster with a new term (thesis, section 9.6). */
@@ -77,7 +77,7 @@ function requestPreVotes(raft: RaftState): void {
   if (raft.configurations.isVoter(raft.id)) countVote(raft, campaign, raft.id)
 }
 
-export function elect(raft: RaftState, transfer: boolean): void {
+export function startElection(raft: RaftState, transfer: boolean): void {
   newCampaign(raft, false, transfer)
   raft.role = 'candidate'
   raft.leader = ''
@@ -85,24 +85,24 @@ export function elect(raft: RaftState, transfer: boolean): void {
   raft.votedTerm = raft.term
   raft.votedFor = raft.address
   raft.saveHardState()
-  raft.say('info', 'entering candidate state', { node: raft.describe(), term: raft.term })
-  raft.say('debug', 'votes', { needed: majority(raft.configurations.voters.length) })
-  raft.announce()
+  raft.emitLog('info', 'entering candidate state', { node: raft.describe(), term: raft.term })
+  raft.emitLog('debug', 'votes', { needed: majority(raft.configurations.voters.length) })
+  raft.emitRole()
 }
 
-function newCampaign(raft: RaftState, pre: boolean, transfer: boolean): Standing {
+function newCampaign(raft: RaftState, pre: boolean, transfer: boolean): Campaign {
   raft.ballot++
   raft.sent.clear()
   raft.electionDeadline = raft.now + raft.timing.electionTimeoutMs * (1 + raft.random.float())
-  raft.standing = { pre, transfer, asked: pre, votes: new Set() }
-  return raft.standing
+  raft.campaign = { pre, transfer, requestsSent: pre, votes: new Set() }
+  return raft.campaign
 }
 
 /** Once our own vote is durable, counts it and requests the others. */
-export function askForVotes(raft: RaftState): void {
-  const { standing: campaign } = raft
-  if (campaign === null || campaign.asked || !raft.writes.hardStateDurable) return
-  campaign.asked = true
+export function requestVotes(raft: RaftState): void {
+  const { campaign } = raft
+  if (campaign === null || campaign.requestsSent || !raft.writes.hardStateDurable) return
+  campaign.requestsSent = true
   sendToVoters(raft, {
     type: 'vote',
     term: raft.term,
@@ -121,59 +121,59 @@ function sendToVoters(raft: RaftState, body: VoteRequest | PreVoteRequest): void
 }
 
 /** Counts a peer's vote or pre-vote. */
-export function granted(raft: RaftState, peer: ServerId, ballot: number): void {
-  if (raft.standing !== null && ballot === raft.ballot) countVote(raft, raft.standing, peer)
+export function onVoteGranted(raft: RaftState, peer: ServerId, ballot: number): void {
+  if (raft.campaign !== null && ballot === raft.ballot) countVote(raft, raft.campaign, peer)
 }
 
-function countVote(raft: RaftState, campaign: Standing, from: ServerId): void {
+function countVote(raft: RaftState, campaign: Campaign, from: ServerId): void {
   campaign.votes.add(from)
   const tally = campaign.votes.size
-  if (!campaign.pre) raft.say('debug', 'vote granted', { from, term: raft.term, tally })
+  if (!campaign.pre) raft.emitLog('debug', 'vote granted', { from, term: raft.term, tally })
   if (tally < majority(raft.configurations.voters.length)) return
   if (campaign.pre) {
-    elect(raft, false)
+    startElection(raft, false)
     return
   }
-  raft.say('info', 'election won', { tally })
+  raft.emitLog('info', 'election won', { tally })
   becomeLeader(raft)
 }
 
 export function onVote(raft: RaftState, id: number, request: VoteRequest): void {
   // Decide first: that may advance our term, and the response must carry the new one.
   const granted = decideVote(raft, request)
-  raft.answer(id, { type: 'vote', term: raft.term, granted }, 0)
+  raft.respond(id, { type: 'vote', term: raft.term, granted }, 0)
 }
 
 function decideVote(raft: RaftState, request: VoteRequest): boolean {
   const { candidate, term } = request
   if (raft.leader !== '' && raft.leader !== candidate && !request.leadershipTransfer) {
     // Leader stickiness: while we have a leader, neither vote nor adopt the candidate's term (thesis, section 4.2.3).
-    raft.say('warn', 'rejecting vote request since we have a leader', { from: candidate, leader: raft.leader })
+    raft.emitLog('warn', 'rejecting vote request since we have a leader', { from: candidate, leader: raft.leader })
     return false
   }
   if (isLeaseProtected(raft, candidate) && !request.leadershipTransfer) return false
   if (term < raft.term) return false
   if (term > raft.term) {
-    raft.say('debug', 'lost leadership because received a requestVote with a newer term', {})
+    raft.emitLog('debug', 'lost leadership because received a requestVote with a newer term', {})
     raft.becomeFollower(term)
   }
   if (raft.votedTerm === term) {
-    raft.say('info', 'duplicate requestVote for same term', { term })
+    raft.emitLog('info', 'duplicate requestVote for same term', { term })
     if (raft.votedFor !== candidate) return false
-    raft.say('warn', 'duplicate requestVote from', { candidate })
+    raft.emitLog('warn', 'duplicate requestVote from', { candidate })
     return true
   }
   if (!isUpToDate(raft, request) || raft.writes.failing) return false
   raft.votedTerm = term
   raft.votedFor = candidate
   raft.saveHardState()
-  raft.awaitLeader()
+  raft.resetElectionTimer()
   return true
 }
 
 /** A recent leader may still be serving lease reads, even if we no longer know who it is. */
 function isLeaseProtected(raft: RaftState, candidate: string): boolean {
-  return raft.now < raft.quietUntil && raft.leader !== candidate
+  return raft.now < raft.noVoteUntil && raft.leader !== candidate
 }
 
 /** Reports whether we would grant the vote, without changing any state (thesis, section 9.6). */
@@ -181,23 +181,23 @@ export function onPreVote(raft: RaftState, id: number, request: PreVoteRequest):
   const noOtherLeader =
     raft.leader === '' ? !isLeaseProtected(raft, request.candidate) : raft.leader === request.candidate
   const granted = noOtherLeader && request.term >= raft.term && !raft.writes.failing && isUpToDate(raft, request)
-  raft.answer(id, { type: 'pre-vote', term: raft.term, granted }, 0)
+  raft.respond(id, { type: 'pre-vote', term: raft.term, granted }, 0)
 }
 
 /** The candidate's log must be at least as up to date as ours (paper, section 5.4.1). */
 function isUpToDate(raft: RaftState, { candidate, lastTerm, lastIndex }: VoteRequest | PreVoteRequest): boolean {
-  const { owed } = raft
-  if (!endsBefore({ index: lastIndex, term: lastTerm }, owed)) return true
-  if (owed.term > lastTerm) {
-    raft.say('warn', 'rejecting vote request since our last term is greater', {
+  const { voteBound } = raft
+  if (!endsBefore({ index: lastIndex, term: lastTerm }, voteBound)) return true
+  if (voteBound.term > lastTerm) {
+    raft.emitLog('warn', 'rejecting vote request since our last term is greater', {
       candidate,
-      'last-term': owed.term,
+      'last-term': voteBound.term,
       'last-candidate-term': lastTerm,
     })
   } else {
-    raft.say('warn', 'rejecting vote request since our last index is greater', {
+    raft.emitLog('warn', 'rejecting vote request since our last index is greater', {
       candidate,
-      'last-index': owed.index,
+      'last-index': voteBound.index,
       'last-candidate-index': lastIndex,
     })
   }
@@ -207,8 +207,11 @@ function isUpToDate(raft: RaftState, { candidate, lastTerm, lastIndex }: VoteReq
 /**
  * A server whose log ends before its floor must wait for a leader to catch it up: it could not even vote for itself.
  */
-export function mayStand(raft: RaftState): boolean {
+export function mayCampaign(raft: RaftState): boolean {
   return (
-    !raft.abstains && !raft.unsettled && !endsBefore(raft.log.end, raft.owed) && raft.configurations.mayStand(raft.id)
+    !raft.abstains &&
+    !raft.isRestoring &&
+    !endsBefore(raft.log.end, raft.voteBound) &&
+    raft.configurations.mayCampaign(raft.id)
   )
 }

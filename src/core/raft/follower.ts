@@ -3,8 +3,8 @@
  * and figure 13.
  */
 import type { Index, Term } from '../../base/units.ts'
-import { toldCommit } from './catch-up.ts'
-import { faultOf } from './configuration.ts'
+import { noteLeaderCommit } from './catch-up.ts'
+import { validateConfiguration } from './configuration.ts'
 import { endsBefore } from './log.ts'
 import { type AppendRequest, type Configuration, type Entry, type InstallRequest, UNKNOWN_INDEX } from './messages.ts'
 import type { RaftState } from './state.ts'
@@ -15,16 +15,16 @@ import type { RaftState } from './state.ts'
  */
 function acceptLeader(raft: RaftState, term: Term, leader: string): boolean {
   if (term < raft.term) return false
-  if (raft.leading !== null && term === raft.term) {
-    raft.say('error', 'another server claims to be leader in our term', { leader, term })
+  if (raft.leaderState !== null && term === raft.term) {
+    raft.emitLog('error', 'another server claims to be leader in our term', { leader, term })
     return false
   }
   if (term > raft.term || raft.role !== 'follower') raft.becomeFollower(term)
-  raft.standing = null
+  raft.campaign = null
   raft.warned = false
   raft.lastContact = raft.now
-  raft.quietUntil = raft.now + raft.timing.heartbeatTimeoutMs
-  raft.electionDeadline = raft.now + raft.electionSpan
+  raft.noVoteUntil = raft.now + raft.timing.heartbeatTimeoutMs
+  raft.electionDeadline = raft.now + raft.electionTimeoutMs
   raft.follow(leader)
   return true
 }
@@ -32,7 +32,7 @@ function acceptLeader(raft: RaftState, term: Term, leader: string): boolean {
 export function onAppend(raft: RaftState, id: number, request: AppendRequest): void {
   const lastIndex = raft.log.lastIndex
   const reject = (last: Index, noRetryBackoff: boolean): void =>
-    raft.answer(id, { type: 'append', term: raft.term, lastIndex: last, success: false, noRetryBackoff }, 0)
+    raft.respond(id, { type: 'append', term: raft.term, lastIndex: last, success: false, noRetryBackoff }, 0)
   if (!acceptLeader(raft, request.term, request.leader)) {
     reject(lastIndex, false)
     return
@@ -42,13 +42,13 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
   const { prevIndex } = request
   const error = validateEntries(request)
   if (error !== undefined) {
-    raft.say('error', 'rejecting malformed appendEntries request', { error, leader: request.leader })
+    raft.emitLog('error', 'rejecting malformed appendEntries request', { error, leader: request.leader })
     reject(lastIndex, false)
     return
   }
   resolveFloor(raft, request)
   if (prevIndex > lastIndex) {
-    raft.say('warn', 'failed to get previous log', {
+    raft.emitLog('warn', 'failed to get previous log', {
       'previous-index': prevIndex,
       'last-index': lastIndex,
       error: 'log not found',
@@ -56,41 +56,41 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
     reject(lastIndex, true)
     return
   }
-  if (raft.log.contradicts(prevIndex, request.prevTerm)) {
+  if (raft.log.conflictsWith(prevIndex, request.prevTerm)) {
     const ours = raft.log.termAt(prevIndex)
     if (ours === undefined || prevIndex <= raft.commitIndex) {
       rejectDiverged(raft, id, prevIndex, request.leader)
       return
     }
-    raft.say('warn', 'previous log term mis-match', { ours, remote: request.prevTerm })
+    raft.emitLog('warn', 'previous log term mis-match', { ours, remote: request.prevTerm })
     reject(Math.min(lastIndex, raft.log.beforeTermOf(prevIndex, raft.commitIndex)), true)
     return
   }
   if (entries.length > 0) {
-    if (raft.unsettled || raft.writes.failing) {
+    if (raft.isRestoring || raft.writes.failing) {
       reject(lastIndex, false)
       return
     }
     const conflict =
       entries[0]!.index > raft.commitIndex
         ? undefined
-        : entries.find(({ index, term }) => index <= raft.commitIndex && raft.log.contradicts(index, term))
+        : entries.find(({ index, term }) => index <= raft.commitIndex && raft.log.conflictsWith(index, term))
     if (conflict !== undefined) {
       rejectDiverged(raft, id, conflict.index, request.leader)
       return
     }
     const appendError = appendEntries(raft, entries)
     if (appendError !== undefined) {
-      raft.say('error', 'rejecting appendEntries request', { error: appendError, leader: request.leader })
+      raft.emitLog('error', 'rejecting appendEntries request', { error: appendError, leader: request.leader })
       reject(lastIndex, false)
       return
     }
   }
   const upTo = prevIndex + entries.length
-  toldCommit(raft, request.commit)
-  raft.commitKnown = Math.max(raft.commitKnown, Math.min(request.commit, upTo))
+  noteLeaderCommit(raft, request.commit)
+  raft.clusterCommitIndex = Math.max(raft.clusterCommitIndex, Math.min(request.commit, upTo))
   raft.advance()
-  raft.answer(id, { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }, upTo)
+  raft.respond(id, { type: 'append', term: raft.term, lastIndex, success: true, noRetryBackoff: false }, upTo)
 }
 
 /**
@@ -115,13 +115,13 @@ function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: App
  * restricting our votes.
  */
 function rejectDiverged(raft: RaftState, id: number, index: Index, leader: string): void {
-  raft.say('error', 'local state has diverged from the leader, waiting for a snapshot', { index, leader })
-  raft.astrayIn = raft.term
+  raft.emitLog('error', 'local state has diverged from the leader, waiting for a snapshot', { index, leader })
+  raft.divergedInTerm = raft.term
   if (raft.floor === null || endsBefore(raft.floor, raft.log.end)) {
     raft.floor = raft.log.end
     raft.saveHardState()
   }
-  raft.answer(id, { type: 'append', term: raft.term, lastIndex: 0, success: false, noRetryBackoff: false }, 0)
+  raft.respond(id, { type: 'append', term: raft.term, lastIndex: 0, success: false, noRetryBackoff: false }, 0)
 }
 
 /**
@@ -134,7 +134,7 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
   while (firstNew < entries.length) {
     const entry = entries[firstNew]!
     if (entry.index > log.lastIndex) break
-    if (log.contradicts(entry.index, entry.term)) break
+    if (log.conflictsWith(entry.index, entry.term)) break
     firstNew++
   }
   if (firstNew === entries.length) return undefined
@@ -149,7 +149,7 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
   }
   const from = entries[firstNew]!.index
   if (from <= log.lastIndex) {
-    raft.say('warn', 'clearing log suffix', { from, to: log.lastIndex })
+    raft.emitLog('warn', 'clearing log suffix', { from, to: log.lastIndex })
     raft.truncate(from)
   }
   for (let i = firstNew; i < entries.length; i++) log.append(entries[i]!)
@@ -160,54 +160,59 @@ function appendEntries(raft: RaftState, entries: Entry[]): string | undefined {
 export function onInstall(raft: RaftState, id: number, request: InstallRequest): void {
   const accepted = acceptLeader(raft, request.term, request.leader)
   if (!accepted) {
-    raft.say('info', 'ignoring installSnapshot request with older term than current term', {
+    raft.emitLog('info', 'ignoring installSnapshot request with older term than current term', {
       'request-term': request.term,
       'current-term': raft.term,
     })
   }
-  if (!accepted || raft.unsettled || raft.writes.failing || faultOf(request.configuration) !== undefined) {
-    raft.answer(id, { type: 'install', term: raft.term, success: false }, 0)
+  if (
+    !accepted ||
+    raft.isRestoring ||
+    raft.writes.failing ||
+    validateConfiguration(request.configuration) !== undefined
+  ) {
+    raft.respond(id, { type: 'install', term: raft.term, success: false }, 0)
     return
   }
   const { lastIndex: index, lastTerm: term, configuration, configurationIndex } = request
-  const diverged = raft.astrayIn === raft.term
-  if (!diverged && index <= raft.commitIndex && !raft.log.contradicts(index, term)) {
-    raft.answer(id, { type: 'install', term: raft.term, success: true }, 0)
+  const diverged = raft.divergedInTerm === raft.term
+  if (!diverged && index <= raft.commitIndex && !raft.log.conflictsWith(index, term)) {
+    raft.respond(id, { type: 'install', term: raft.term, success: true }, 0)
     return
   }
   raft.restoring = { id, meta: { index, term, configuration, configurationIndex }, diverged }
   raft.effects.push({ kind: 'restore', id, meta: raft.restoring.meta, alone: diverged })
 }
 
-export function restored(raft: RaftState, id: number, ok: boolean): void {
+export function onSnapshotRestored(raft: RaftState, id: number, ok: boolean): void {
   const { restoring } = raft
   if (restoring === null || restoring.id !== id) return
   raft.restoring = null
-  raft.awaitLeader()
+  raft.resetElectionTimer()
   if (!ok) {
     raft.effects.push({ kind: 'answer', id, body: { type: 'install', term: raft.term, success: false } })
     return
   }
   const { meta, diverged } = restoring
   const { log, writes } = raft
-  if (diverged) raft.astrayIn = 0
+  if (diverged) raft.divergedInTerm = 0
   if (!diverged && log.termAt(meta.index) === meta.term && writes.durableIndex >= meta.index) {
     // Our log matches the snapshot, so retain the entries after it (paper, figure 13, rule 6).
     raft.configurations.reset(meta.configuration, meta.configurationIndex, meta.index)
   } else {
     writes.replaced(Math.min(log.firstIndex, meta.index + 1), meta.index)
-    raft.disown(meta.index)
+    raft.rejectHeldAfter(meta.index)
     // What we considered committed beyond the snapshot is void: see `rejectDiverged`.
-    if (meta.index <= raft.commitIndex) raft.commitKnown = meta.index
+    if (meta.index <= raft.commitIndex) raft.clusterCommitIndex = meta.index
     log.reset(meta.index, meta.term)
     raft.configurations.reset(meta.configuration, meta.configurationIndex, Number.POSITIVE_INFINITY)
   }
   raft.snapshot = meta
   raft.commitIndex = meta.index
-  raft.commitKnown = Math.max(raft.commitKnown, meta.index)
+  raft.clusterCommitIndex = Math.max(raft.clusterCommitIndex, meta.index)
   raft.appliedIndex = meta.index
-  raft.say('info', 'Installed remote snapshot', {})
-  raft.answer(id, { type: 'install', term: raft.term, success: true }, meta.index)
+  raft.emitLog('info', 'Installed remote snapshot', {})
+  raft.respond(id, { type: 'install', term: raft.term, success: true }, meta.index)
   raft.advance()
 }
 

@@ -5,22 +5,24 @@
  */
 import assert from 'node:assert/strict'
 import type { Index, ServerId, Term } from '../../base/units.ts'
-import type { Entry, RefusedWhy, Role } from './messages.ts'
-import { type Asked, applyTo, codec, type Node, type State } from './simulation.suite.ts'
+import type { Entry, RefusalReason, Role } from './messages.ts'
+import { applyTo, type ClientRequest, codec, type Node, type State } from './simulation.suite.ts'
 
 interface Ticket {
   node: Node
-  input: Asked
+  input: ClientRequest
   /** The highest index committed by any server when the request was made. */
-  committedThen: Index
+  committedAtRequest: Index
   index: Index | null
   term: Term
-  outcome: 'open' | 'committed' | 'resolved' | RefusedWhy | 'crashed'
+  outcome: 'open' | 'committed' | 'resolved' | RefusalReason | 'crashed'
 }
 
 export class Invariants {
   /** The committed entries by index; [0] represents the empty log. */
-  private readonly canon: Entry[] = [{ index: 0, term: 0, type: 'noop', data: new Uint8Array(0), extensions: null }]
+  private readonly committedLog: Entry[] = [
+    { index: 0, term: 0, type: 'noop', data: new Uint8Array(0), extensions: null },
+  ]
   private readonly states: State[] = [{ index: 0, digest: 0 }]
   /** For each entry, the lowest term in which any server considered it committed. */
   private readonly committedIn: Term[] = [0]
@@ -33,11 +35,11 @@ export class Invariants {
   readonly counts = { elections: 0, commits: 0, refused: 0, verified: 0, changes: 0 }
 
   get lastCommitted(): Index {
-    return this.canon.length - 1
+    return this.committedLog.length - 1
   }
 
   termOf(index: Index): Term {
-    return this.canon[index]!.term
+    return this.committedLog[index]!.term
   }
 
   stateAt(index: Index): State {
@@ -47,7 +49,7 @@ export class Invariants {
   }
 
   entryAt(index: Index): Entry | undefined {
-    return this.canon[index]
+    return this.committedLog[index]
   }
 
   // Server lifecycle.
@@ -68,7 +70,7 @@ export class Invariants {
     this.terms.set(id, term)
     if (role !== 'leader') return
     const other = this.leaders.get(term)
-    const incarnation = `${id}/${node.life}`
+    const incarnation = `${id}/${node.incarnation}`
     assert(other === undefined || other === incarnation, `term ${term} has two leaders: ${other} and ${incarnation}`)
     if (other !== undefined) return
     this.leaders.set(term, incarnation)
@@ -84,14 +86,14 @@ export class Invariants {
 
   /** Checks consecutive entries. An index and a term must identify one entry and all its predecessors. */
   sent(entries: Entry[]): void {
-    for (let i = 0; i < entries.length; i++) this.agrees(entries[i]!, entries[i - 1]?.term)
+    for (let i = 0; i < entries.length; i++) this.checkMatches(entries[i]!, entries[i - 1]?.term)
   }
 
   wrote(entries: Entry[]): void {
     this.sent(entries)
   }
 
-  private agrees(entry: Entry, before: Term | undefined): void {
+  private checkMatches(entry: Entry, before: Term | undefined): void {
     const key = `${entry.term}:${entry.index}`
     const known = this.known.get(key)
     if (known === undefined) {
@@ -111,10 +113,10 @@ export class Invariants {
     const { term } = node.raft!.status(Number.MAX_SAFE_INTEGER)
     for (const entry of entries) {
       const { index } = entry
-      const known = this.canon[index]
+      const known = this.committedLog[index]
       if (known === undefined) {
-        assert.equal(index, this.canon.length, `${node.server.id} committed ${index} out of order`)
-        this.canon.push(entry)
+        assert.equal(index, this.committedLog.length, `${node.server.id} committed ${index} out of order`)
+        this.committedLog.push(entry)
         this.states.push(applyTo(this.states[index - 1]!, entry))
         this.committedIn.push(term)
         this.counts.commits++
@@ -129,13 +131,17 @@ export class Invariants {
     assert(last <= onDisk, `${node.server.id} committed ${last} with ${onDisk} on its disk`)
     for (const [ticket, { node: asked, index, term: proposedIn }] of this.waiting) {
       if (asked !== node || index === null || index > last) continue
-      assert.equal(proposedIn, this.canon[index]!.term, 'an accepted proposal was overwritten without being rejected')
+      assert.equal(
+        proposedIn,
+        this.committedLog[index]!.term,
+        'an accepted proposal was overwritten without being rejected',
+      )
       this.settle(ticket, 'committed')
     }
   }
 
   /** Called when no write is pending: the server's configuration must match its log. */
-  rested(node: Node): void {
+  idle(node: Node): void {
     const { lastIndex, commitIndex, configuration, configurationIndex, ...status } = node.raft!.status(0)
     if (node.disk.lastIndex !== lastIndex || node.disk.full) return
     const inLog = (index: Index, upTo: Index): Entry | undefined =>
@@ -161,11 +167,11 @@ export class Invariants {
 
   // Client requests.
 
-  asked(node: Node, ticket: number, input: Asked): void {
+  requested(node: Node, ticket: number, input: ClientRequest): void {
     const asked: Ticket = {
       node,
       input,
-      committedThen: this.lastCommitted,
+      committedAtRequest: this.lastCommitted,
       index: null,
       term: 0,
       outcome: 'open',
@@ -181,7 +187,7 @@ export class Invariants {
     known.term = term
   }
 
-  refused(ticket: number, why: RefusedWhy): void {
+  refused(ticket: number, why: RefusalReason): void {
     this.settle(ticket, why)
     this.counts.refused++
   }
@@ -193,7 +199,10 @@ export class Invariants {
     if (kind !== 'verify' && kind !== 'barrier') return
     this.counts.verified++
     const { index } = node.state
-    assert(index >= known.committedThen, `stale read at ${index}: ${known.committedThen} was already committed`)
+    assert(
+      index >= known.committedAtRequest,
+      `stale read at ${index}: ${known.committedAtRequest} was already committed`,
+    )
   }
 
   outcome(ticket: number): Ticket['outcome'] {

@@ -4,13 +4,13 @@
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
-import { giveUpTransfer, pushTransfer, settleVerifyRound, startChange } from './callers.ts'
+import { abortTransfer, advanceTransfer, settleVerifyRound, startChange } from './callers.ts'
 import { describeServer } from './configuration.ts'
-import { Leading } from './leading.ts'
+import { LeaderState } from './leading.ts'
 import type { AppendReply, InstallReply } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'
-import { type Carried, NO_DATA, type RaftState, type Sent } from './state.ts'
+import { NO_DATA, type RaftState, type Sent, type SentReplication } from './state.ts'
 
 /** Minimum interval between lease checks. */
 const LEASE_CHECK_MS_MIN = 10
@@ -19,22 +19,22 @@ type ReplicationRequest = Extract<Sent, { kind: 'append' | 'install' | 'heartbea
 
 /** Takes office and appends a no-op, since entries of earlier terms commit only together with one of our term. */
 export function becomeLeader(raft: RaftState): void {
-  raft.standing = null
+  raft.campaign = null
   raft.sent.clear()
   raft.role = 'leader'
   raft.leader = raft.address
   const startIndex = raft.log.lastIndex + 1
-  const leaderState = new Leading(raft.id, raft.address, raft.term, startIndex)
-  raft.leading = leaderState
-  raft.say('info', 'entering leader state', { leader: raft.describe() })
-  raft.announce()
+  const leaderState = new LeaderState(raft.id, raft.address, raft.term, startIndex)
+  raft.leaderState = leaderState
+  raft.emitLog('info', 'entering leader state', { leader: raft.describe() })
+  raft.emitRole()
   syncPeers(raft, leaderState)
   raft.append('noop', NO_DATA, null)
 }
 
-export function tickLeader(raft: RaftState, leaderState: Leading): void {
+export function tickLeader(raft: RaftState, leaderState: LeaderState): void {
   if (leaderState.transfer !== null && raft.now >= leaderState.transfer.deadline) {
-    giveUpTransfer(raft, leaderState, 'leadership transfer timeout')
+    abortTransfer(raft, leaderState, 'leadership transfer timeout')
   }
   if (raft.now >= leaderState.leaseCheckAt && !checkLease(raft, leaderState)) return
   for (const peer of leaderState.peers.values()) {
@@ -43,7 +43,7 @@ export function tickLeader(raft: RaftState, leaderState: Leading): void {
 }
 
 /** @returns false if we stepped down */
-function checkLease(raft: RaftState, leaderState: Leading): boolean {
+function checkLease(raft: RaftState, leaderState: LeaderState): boolean {
   if (raft.isSoleVoter()) {
     leaderState.leaseCheckAt = Number.POSITIVE_INFINITY
     return true
@@ -54,10 +54,10 @@ function checkLease(raft: RaftState, leaderState: Leading): boolean {
     const silentMs = raft.now - (leaderState.peers.get(id)?.contactAt ?? raft.now)
     if (silentMs <= leaseMs) continue
     const level = silentMs <= 3 * leaseMs ? 'warn' : 'debug'
-    raft.say(level, 'failed to contact', { 'server-id': id, time: formatGoDuration(silentMs * NANOS_PER_MS) })
+    raft.emitLog(level, 'failed to contact', { 'server-id': id, time: formatGoDuration(silentMs * NANOS_PER_MS) })
   }
   if (raft.now - contactAt > leaseMs) {
-    raft.say('warn', 'failed to contact quorum of nodes, stepping down', {})
+    raft.emitLog('warn', 'failed to contact quorum of nodes, stepping down', {})
     raft.leasesLost++
     raft.becomeFollower(raft.term)
     return false
@@ -67,11 +67,11 @@ function checkLease(raft: RaftState, leaderState: Leading): boolean {
 }
 
 /** Commits what is durable on a quorum and on our own disk, then settles the requests that waited for it. */
-export function advanceLeader(raft: RaftState, leaderState: Leading): void {
+export function advanceLeader(raft: RaftState, leaderState: LeaderState): void {
   const { configurations, log } = raft
   const reached = leaderState.replicated(configurations.voters, raft.writes.durableIndex)
   // Only an entry of our own term may be committed by counting replicas (paper, section 5.4.2).
-  if (reached > raft.commitKnown && log.termAt(reached) === raft.term) raft.commitKnown = reached
+  if (reached > raft.clusterCommitIndex && log.termAt(reached) === raft.term) raft.clusterCommitIndex = reached
   if (!raft.advance()) return
   leaderState.proposals.settleTo(raft.commitIndex)
   if (leaderState.change !== null && leaderState.change.index <= raft.commitIndex) {
@@ -79,7 +79,7 @@ export function advanceLeader(raft: RaftState, leaderState: Leading): void {
     leaderState.change = null
   }
   if (raft.commitIndex >= configurations.latestIndex && !configurations.isVoter(raft.id)) {
-    raft.say('info', 'removed ourself, transitioning to follower', {})
+    raft.emitLog('info', 'removed ourself, transitioning to follower', {})
     raft.becomeFollower(raft.term)
   } else {
     startChange(raft, leaderState)
@@ -90,10 +90,10 @@ export function advanceLeader(raft: RaftState, leaderState: Leading): void {
  * Handles a disk failure on a sole voter. No other server can take over, so it stays leader and keeps serving reads.
  * Pending writes are rejected, and entries that were neither persisted nor sent to a peer are dropped.
  */
-export function withdraw(raft: RaftState, leaderState: Leading): void {
+export function withdrawUnpersisted(raft: RaftState, leaderState: LeaderState): void {
   const { durableIndex } = raft.writes
   for (const ticket of leaderState.proposals.drain()) raft.refuse(ticket, 'disk')
-  leaderState.applying = leaderState.applying.filter((each) => {
+  leaderState.awaitingApply = leaderState.awaitingApply.filter((each) => {
     if (each.index <= Math.max(durableIndex, leaderState.startIndex)) return true
     raft.refuse(each.ticket, 'disk')
     return false
@@ -102,7 +102,7 @@ export function withdraw(raft: RaftState, leaderState: Leading): void {
   leaderState.changes = []
   if (leaderState.change !== null) raft.refuse(leaderState.change.ticket, 'disk')
   leaderState.change = null
-  const from = Math.max(durableIndex, leaderState.sharedIndex) + 1
+  const from = Math.max(durableIndex, leaderState.sentIndex) + 1
   if (from > raft.log.lastIndex) return
   raft.truncate(from)
   for (const peer of leaderState.peers.values()) peer.next = Math.min(peer.next, from)
@@ -111,67 +111,72 @@ export function withdraw(raft: RaftState, leaderState: Leading): void {
 }
 
 /** Handles a follower's response, in our term, to an append, heartbeat or snapshot. */
-export function answeredByPeer(
+export function onPeerResponse(
   raft: RaftState,
-  leaderState: Leading,
+  leaderState: LeaderState,
   sent: ReplicationRequest,
   body: AppendReply | InstallReply,
 ): void {
   const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
   peer.contacted(raft.now, sent)
-  if (sent.kind === 'heartbeat') peer.heartbeatsUnderWay--
+  if (sent.kind === 'heartbeat') peer.inflightHeartbeats--
   else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)
   else if (sent.epoch === peer.epoch) onPeerRejected(raft, peer, sent, body)
   // The response may have committed our own removal, in which case we have stepped down.
-  if (raft.leading === leaderState) settleVerifyRound(raft, leaderState)
+  if (raft.leaderState === leaderState) settleVerifyRound(raft, leaderState)
 }
 
-function onPeerAccepted(raft: RaftState, leaderState: Leading, peer: Progress, sent: Carried): void {
+function onPeerAccepted(raft: RaftState, leaderState: LeaderState, peer: Progress, sent: SentReplication): void {
   const before = peer.match
-  if (sent.kind === 'install') peer.astray = false
+  if (sent.kind === 'install') peer.diverged = false
   if (peer.accepted(sent.epoch, sent.upTo, raft.now, raft.log.lastIndex)) {
-    raft.say('info', 'pipelining replication', { peer: describeServer(peer.server) })
+    raft.emitLog('info', 'pipelining replication', { peer: describeServer(peer.server) })
   }
   if (peer.match === before) return
-  if (peer.leavesAt !== null && peer.match >= peer.leavesAt) leaderState.peers.delete(peer.server.id)
-  pushTransfer(raft, leaderState)
+  if (peer.removedAtIndex !== null && peer.match >= peer.removedAtIndex) leaderState.peers.delete(peer.server.id)
+  advanceTransfer(raft, leaderState)
   advanceLeader(raft, leaderState)
 }
 
-function onPeerRejected(raft: RaftState, peer: Progress, sent: Carried, body: AppendReply | InstallReply): void {
+function onPeerRejected(
+  raft: RaftState,
+  peer: Progress,
+  sent: SentReplication,
+  body: AppendReply | InstallReply,
+): void {
   const name = describeServer(peer.server)
   if (body.type === 'install') {
     peer.restartAt(peer.next)
     peer.failed(raft.now)
-    raft.say('warn', 'installSnapshot rejected to', { peer: name })
+    raft.emitLog('warn', 'installSnapshot rejected to', { peer: name })
     return
   }
   // A follower with an empty log would set noRetryBackoff. This one has diverged and is requesting a snapshot.
   if (body.lastIndex === 0 && !body.noRetryBackoff && sent.prevIndex > 0) {
-    peer.astray = true
+    peer.diverged = true
     peer.restartAt(sent.prevIndex + 1)
     peer.failed(raft.now)
-    raft.say('warn', 'follower state has diverged, sending a snapshot', { peer: name })
+    raft.emitLog('warn', 'follower state has diverged, sending a snapshot', { peer: name })
     return
   }
   if (body.noRetryBackoff) {
     peer.restartAt(Math.min(sent.prevIndex, body.lastIndex + 1))
-    peer.cleared()
+    peer.resetBackoff()
   } else {
     // Not a log mismatch: the follower cannot accept entries right now.
     peer.restartAt(Math.min(sent.prevIndex + 1, body.lastIndex + 1))
     peer.failed(raft.now)
   }
-  raft.say('warn', 'appendEntries rejected, sending older logs', { peer: name, next: peer.next })
+  raft.emitLog('warn', 'appendEntries rejected, sending older logs', { peer: name, next: peer.next })
 }
 
 /** Handles a request to a follower that got no usable response. */
-export function lostByPeer(raft: RaftState, leaderState: Leading, sent: ReplicationRequest): void {
+export function onPeerRequestLost(raft: RaftState, leaderState: LeaderState, sent: ReplicationRequest): void {
   const peer = leaderState.peers.get(sent.peer)
   if (peer === undefined) return
   if (sent.kind === 'heartbeat') {
-    peer.heartbeatsUnderWay--
+    peer.inflightHeartbeats--
     logUnreachable(raft, peer, 'failed to heartbeat to')
     return
   }
@@ -185,12 +190,12 @@ export function lostByPeer(raft: RaftState, leaderState: Leading, sent: Replicat
     logUnreachable(raft, peer, 'failed to appendEntries to')
   }
   peer.failed(raft.now)
-  if (peer.leavesAt !== null) leaderState.peers.delete(sent.peer)
+  if (peer.removedAtIndex !== null) leaderState.peers.delete(sent.peer)
 }
 
 /** Logs once per outage rather than once per message. */
 function logUnreachable(raft: RaftState, peer: Progress, message: string): void {
   if (peer.unreachable) return
   peer.unreachable = true
-  raft.say('error', message, { peer: describeServer(peer.server) })
+  raft.emitLog('error', message, { peer: describeServer(peer.server) })
 }

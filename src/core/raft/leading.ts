@@ -12,18 +12,18 @@ import { Tickets } from './tickets.ts'
 /**
  * Maximum number of queued configuration changes. They come from operators and autopilot, so there are normally few.
  */
-export const CHANGES_WAITING_MAX = 64
+export const PENDING_CHANGES_MAX = 64
 
-export interface Awaiting {
+export interface PendingRequest {
   ticket: number
   index: Index
 }
 
-export class Leading {
+export class LeaderState {
   /** First index of this term, or the first after a snapshot restore. Our state may be stale until it commits. */
   startIndex: Index
   /** The highest index sent to any peer. */
-  sharedIndex: Index = 0
+  sentIndex: Index = 0
   readonly peers = new Map<ServerId, Progress>()
   /** Built once, since all followers get the same heartbeat. */
   readonly heartbeat: AppendRequest
@@ -31,13 +31,13 @@ export class Leading {
   lastAppend: AppendRequest | null = null
   readonly proposals = new Tickets()
   /** Barriers and verified reads, which resolve once `index` is applied. */
-  applying: Awaiting[] = []
+  awaitingApply: PendingRequest[] = []
   /** Verify requests waiting for the next round. `verifyNow` holds those of the current round. */
-  verifyNext: Awaiting[] = []
-  verifyNow: Awaiting[] = []
+  verifyNext: PendingRequest[] = []
+  verifyNow: PendingRequest[] = []
   round = 0
   /** The configuration change in progress. `changes` holds the queued ones. */
-  change: Awaiting | null = null
+  change: PendingRequest | null = null
   changes: { ticket: number; change: ServerChange }[] = []
   transfer: { ticket: number; to: ServerId; deadline: Instant; sent: boolean } | null = null
   /** The restore of a user-supplied snapshot in progress. */
@@ -68,12 +68,12 @@ export class Leading {
   /** The highest index that is durable on a quorum of `voters`; `own` is our durable index. */
   replicated(voters: Server[], own: Index): Index {
     if (voters.length === 1 && voters[0]!.id === this.self) return own
-    return this.majority(voters, own, (peer) => peer.match)
+    return this.quorumValue(voters, own, (peer) => peer.match)
   }
 
   /** When we last had contact with a quorum, counting ourselves. */
   contactAt(voters: Server[], now: Instant): Instant {
-    return this.majority(voters, now, (peer) => peer.contactAt)
+    return this.quorumValue(voters, now, (peer) => peer.contactAt)
   }
 
   /**
@@ -84,13 +84,13 @@ export class Leading {
   leaseHolds(voters: Server[], now: Instant, leaseMs: Millis): boolean {
     if (this.leaseBroken) return false
     if (now < this.leaseUntil) return true
-    this.leaseUntil = this.majority(voters, now, (peer) => peer.provenAt) + leaseMs
+    this.leaseUntil = this.quorumValue(voters, now, (peer) => peer.ackedSentAt) + leaseMs
     return now < this.leaseUntil
   }
 
   /** Whether a quorum has responded to a request sent during the current round. */
   roundConfirmed(voters: Server[]): boolean {
-    return this.majority(voters, this.round, (peer) => peer.round) >= this.round
+    return this.quorumValue(voters, this.round, (peer) => peer.round) >= this.round
   }
 
   /** The other voter with the highest match index, preferring voters that have responded since `since`. */
@@ -106,7 +106,7 @@ export class Leading {
     return best
   }
 
-  private majority(voters: Server[], own: number, read: (peer: Progress) => number): number {
+  private quorumValue(voters: Server[], own: number, read: (peer: Progress) => number): number {
     const values = this.scratch
     values.length = 0
     for (const { id } of voters) {

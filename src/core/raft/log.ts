@@ -51,7 +51,7 @@ export class RaftLog {
   }
 
   /** Whether an entry with this index and term is incompatible with our log. */
-  contradicts(index: Index, term: Term): boolean {
+  conflictsWith(index: Index, term: Term): boolean {
     const ours = this.termAt(index)
     if (ours !== undefined) return ours !== term
     // For compacted entries we only know that terms never decrease.

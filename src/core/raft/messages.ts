@@ -213,7 +213,7 @@ export type ServerChange =
   | { kind: 'demote'; id: ServerId }
   | { kind: 'remove'; id: ServerId }
 
-export type RefusedWhy =
+export type RefusalReason =
   | 'not-leader'
   | 'lost-leadership'
   | 'transfer-in-progress'
@@ -245,7 +245,7 @@ export type RaftEffect =
   | { kind: 'commit'; entries: Entry[] }
   /** The proposal was appended at this index. A `commit` or `refused` effect follows. */
   | { kind: 'accepted'; ticket: number; index: Index; term: Term }
-  | { kind: 'refused'; ticket: number; why: RefusedWhy; message?: string }
+  | { kind: 'refused'; ticket: number; why: RefusalReason; message?: string }
   /** A barrier, verify, change or transfer is done. */
   | { kind: 'resolved'; ticket: number }
   | { kind: 'role'; role: Role; term: Term; leader: Server | null }

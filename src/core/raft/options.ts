@@ -4,7 +4,7 @@ import type { Instant, ServerId } from '../../base/units.ts'
 import type { ConfigurationCodec, Entry, HardState, RaftTiming, SnapshotMeta } from './messages.ts'
 
 /** The state loaded from disk at startup. */
-export interface Saved {
+export interface PersistedState {
   hardState: HardState
   snapshot: SnapshotMeta | null
   /** Entries after the snapshot (and trailing ones before it), without gaps. */
@@ -23,6 +23,6 @@ export interface RaftOptions {
   /** Maximum number of entries per append (Consul: 64). */
   appendEntriesMax: number
   codec: ConfigurationCodec
-  saved: Saved
+  saved: PersistedState
   now: Instant
 }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { Pace, REST_MS_MAX } from './pace.ts'
-import { APPENDS_UNDER_WAY_MAX } from './progress.ts'
+import { PAUSE_MS_MAX, Pace } from './pace.ts'
+import { INFLIGHT_APPENDS_MAX } from './progress.ts'
 import { command, Script } from './script.suite.ts'
 import { bytes } from './simulation.suite.ts'
 
@@ -54,7 +54,7 @@ suite('catch-up throttling', () => {
 
   test('limits the pause however slow the follower is', () => {
     const { tookMs, restedMs: pausedMs } = race(10_000, 200, 0.01)
-    assert(pausedMs > 0 && pausedMs <= (tookMs / (BURST * 200)) * REST_MS_MAX)
+    assert(pausedMs > 0 && pausedMs <= (tookMs / (BURST * 200)) * PAUSE_MS_MAX)
   })
 
   test('at most triples the time that a follower needs to catch up', () => {
@@ -68,7 +68,7 @@ suite('catch-up throttling', () => {
           const own = (ENTRIES / msPerAppend) * share
           const unthrottledMs = behind / (ENTRIES / msPerAppend - own)
           const { tookMs } = race(behind, msPerAppend, own)
-          assert(tookMs <= 3 * unthrottledMs + 4 * REST_MS_MAX, `${tookMs} ms instead of ${unthrottledMs}`)
+          assert(tookMs <= 3 * unthrottledMs + 4 * PAUSE_MS_MAX, `${tookMs} ms instead of ${unthrottledMs}`)
         },
       ),
       { seed: 3 },
@@ -80,17 +80,17 @@ suite('catch-up throttling', () => {
     const script = new Script({ entries: old, options: { appendEntriesMax: 1 } }).lead()
     const { term } = script.status
     let tickets = 0
-    const write = () => script.tell({ kind: 'propose', ticket: ++tickets, data: bytes('x') })
+    const write = () => script.step({ kind: 'propose', ticket: ++tickets, data: bytes('x') })
     for (const sent of script.sentTo('s2')) script.accept(sent)
     const probe = script.sentTo('s3').find(({ body }) => body.type === 'append')
-    script.tell({
+    script.step({
       kind: 'reply',
       id: probe!.id,
       body: { type: 'append', term, lastIndex: 1, success: false, noRetryBackoff: true },
     })
     script.accept(script.sentTo('s3')[0]!)
     const burst = script.sentTo('s3')
-    assert.equal(burst.length, APPENDS_UNDER_WAY_MAX)
+    assert.equal(burst.length, INFLIGHT_APPENDS_MAX)
     script.now += 20
     write()
     assert.equal(script.sentTo('s2').length, 1, 'an up-to-date follower gets new entries at once')
@@ -101,9 +101,9 @@ suite('catch-up throttling', () => {
     assert.deepEqual(script.sentTo('s3'), [])
     script.wait(1)
     const second = script.sentTo('s3')
-    assert.equal(second.length, APPENDS_UNDER_WAY_MAX)
+    assert.equal(second.length, INFLIGHT_APPENDS_MAX)
     assert(second[0]!.body.type === 'append' && burst[0]!.body.type === 'append')
-    assert.equal(second[0]!.body.prevIndex, burst[0]!.body.prevIndex + APPENDS_UNDER_WAY_MAX)
+    assert.equal(second[0]!.body.prevIndex, burst[0]!.body.prevIndex + INFLIGHT_APPENDS_MAX)
     // The leader appended nothing meanwhile, so the next append need not wait for the burst to finish.
     script.accept(second[0]!)
     assert.equal(script.sentTo('s3').length, 1)

@@ -9,13 +9,13 @@
 import type { Index, Instant, Millis } from '../../base/units.ts'
 
 /** Maximum pause, so that the follower keeps hearing from us and a brief stall on its side is not amplified. */
-export const REST_MS_MAX: Millis = 100
+export const PAUSE_MS_MAX: Millis = 100
 
 export class Pace {
   private readonly burstAppends: number
-  private restUntil: Instant = Number.NEGATIVE_INFINITY
+  private pausedUntil: Instant = Number.NEGATIVE_INFINITY
   private sent = 0
-  private began: Instant = 0
+  private burstStartedAt: Instant = 0
   private firstIndex: Index = 0
   /** The leader's last index when the burst started. */
   private lastIndex: Index = 0
@@ -27,14 +27,14 @@ export class Pace {
 
   /** The end of the current pause. */
   get dueAt(): Instant {
-    return this.restUntil
+    return this.pausedUntil
   }
 
   /**
    * Whether an append may be sent now. Returns false during a pause, and after a full burst until it is acknowledged.
    */
   allows(now: Instant, lastIndex: Index): boolean {
-    if (now < this.restUntil) return false
+    if (now < this.pausedUntil) return false
     return this.sent < this.burstAppends || lastIndex === this.lastIndex
   }
 
@@ -42,7 +42,7 @@ export class Pace {
   sending(now: Instant, from: Index, lastIndex: Index): void {
     if (this.sent >= this.burstAppends) this.sent = 0
     if (this.sent++ > 0) return
-    this.began = now
+    this.burstStartedAt = now
     this.firstIndex = from
     this.lastIndex = lastIndex
   }
@@ -53,15 +53,15 @@ export class Pace {
     this.sent = 0
     const appended = lastIndex - this.lastIndex
     if (appended <= 0) return
-    const burstMs = now - this.began
+    const burstMs = now - this.burstStartedAt
     const replicated = match - this.firstIndex + 1
     const affordableMs = burstMs * (replicated / (2 * appended) - 1)
-    this.restUntil = now + Math.max(0, Math.min(burstMs, REST_MS_MAX, affordableMs))
+    this.pausedUntil = now + Math.max(0, Math.min(burstMs, PAUSE_MS_MAX, affordableMs))
   }
 
   /** Forgets the current burst and pause. */
   reset(): void {
     this.sent = 0
-    this.restUntil = Number.NEGATIVE_INFINITY
+    this.pausedUntil = Number.NEGATIVE_INFINITY
   }
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { Configurations, changed, describeServer, describeServers, faultOf } from './configuration.ts'
+import { applyChange, Configurations, describeServer, describeServers, validateConfiguration } from './configuration.ts'
 import { RaftLog } from './log.ts'
 import type { Configuration, ServerChange } from './messages.ts'
 import { majority, reachedByMajority } from './quorum.ts'
@@ -122,7 +122,7 @@ suite('configurations', () => {
 
   test('adding promotes a server and updates its address, but never demotes it', () => {
     const start = { servers: [serverOf(1), serverOf(2, 'nonvoter')] }
-    const after = (change: ServerChange) => tuples(changed(start, change))
+    const after = (change: ServerChange) => tuples(applyChange(start, change))
     const one = ['s1', '10.0.0.1:8300', 'voter']
     assert.deepEqual(after({ kind: 'add-voter', id: 's2', address: 'b:1' }), [one, ['s2', 'b:1', 'voter']])
     assert.deepEqual(after({ kind: 'add-nonvoter', id: 's2', address: 'b:1' }), [one, ['s2', 'b:1', 'nonvoter']])
@@ -130,9 +130,9 @@ suite('configurations', () => {
     assert.deepEqual(after({ kind: 'add-nonvoter', id: 's3', address: 'c:1' })[2], ['s3', 'c:1', 'nonvoter'])
     assert.deepEqual(after({ kind: 'demote', id: 's1' })[0], ['s1', '10.0.0.1:8300', 'nonvoter'])
     assert.deepEqual(after({ kind: 'remove', id: 's2' }), [one])
-    assert.equal(changed(start, { kind: 'remove', id: 's9' }), start)
-    assert.equal(changed(start, { kind: 'demote', id: 's2' }), start)
-    assert.equal(changed(start, { kind: 'add-voter', ...serverOf(1) }), start)
+    assert.equal(applyChange(start, { kind: 'remove', id: 's9' }), start)
+    assert.equal(applyChange(start, { kind: 'demote', id: 's2' }), start)
+    assert.equal(applyChange(start, { kind: 'add-voter', ...serverOf(1) }), start)
   })
 
   test('one change moves at most one voter, so old and new majorities overlap', () => {
@@ -148,7 +148,7 @@ suite('configurations', () => {
       fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
         let current = votersOf(3)
         for (const each of changes) {
-          const next = changed(current, each)
+          const next = applyChange(current, each)
           const [before, after] = [voters(current), voters(next)]
           const moved =
             [...before].filter((id) => !after.has(id)).length + [...after].filter((id) => !before.has(id)).length
@@ -161,13 +161,16 @@ suite('configurations', () => {
 
   test('validation names the problem', () => {
     const { id, address, suffrage } = serverOf(1)
-    assert.equal(faultOf(votersOf(3)), undefined)
-    assert.match(faultOf({ servers: [] })!, /at least one voter/)
-    assert.match(faultOf({ servers: [serverOf(1, 'nonvoter')] })!, /at least one voter/)
-    assert.match(faultOf({ servers: [serverOf(1), serverOf(1)] })!, /two servers have the ID s1/)
-    assert.match(faultOf({ servers: [serverOf(1), { ...serverOf(2), address }] })!, /two servers have the address/)
-    assert.match(faultOf({ servers: [{ id: '', address, suffrage }] })!, /has no ID/)
-    assert.match(faultOf({ servers: [{ id, address: '', suffrage }] })!, /no address/)
+    assert.equal(validateConfiguration(votersOf(3)), undefined)
+    assert.match(validateConfiguration({ servers: [] })!, /at least one voter/)
+    assert.match(validateConfiguration({ servers: [serverOf(1, 'nonvoter')] })!, /at least one voter/)
+    assert.match(validateConfiguration({ servers: [serverOf(1), serverOf(1)] })!, /two servers have the ID s1/)
+    assert.match(
+      validateConfiguration({ servers: [serverOf(1), { ...serverOf(2), address }] })!,
+      /two servers have the address/,
+    )
+    assert.match(validateConfiguration({ servers: [{ id: '', address, suffrage }] })!, /has no ID/)
+    assert.match(validateConfiguration({ servers: [{ id, address: '', suffrage }] })!, /no address/)
   })
 
   test('the latest is in effect, and truncation falls back to the previous one', () => {

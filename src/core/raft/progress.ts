@@ -14,11 +14,11 @@ import type { RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
 /** Enough to fill a high-latency link, while limiting the memory that a slow follower can tie up. */
-export const APPENDS_UNDER_WAY_MAX = 32
+export const INFLIGHT_APPENDS_MAX = 32
 /** A follower that lags by this many appends is throttled (pace.ts). */
-const FAR_BEHIND_APPENDS = 2 * APPENDS_UNDER_WAY_MAX
+const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
 /** Stops heartbeats from piling up for a peer that hangs. */
-export const HEARTBEATS_UNDER_WAY_MAX = 16
+export const INFLIGHT_HEARTBEATS_MAX = 16
 /** Backoff after failed sends. It doubles from the third failure on, at most BACKOFF_DOUBLINGS_MAX times. */
 const BACKOFF_BASE_MS = 10
 const BACKOFF_DOUBLINGS_MAX = 10
@@ -34,12 +34,12 @@ export class Progress {
    * Incremented whenever in-flight requests are abandoned. Responses from an older epoch do not affect flow control.
    */
   epoch = 0
-  appendsUnderWay = 0
-  heartbeatsUnderWay = 0
+  inflightAppends = 0
+  inflightHeartbeats = 0
   /** When the follower last responded. */
   contactAt: Instant
   /** Send time of the newest request that it responded to. Used for the lease. */
-  provenAt: Instant = Number.NEGATIVE_INFINITY
+  ackedSentAt: Instant = Number.NEGATIVE_INFINITY
   /** The newest verify round in which it responded. */
   round = 0
   heartbeatAt: Instant
@@ -48,12 +48,12 @@ export class Progress {
   /** End of the backoff after failures. */
   retryAt: Instant = 0
   /** Index of the configuration that removed it. Replication stops after that entry. */
-  leavesAt: Index | null = null
+  removedAtIndex: Index | null = null
   /** Its state has diverged from ours, so it needs a snapshot. */
-  astray = false
+  diverged = false
   /** A failure has been logged, and it has not responded since. */
   unreachable = false
-  private readonly pace = new Pace(APPENDS_UNDER_WAY_MAX)
+  private readonly pace = new Pace(INFLIGHT_APPENDS_MAX)
   /** The lag, in entries, at which throttling starts. */
   private readonly farBehind: number
   private failures = 0
@@ -70,25 +70,25 @@ export class Progress {
 
   /** The last index to replicate to it. */
   target(lastIndex: Index): Index {
-    return this.leavesAt === null ? lastIndex : Math.min(this.leavesAt, lastIndex)
+    return this.removedAtIndex === null ? lastIndex : Math.min(this.removedAtIndex, lastIndex)
   }
 
   /** Whether to send an append now, either with entries or empty to propagate the commit index. */
   wantsAppend(now: Instant, lastIndex: Index): boolean {
     if (this.mode === 'install' || now < this.retryAt || !this.pace.allows(now, lastIndex)) return false
-    if (this.appendsUnderWay >= (this.mode === 'pipeline' ? APPENDS_UNDER_WAY_MAX : 1)) return false
-    return this.next <= this.target(lastIndex) || (this.appendsUnderWay === 0 && now >= this.idleAt)
+    if (this.inflightAppends >= (this.mode === 'pipeline' ? INFLIGHT_APPENDS_MAX : 1)) return false
+    return this.next <= this.target(lastIndex) || (this.inflightAppends === 0 && now >= this.idleAt)
   }
 
   /** When `wantsAppend` can next turn true without further input. */
   appendDueAt(lastIndex: Index): Instant {
-    if (this.mode === 'install' || this.appendsUnderWay > 0) return Number.POSITIVE_INFINITY
+    if (this.mode === 'install' || this.inflightAppends > 0) return Number.POSITIVE_INFINITY
     const allowedAt = Math.max(this.retryAt, this.pace.dueAt)
     return this.next <= this.target(lastIndex) ? allowedAt : Math.max(allowedAt, this.idleAt)
   }
 
   sentAppend(now: Instant, upTo: Index, lastIndex: Index, timing: RaftTiming, random: Random): void {
-    this.appendsUnderWay++
+    this.inflightAppends++
     if (this.mode === 'pipeline') {
       if (lastIndex - upTo >= this.farBehind) this.pace.sending(now, this.next, lastIndex)
       this.next = upTo + 1
@@ -98,18 +98,18 @@ export class Progress {
 
   sentInstall(): void {
     this.mode = 'install'
-    this.nothingUnderWay()
+    this.resetInflight()
   }
 
   /** Records any response from the follower. */
   contacted(now: Instant, { round, at }: { round: number; at: Instant }): void {
     this.contactAt = now
-    if (at > this.provenAt) this.provenAt = at
+    if (at > this.ackedSentAt) this.ackedSentAt = at
     this.unreachable = false
     if (round > this.round) this.round = round
   }
 
-  cleared(): void {
+  resetBackoff(): void {
     this.failures = 0
     this.retryAt = 0
   }
@@ -121,25 +121,25 @@ export class Progress {
   accepted(epoch: number, upTo: Index, now: Instant, lastIndex: Index): boolean {
     if (upTo > this.match) this.match = upTo
     if (this.next <= upTo) this.next = upTo + 1
-    this.cleared()
+    this.resetBackoff()
     if (epoch !== this.epoch) return false
-    if (this.mode !== 'install' && --this.appendsUnderWay === 0) this.pace.drained(now, upTo, lastIndex)
+    if (this.mode !== 'install' && --this.inflightAppends === 0) this.pace.drained(now, upTo, lastIndex)
     const startsPipelining = this.mode !== 'pipeline'
     this.mode = 'pipeline'
-    if (startsPipelining) this.appendsUnderWay = 0
+    if (startsPipelining) this.inflightAppends = 0
     return startsPipelining
   }
 
   /** Falls back to probing from `next`. */
   restartAt(next: Index): void {
     this.mode = 'probe'
-    this.nothingUnderWay()
+    this.resetInflight()
     this.next = Math.max(1, next)
   }
 
-  private nothingUnderWay(): void {
+  private resetInflight(): void {
     this.epoch++
-    this.appendsUnderWay = 0
+    this.inflightAppends = 0
     this.pace.reset()
   }
 

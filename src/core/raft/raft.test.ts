@@ -14,14 +14,14 @@ function soleLeader(): Script {
   const script = new Script({ voters: 1 })
   script.wait(0)
   assert.equal(script.status.role, 'leader')
-  return script.forget()
+  return script.clearEffects()
 }
 
 suite('a single server', () => {
   test("bootstraps, elects itself at once, and logs Consul's messages", () => {
     const script = new Script({ voters: 1, options: { saved: EMPTY } })
     const { address, id } = serverOf(1)
-    script.tell({ kind: 'bootstrap', configuration: votersOf(1) })
+    script.step({ kind: 'bootstrap', configuration: votersOf(1) })
     script.wait(0)
     assert.deepEqual(script.lines(), [
       `[INFO] initial configuration: index=1 servers=[{Suffrage:Voter ID:${id} Address:${address}}]`,
@@ -41,7 +41,7 @@ suite('a single server', () => {
 
   test('does not bootstrap if it has any state', () => {
     const script = new Script({ voters: 1, entries: [command(2, 1)] })
-    script.tell({ kind: 'bootstrap', configuration: votersOf(3) })
+    script.step({ kind: 'bootstrap', configuration: votersOf(3) })
     assert.deepEqual(script.lines()[0], '[ERROR] failed to bootstrap: error=bootstrap only works on new clusters')
     assert.equal(script.status.configuration.servers.length, 1)
   })
@@ -65,9 +65,9 @@ suite('a single server', () => {
     script.durable = false
     script.wait(0)
     assert.equal(script.status.role, 'candidate')
-    const [write] = script.seen('persist')
+    const [write] = script.takeEffects('persist')
     assert.deepEqual(write?.hardState, { term: 2, votedTerm: 2, votedFor: serverOf(1).address, floor: null })
-    script.tell({ kind: 'persisted', write: write!.write })
+    script.step({ kind: 'persisted', write: write!.write })
     assert.equal(script.status.role, 'leader')
   })
 })
@@ -76,17 +76,17 @@ suite('group commit', () => {
   test('proposals from one tick share a write and commit when it is durable', () => {
     const script = soleLeader()
     script.durable = false
-    script.tell(...Array.from({ length: 32 }, (_, n) => propose(n, `v${n}`)))
-    const [write, ...more] = script.seen('persist')
+    script.step(...Array.from({ length: 32 }, (_, n) => propose(n, `v${n}`)))
+    const [write, ...more] = script.takeEffects('persist')
     assert.equal(write?.entries.length, 32)
     assert.deepEqual(more, [])
     assert.deepEqual(
-      script.seen('accepted').map(({ ticket, index, term }) => [ticket, index, term]),
+      script.takeEffects('accepted').map(({ ticket, index, term }) => [ticket, index, term]),
       Array.from({ length: 32 }, (_, n) => [n, n + 3, 2]),
     )
     assert.deepEqual(script.committed(), [])
-    script.tell({ kind: 'persisted', write: write!.write })
-    const commits = script.seen('commit')
+    script.step({ kind: 'persisted', write: write!.write })
+    const commits = script.takeEffects('commit')
     assert.equal(commits.length, 1)
     assert.equal(commits[0]?.entries.length, 32)
   })
@@ -94,29 +94,29 @@ suite('group commit', () => {
   test('proposals made during a write are batched into the next one', () => {
     const script = soleLeader()
     script.durable = false
-    script.tell(propose(1, 'a'))
-    script.tell(propose(2, 'b')).tell(propose(3, 'c'))
-    const [first, ...none] = script.seen('persist')
+    script.step(propose(1, 'a'))
+    script.step(propose(2, 'b')).step(propose(3, 'c'))
+    const [first, ...none] = script.takeEffects('persist')
     assert.deepEqual(none, [])
-    script.tell({ kind: 'persisted', write: first!.write })
+    script.step({ kind: 'persisted', write: first!.write })
     assert.deepEqual(script.committed(), ['a'])
-    const [second] = script.seen('persist')
+    const [second] = script.takeEffects('persist')
     assert.equal(second?.entries.length, 2)
-    script.tell({ kind: 'persisted', write: second!.write })
+    script.step({ kind: 'persisted', write: second!.write })
     assert.deepEqual(script.committed(), ['b', 'c'])
   })
 
   test('a barrier resolves when it is applied, and a verify when the commit index is applied', () => {
     const script = soleLeader()
-    script.tell({ kind: 'applied', index: 2 })
-    script.tell(propose(1, 'a'), { kind: 'barrier', ticket: 2 })
-    script.tell({ kind: 'verify', ticket: 3 })
-    assert.deepEqual(script.seen('resolved'), [])
-    script.tell({ kind: 'applied', index: 3 })
-    assert.deepEqual(script.seen('resolved'), [])
-    script.tell({ kind: 'applied', index: 4 })
+    script.step({ kind: 'applied', index: 2 })
+    script.step(propose(1, 'a'), { kind: 'barrier', ticket: 2 })
+    script.step({ kind: 'verify', ticket: 3 })
+    assert.deepEqual(script.takeEffects('resolved'), [])
+    script.step({ kind: 'applied', index: 3 })
+    assert.deepEqual(script.takeEffects('resolved'), [])
+    script.step({ kind: 'applied', index: 4 })
     assert.deepEqual(
-      script.seen('resolved').map(({ ticket }) => ticket),
+      script.takeEffects('resolved').map(({ ticket }) => ticket),
       [2, 3],
     )
   })
@@ -124,10 +124,10 @@ suite('group commit', () => {
   test('shutdown rejects pending and new requests', () => {
     const script = soleLeader()
     script.durable = false
-    script.tell(propose(1, 'a'), { kind: 'barrier', ticket: 2 }, { kind: 'shutdown' })
-    script.tell(propose(3, 'b'), { kind: 'verify', ticket: 4 })
+    script.step(propose(1, 'a'), { kind: 'barrier', ticket: 2 }, { kind: 'shutdown' })
+    script.step(propose(3, 'b'), { kind: 'verify', ticket: 4 })
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+      script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
       [1, 2, 3, 4].map((ticket) => [ticket, 'shutdown']),
     )
     assert.equal(script.raft.wakeAt(), null)
@@ -137,43 +137,47 @@ suite('group commit', () => {
 suite('a full disk', () => {
   test('a sole leader rejects and drops writes, keeps serving reads, and recovers when there is space', () => {
     const script = soleLeader()
-    script.tell({ kind: 'applied', index: 2 })
+    script.step({ kind: 'applied', index: 2 })
     script.durable = false
-    script.tell(propose(1, 'lost'), { kind: 'barrier', ticket: 2 })
-    script.tell(propose(3, 'lost too'))
-    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'no space left on device' })
-    script.tell(propose(4, 'refused'), { kind: 'verify', ticket: 5 })
+    script.step(propose(1, 'lost'), { kind: 'barrier', ticket: 2 })
+    script.step(propose(3, 'lost too'))
+    script.step({
+      kind: 'persist-failed',
+      write: script.takeEffects('persist')[0]!.write,
+      why: 'no space left on device',
+    })
+    script.step(propose(4, 'refused'), { kind: 'verify', ticket: 5 })
     assert.deepEqual(
-      script.seen('refused').map(({ ticket, why }) => [ticket, why]),
+      script.takeEffects('refused').map(({ ticket, why }) => [ticket, why]),
       [1, 3, 2, 4].map((ticket) => [ticket, 'disk']),
     )
-    assert.deepEqual(script.seen('resolved')[0]?.ticket, 5)
-    assert.deepEqual(script.seen('persist'), [], 'it does not spin')
+    assert.deepEqual(script.takeEffects('resolved')[0]?.ticket, 5)
+    assert.deepEqual(script.takeEffects('persist'), [], 'it does not spin')
     assert.equal(script.status.role, 'leader')
 
     script.wait(1000)
-    const [probe] = script.seen('persist')
+    const [probe] = script.takeEffects('persist')
     assert.equal(probe?.truncateFrom, 3)
-    script.tell({ kind: 'persisted', write: probe!.write })
+    script.step({ kind: 'persisted', write: probe!.write })
     script.durable = true
-    script.tell(propose(6, 'kept'))
+    script.step(propose(6, 'kept'))
     assert.deepEqual(script.committed(), ['kept'])
-    assert.deepEqual(script.seen('accepted').at(-1), { kind: 'accepted', ticket: 6, index: 3, term: 2 })
+    assert.deepEqual(script.takeEffects('accepted').at(-1), { kind: 'accepted', ticket: 6, index: 3, term: 2 })
   })
 
   test('a leader retries its no-op after a failed write', () => {
     const script = new Script({ voters: 1 })
     script.durable = false
     script.wait(0)
-    script.tell({ kind: 'persisted', write: script.seen('persist')[0]!.write })
-    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
+    script.step({ kind: 'persisted', write: script.takeEffects('persist')[0]!.write })
+    script.step({ kind: 'persist-failed', write: script.takeEffects('persist')[0]!.write, why: 'full' })
     script.wait(1000)
-    const [again] = script.seen('persist')
+    const [again] = script.takeEffects('persist')
     assert.deepEqual(
       again?.entries.map(({ index, type }) => [index, type]),
       [[2, 'noop']],
     )
-    script.tell({ kind: 'persisted', write: again!.write })
+    script.step({ kind: 'persisted', write: again!.write })
     assert.deepEqual(script.committed(), ['configuration', 'noop'])
   })
 
@@ -181,7 +185,7 @@ suite('a full disk', () => {
     const script = new Script({ voters: 1 })
     script.durable = false
     script.wait(0)
-    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
+    script.step({ kind: 'persist-failed', write: script.takeEffects('persist')[0]!.write, why: 'full' })
     script.durable = true
     script.wait(5000)
     assert.equal(script.status.role, 'leader')
@@ -192,12 +196,12 @@ suite('a full disk', () => {
     const configuration = { servers: [serverOf(1), serverOf(2, 'nonvoter')] }
     const script = new Script({ configuration })
     script.wait(0)
-    script.accept(script.sentTo('s2')[0]!).forget()
+    script.accept(script.sentTo('s2')[0]!).clearEffects()
     script.durable = false
-    script.tell(propose(1, 'a'))
-    const [write] = script.seen('persist').slice(-1)
-    script.tell({ kind: 'persist-failed', write: write!.write, why: 'full' })
-    assert.deepEqual(script.seen('refused')[0], { kind: 'refused', ticket: 1, why: 'disk' })
+    script.step(propose(1, 'a'))
+    const [write] = script.takeEffects('persist').slice(-1)
+    script.step({ kind: 'persist-failed', write: write!.write, why: 'full' })
+    assert.deepEqual(script.takeEffects('refused')[0], { kind: 'refused', ticket: 1, why: 'disk' })
     assert.equal(script.status.lastIndex, 3)
     script.durable = true
     script.wait(1000)
@@ -207,10 +211,10 @@ suite('a full disk', () => {
   test('a leader with other voters steps down', () => {
     const script = new Script().leadAll()
     script.durable = false
-    script.tell(propose(1, 'a'))
-    script.tell({ kind: 'persist-failed', write: script.seen('persist')[0]!.write, why: 'full' })
+    script.step(propose(1, 'a'))
+    script.step({ kind: 'persist-failed', write: script.takeEffects('persist')[0]!.write, why: 'full' })
     assert.equal(script.status.role, 'follower')
-    assert.deepEqual(script.seen('refused')[0], { kind: 'refused', ticket: 1, why: 'disk' })
+    assert.deepEqual(script.takeEffects('refused')[0], { kind: 'refused', ticket: 1, why: 'disk' })
     script.wait(10_000)
     assert.equal(script.status.role, 'follower', 'it does not campaign while it cannot write')
   })
@@ -221,23 +225,23 @@ suite('snapshots (paper, section 7)', () => {
 
   test('a single server compacts its whole log', () => {
     const script = soleLeader()
-    script.tell(...Array.from({ length: 8 }, (_, n) => propose(n, `v${n}`)))
-    script.tell({ kind: 'applied', index: 10 })
-    script.forget().tell({ kind: 'snapshot-taken', meta: snapshot })
+    script.step(...Array.from({ length: 8 }, (_, n) => propose(n, `v${n}`)))
+    script.step({ kind: 'applied', index: 10 })
+    script.clearEffects().step({ kind: 'snapshot-taken', meta: snapshot })
     assert.deepEqual(script.lines(), ['[INFO] compacting logs: from=1 to=10'])
-    assert.equal(script.seen('persist')[0]?.compactTo, 10)
+    assert.equal(script.takeEffects('persist')[0]?.compactTo, 10)
     assert.equal(script.status.snapshotIndex, 10)
     assert.equal(script.status.lastIndex, 10)
-    script.tell(propose(9, 'after'))
+    script.step(propose(9, 'after'))
     assert.deepEqual(script.committed(), ['after'])
   })
 
   test('a cluster member retains trailing entries for slow followers', () => {
     const script = new Script()
     const entries = Array.from({ length: 9 }, (_, n) => command(n + 2, 2))
-    script.asked(appendOf(2, [1, 1], entries, 10))
-    script.tell({ kind: 'applied', index: 10 })
-    script.forget().tell({ kind: 'snapshot-taken', meta: { ...snapshot, configuration: votersOf(3) } })
+    script.receive(appendOf(2, [1, 1], entries, 10))
+    script.step({ kind: 'applied', index: 10 })
+    script.clearEffects().step({ kind: 'snapshot-taken', meta: { ...snapshot, configuration: votersOf(3) } })
     assert.deepEqual(script.lines(), ['[INFO] compacting logs: from=1 to=8'])
     assert.equal(script.status.snapshotIndex, 10)
     assert.equal(script.status.lastIndex, 10)
@@ -246,10 +250,10 @@ suite('snapshots (paper, section 7)', () => {
   test('the number of trailing entries can change at run time', () => {
     const script = new Script()
     const entries = Array.from({ length: 9 }, (_, n) => command(n + 2, 2))
-    script.asked(appendOf(2, [1, 1], entries, 10))
-    script.tell({ kind: 'applied', index: 10 })
+    script.receive(appendOf(2, [1, 1], entries, 10))
+    script.step({ kind: 'applied', index: 10 })
     const meta = { ...snapshot, configuration: votersOf(3) }
-    script.forget().tell({ kind: 'snapshot-taken', meta, trailingLogs: 5 })
+    script.clearEffects().step({ kind: 'snapshot-taken', meta, trailingLogs: 5 })
     assert.deepEqual(script.lines(), ['[INFO] compacting logs: from=1 to=5'])
   })
 
@@ -264,7 +268,7 @@ suite('snapshots (paper, section 7)', () => {
     const script = new Script({ voters: 1, snapshot, entries: [command(4, 1), command(5, 1)] })
     assert.equal(script.status.lastIndex, 10)
     script.wait(0)
-    const [first, ...later] = script.seen('persist')
+    const [first, ...later] = script.takeEffects('persist')
     assert.deepEqual([first?.truncateFrom, first?.compactTo, first?.entries], [4, 10, []])
     assert.equal(later.at(-1)?.entries[0]?.index, 11)
   })
@@ -273,7 +277,7 @@ suite('snapshots (paper, section 7)', () => {
     const script = new Script({ voters: 1, snapshot })
     script.wait(0)
     const writes = script
-      .seen('persist')
+      .takeEffects('persist')
       .map(({ truncateFrom, compactTo, entries }) => [truncateFrom, compactTo, ...entries.map(({ index }) => index)])
     assert.deepEqual(writes, [
       [null, 10],

@@ -16,22 +16,30 @@ import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
 import type { Index, Instant, Millis, Term } from '../../base/units.ts'
 import {
+  abortTransfer,
   barrier,
   beginVerifyRound,
   changeServers,
-  giveUpTransfer,
+  onStateReplaced,
   propose,
-  replaced,
   restoreSnapshot,
   settleApplied,
   transferLeadership,
   verify,
 } from './callers.ts'
 import { isCaughtUp } from './catch-up.ts'
-import { describeServers, faultOf } from './configuration.ts'
-import { askForVotes, elect, granted, mayStand, onPreVote, onVote, tickWithoutLeading } from './election.ts'
-import { onAppend, onInstall, restored } from './follower.ts'
-import { advanceLeader, answeredByPeer, lostByPeer, tickLeader, withdraw } from './leader.ts'
+import { describeServers, validateConfiguration } from './configuration.ts'
+import {
+  mayCampaign,
+  onPreVote,
+  onVote,
+  onVoteGranted,
+  requestVotes,
+  startElection,
+  tickNonLeader,
+} from './election.ts'
+import { onAppend, onInstall, onSnapshotRestored } from './follower.ts'
+import { advanceLeader, onPeerRequestLost, onPeerResponse, tickLeader, withdrawUnpersisted } from './leader.ts'
 import type {
   Configuration,
   RaftEffect,
@@ -47,7 +55,7 @@ import type { RaftOptions } from './options.ts'
 import { replicate } from './replication.ts'
 import { RaftState, type Sent } from './state.ts'
 
-export type { RaftOptions, Saved } from './options.ts'
+export type { PersistedState, RaftOptions } from './options.ts'
 
 export interface RaftStatus {
   role: Role
@@ -77,7 +85,7 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   /** Whether this server holds the leader lease, so that its applied state may be read without contacting a quorum. */
   leaseHolds(now: Instant): boolean
   /** On a leader, the time since each other voter last responded. */
-  silences(now: Instant): Millis[]
+  voterSilenceMs(now: Instant): Millis[]
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
 }
@@ -90,7 +98,7 @@ export function makeRaft(options: RaftOptions): Raft {
     wakeAt: () => wakeAt(raft),
     status: (now) => status(raft, now),
     leaseHolds: (now) => leaseHolds(raft, now),
-    silences: (now) => voterSilenceMs(raft, now),
+    voterSilenceMs: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
   }
 }
@@ -113,8 +121,8 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
       applied(raft, input.index)
       break
     case 'tick':
-      if (raft.leading !== null) tickLeader(raft, raft.leading)
-      else tickWithoutLeading(raft)
+      if (raft.leaderState !== null) tickLeader(raft, raft.leaderState)
+      else tickNonLeader(raft)
       break
     case 'request':
       request(raft, input.id, input.body)
@@ -144,13 +152,13 @@ function step(raft: RaftState, now: Instant, input: RaftInput): void {
       restoreSnapshot(raft, input.ticket, input.index)
       break
     case 'replaced':
-      replaced(raft, input.ticket, input.ok)
+      onStateReplaced(raft, input.ticket, input.ok)
       break
     case 'snapshot-taken':
       snapshotTaken(raft, input.meta, input.trailingLogs ?? raft.trailingLogs)
       break
     case 'restored':
-      restored(raft, input.id, input.ok)
+      onSnapshotRestored(raft, input.id, input.ok)
       break
     case 'abstain':
       abstain(raft, input.on)
@@ -172,7 +180,7 @@ function abstain(raft: RaftState, on: boolean): void {
 
 function take(raft: RaftState): RaftEffect[] {
   if (!raft.opened) open(raft)
-  const { leading: leaderState } = raft
+  const { leaderState } = raft
   if (leaderState !== null) {
     if (leaderState.verifyNext.length > 0 && leaderState.verifyNow.length === 0) beginVerifyRound(raft, leaderState)
     for (const peer of leaderState.peers.values()) replicate(raft, leaderState, peer)
@@ -188,9 +196,9 @@ function wakeAt(raft: RaftState): Instant | null {
   if (!raft.opened) return raft.now
   if (raft.role === 'shutdown') return null
   let at = raft.writes.wakeAt(raft.log) ?? NEVER
-  const { leading: leaderState } = raft
+  const { leaderState } = raft
   if (leaderState === null) {
-    if (!raft.unsettled) at = Math.min(at, raft.electionDeadline)
+    if (!raft.isRestoring) at = Math.min(at, raft.electionDeadline)
   } else {
     at = Math.min(at, leaderState.leaseCheckAt, leaderState.transfer?.deadline ?? NEVER)
     for (const peer of leaderState.peers.values()) {
@@ -201,7 +209,7 @@ function wakeAt(raft: RaftState): Instant | null {
 }
 
 function status(raft: RaftState, now: Instant): RaftStatus {
-  const { leading: leaderState, configurations } = raft
+  const { leaderState, configurations } = raft
   return {
     role: raft.role,
     term: raft.term,
@@ -222,12 +230,12 @@ function status(raft: RaftState, now: Instant): RaftStatus {
   }
 }
 
-function leaseHolds({ leading: leaderState, commitIndex, configurations, timing }: RaftState, now: Instant): boolean {
+function leaseHolds({ leaderState, commitIndex, configurations, timing }: RaftState, now: Instant): boolean {
   if (leaderState === null || commitIndex < leaderState.startIndex) return false
   return leaderState.leaseHolds(configurations.voters, now, timing.leaderLeaseTimeoutMs)
 }
 
-function voterSilenceMs({ leading: leaderState, configurations }: RaftState, now: Instant): Millis[] {
+function voterSilenceMs({ leaderState, configurations }: RaftState, now: Instant): Millis[] {
   return configurations.voters.flatMap(({ id }) => {
     const peer = leaderState?.peers.get(id)
     return peer === undefined ? [] : now - peer.contactAt
@@ -237,57 +245,59 @@ function voterSilenceMs({ leading: leaderState, configurations }: RaftState, now
 function open(raft: RaftState): void {
   raft.opened = true
   const { latest, latestIndex } = raft.configurations
-  raft.say('info', 'initial configuration', { index: latestIndex, servers: describeServers(latest.servers) })
-  raft.say('info', 'entering follower state', { follower: raft.describe(), leader: '' })
-  raft.announce()
+  raft.emitLog('info', 'initial configuration', { index: latestIndex, servers: describeServers(latest.servers) })
+  raft.emitLog('info', 'entering follower state', { follower: raft.describe(), leader: '' })
+  raft.emitRole()
 }
 
 function bootstrap(raft: RaftState, configuration: Configuration): void {
   const error =
-    raft.log.lastIndex > 0 || raft.term > 0 ? 'bootstrap only works on new clusters' : faultOf(configuration)
+    raft.log.lastIndex > 0 || raft.term > 0
+      ? 'bootstrap only works on new clusters'
+      : validateConfiguration(configuration)
   if (error !== undefined) {
-    raft.say('error', 'failed to bootstrap', { error })
+    raft.emitLog('error', 'failed to bootstrap', { error })
     return
   }
   raft.term = 1
   raft.saveHardState()
   raft.configurations.append(raft.append('configuration', raft.codec.encode(configuration), null), configuration)
-  raft.awaitLeader()
+  raft.resetElectionTimer()
 }
 
 function shutdown(raft: RaftState): void {
   if (raft.role === 'shutdown') return
   raft.stopLeading('shutdown')
-  raft.standing = null
+  raft.campaign = null
   raft.restoring = null
   raft.sent.clear()
   raft.role = 'shutdown'
   raft.leader = ''
-  raft.announce()
+  raft.emitRole()
 }
 
 function applied(raft: RaftState, index: Index): void {
   assert(index <= raft.commitIndex, 'applied beyond the commit index')
   if (index > raft.appliedIndex) raft.appliedIndex = index
-  if (raft.leading !== null) settleApplied(raft, raft.leading)
+  if (raft.leaderState !== null) settleApplied(raft, raft.leaderState)
 }
 
 function persisted(raft: RaftState, write: number): void {
   raft.release(raft.writes.persisted(write))
   if (raft.role === 'shutdown') return
-  askForVotes(raft)
-  if (raft.leading !== null) advanceLeader(raft, raft.leading)
+  requestVotes(raft)
+  if (raft.leaderState !== null) advanceLeader(raft, raft.leaderState)
   else raft.advance()
 }
 
 function persistFailed(raft: RaftState, write: number, reason: string): void {
   for (const { id, body } of raft.writes.failed(write, raft.now)) {
-    raft.effects.push({ kind: 'answer', id, body: raft.turnedDown(body) })
+    raft.effects.push({ kind: 'answer', id, body: raft.asRejection(body) })
   }
-  const { leading: leaderState } = raft
-  raft.say('error', leaderState === null ? 'failed to append to logs' : 'failed to commit logs', { error: reason })
+  const { leaderState } = raft
+  raft.emitLog('error', leaderState === null ? 'failed to append to logs' : 'failed to commit logs', { error: reason })
   if (leaderState === null) return
-  if (raft.isSoleVoter()) withdraw(raft, leaderState)
+  if (raft.isSoleVoter()) withdrawUnpersisted(raft, leaderState)
   else raft.becomeFollower(raft.term, 'disk')
 }
 
@@ -302,10 +312,10 @@ function snapshotTaken(raft: RaftState, meta: SnapshotMeta, trailingLogs: number
   const trailing = raft.configurations.latest.servers.length > 1 ? trailingLogs : 0
   const to = Math.min(meta.index, raft.log.lastIndex - trailing)
   if (to < from) {
-    raft.say('info', 'no logs to truncate', {})
+    raft.emitLog('info', 'no logs to truncate', {})
     return
   }
-  raft.say('info', 'compacting logs', { from, to })
+  raft.emitLog('info', 'compacting logs', { from, to })
   raft.log.compactTo(to)
   raft.writes.compacted(to)
 }
@@ -339,9 +349,10 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
  * serving lease reads during our election, so a request from an earlier term is ignored.
  */
 function onTimeoutNow(raft: RaftState, { term }: TimeoutNowRequest): void {
-  if (raft.role !== 'follower' || !mayStand(raft)) return
-  if (term === null || term >= raft.term) elect(raft, true)
-  else raft.say('info', 'ignoring timeoutNow request with older term than current term', { term, current: raft.term })
+  if (raft.role !== 'follower' || !mayCampaign(raft)) return
+  if (term === null || term >= raft.term) startElection(raft, true)
+  else
+    raft.emitLog('info', 'ignoring timeoutNow request with older term than current term', { term, current: raft.term })
 }
 
 function reply(raft: RaftState, id: number, body: RaftReply): void {
@@ -350,8 +361,8 @@ function reply(raft: RaftState, id: number, body: RaftReply): void {
   if (raft.role === 'shutdown') return
   // A newer term counts even if we are no longer waiting for this response.
   if (body.type !== 'timeout-now' && body.term > raft.term) {
-    if (raft.leading === null) raft.say('debug', 'newer term discovered, fallback to follower', {})
-    else raft.say('error', 'peer has newer term, stopping replication', { peer: sent?.peer ?? '' })
+    if (raft.leaderState === null) raft.emitLog('debug', 'newer term discovered, fallback to follower', {})
+    else raft.emitLog('error', 'peer has newer term, stopping replication', { peer: sent?.peer ?? '' })
     raft.becomeFollower(body.term)
     return
   }
@@ -362,20 +373,20 @@ function lost(raft: RaftState, id: number, unknownType: boolean): void {
   const sent = raft.sent.get(id)
   raft.sent.delete(id)
   // A peer without pre-vote support counts as granting, so that it cannot block a candidate that could win.
-  if (sent?.kind === 'pre-vote' && unknownType) granted(raft, sent.peer, sent.ballot)
+  if (sent?.kind === 'pre-vote' && unknownType) onVoteGranted(raft, sent.peer, sent.ballot)
   else if (sent !== undefined) settle(raft, sent, null)
 }
 
 /** @param body null if the request was lost. A response of the wrong type or from an older term also counts as lost. */
 function settle(raft: RaftState, sent: Sent, body: RaftReply | null): void {
-  const { leading: leaderState } = raft
+  const { leaderState } = raft
   switch (sent.kind) {
     case 'vote':
     case 'pre-vote':
-      if (body?.type === sent.kind && body.granted) granted(raft, sent.peer, sent.ballot)
+      if (body?.type === sent.kind && body.granted) onVoteGranted(raft, sent.peer, sent.ballot)
       return
     case 'timeout-now':
-      if (leaderState !== null && body === null) giveUpTransfer(raft, leaderState, 'failed to transfer leadership')
+      if (leaderState !== null && body === null) abortTransfer(raft, leaderState, 'failed to transfer leadership')
       return
     case 'append':
     case 'heartbeat':
@@ -383,9 +394,9 @@ function settle(raft: RaftState, sent: Sent, body: RaftReply | null): void {
       if (leaderState === null) return
       const type = sent.kind === 'install' ? 'install' : 'append'
       if ((body?.type === 'append' || body?.type === 'install') && body.type === type && body.term === raft.term) {
-        answeredByPeer(raft, leaderState, sent, body)
+        onPeerResponse(raft, leaderState, sent, body)
       } else {
-        lostByPeer(raft, leaderState, sent)
+        onPeerRequestLost(raft, leaderState, sent)
       }
       return
     }

@@ -4,9 +4,9 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/units.ts'
-import type { Leading } from './leading.ts'
+import type { LeaderState } from './leading.ts'
 import type { AppendRequest, InstallRequest, SnapshotMeta } from './messages.ts'
-import { HEARTBEATS_UNDER_WAY_MAX, Progress } from './progress.ts'
+import { INFLIGHT_HEARTBEATS_MAX, Progress } from './progress.ts'
 import type { RaftState } from './state.ts'
 
 /**
@@ -17,24 +17,24 @@ const APPEND_BYTES_MAX = 512 * 1024
 const HEARTBEATS_PER_TIMEOUT = 10
 
 /** Updates the peers to match the latest configuration. A removed peer stays until it has received its removal. */
-export function syncPeers(raft: RaftState, leaderState: Leading): void {
+export function syncPeers(raft: RaftState, leaderState: LeaderState): void {
   const { latest, latestIndex } = raft.configurations
   leaderState.leaseUntil = Number.NEGATIVE_INFINITY
   for (const server of latest.servers) {
     if (server.id === raft.id) continue
     const existing = leaderState.peers.get(server.id)
     if (existing === undefined) {
-      raft.say('info', 'added peer, starting replication', { peer: server.id })
+      raft.emitLog('info', 'added peer, starting replication', { peer: server.id })
       leaderState.peers.set(server.id, new Progress(server, raft.log.lastIndex + 1, raft.now, raft.appendEntriesMax))
     } else {
       existing.server = server
-      existing.leavesAt = null
+      existing.removedAtIndex = null
     }
   }
   for (const [id, peer] of leaderState.peers) {
-    if (peer.leavesAt !== null || raft.configurations.find(id) !== undefined) continue
-    raft.say('info', 'removed peer, stopping replication', { peer: id, 'last-index': latestIndex })
-    peer.leavesAt = latestIndex
+    if (peer.removedAtIndex !== null || raft.configurations.find(id) !== undefined) continue
+    raft.emitLog('info', 'removed peer, stopping replication', { peer: id, 'last-index': latestIndex })
+    peer.removedAtIndex = latestIndex
     if (peer.match >= latestIndex) leaderState.peers.delete(id)
   }
   if (raft.isSoleVoter()) return
@@ -42,10 +42,10 @@ export function syncPeers(raft: RaftState, leaderState: Leading): void {
 }
 
 /** Sends the entries that the follower is missing, as far as flow control allows. */
-export function replicate(raft: RaftState, leaderState: Leading, peer: Progress): void {
+export function replicate(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
   const { log } = raft
   while (peer.wantsAppend(raft.now, log.lastIndex)) {
-    if (peer.astray) {
+    if (peer.diverged) {
       sendSnapshotToDiverged(raft, leaderState, peer)
       return
     }
@@ -69,14 +69,14 @@ export function replicate(raft: RaftState, leaderState: Leading, peer: Progress)
       upTo,
     })
     peer.sentAppend(raft.now, upTo, log.lastIndex, raft.timing, raft.random)
-    if (upTo > leaderState.sharedIndex) leaderState.sharedIndex = upTo
+    if (upTo > leaderState.sentIndex) leaderState.sentIndex = upTo
   }
 }
 
 /** Builds an append. Followers at the same position get the same object, so that it is encoded only once. */
 function appendFor(
   raft: RaftState,
-  leaderState: Leading,
+  leaderState: LeaderState,
   prevIndex: Index,
   prevTerm: Term,
   entriesMax: number,
@@ -106,7 +106,7 @@ function appendFor(
 }
 
 /** Sends the latest snapshot or, if there is none, has the driver take one of the applied state. */
-function sendSnapshotToDiverged(raft: RaftState, leaderState: Leading, peer: Progress): void {
+function sendSnapshotToDiverged(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
   const { snapshot, appliedIndex, configurations } = raft
   if (snapshot !== null) {
     sendSnapshot(raft, leaderState, peer, snapshot)
@@ -126,7 +126,7 @@ function sendSnapshotToDiverged(raft: RaftState, leaderState: Leading, peer: Pro
 }
 
 /** For a follower that needs compacted entries or has diverged. */
-function sendSnapshot(raft: RaftState, leaderState: Leading, peer: Progress, snapshot: SnapshotMeta): void {
+function sendSnapshot(raft: RaftState, leaderState: LeaderState, peer: Progress, snapshot: SnapshotMeta): void {
   peer.sentInstall()
   const body: InstallRequest = {
     type: 'install',
@@ -149,11 +149,11 @@ function sendSnapshot(raft: RaftState, leaderState: Leading, peer: Progress, sna
   })
 }
 
-export function sendHeartbeat(raft: RaftState, leaderState: Leading, peer: Progress): void {
+export function sendHeartbeat(raft: RaftState, leaderState: LeaderState, peer: Progress): void {
   const intervalMs = raft.timing.heartbeatTimeoutMs / HEARTBEATS_PER_TIMEOUT
   peer.heartbeatAt = raft.now + intervalMs * (1 + raft.random.float())
-  if (peer.heartbeatsUnderWay >= HEARTBEATS_UNDER_WAY_MAX) return
-  peer.heartbeatsUnderWay++
+  if (peer.inflightHeartbeats >= INFLIGHT_HEARTBEATS_MAX) return
+  peer.inflightHeartbeats++
   raft.send(peer.server, leaderState.heartbeat, {
     kind: 'heartbeat',
     peer: peer.server.id,

@@ -24,7 +24,7 @@ import { bytes, codec, serverOf, TIMING, text } from './simulation.suite.ts'
 type Kind = RaftEffect['kind']
 type Effect<K extends Kind> = Extract<RaftEffect, { kind: K }>
 
-export interface Setting {
+export interface ScriptOptions {
   /** Number of voters (default 3). The server under test is the first. */
   voters?: number
   /** The server under test, if it is not the first voter. */
@@ -67,7 +67,7 @@ export class Script {
   durable = true
   private requests = 0
 
-  constructor(setup: Setting = {}) {
+  constructor(setup: ScriptOptions = {}) {
     const configuration = setup.configuration ?? votersOf(setup.voters ?? 3)
     this.self = setup.self ?? configuration.servers[0]!
     const entries = setup.entries ?? []
@@ -95,7 +95,7 @@ export class Script {
   }
 
   /** Feeds the inputs within one tick, then collects the effects. */
-  tell(...inputs: RaftInput[]): this {
+  step(...inputs: RaftInput[]): this {
     for (const input of inputs) this.raft.step(this.now, input)
     this.flush()
     return this
@@ -108,14 +108,14 @@ export class Script {
     for (let at = this.raft.wakeAt(); at !== null && at <= until; at = this.raft.wakeAt()) {
       assert(++ticks < 10_000, 'the core requests ticks in a busy loop')
       this.now = Math.max(this.now, at)
-      this.tell({ kind: 'tick' })
+      this.step({ kind: 'tick' })
     }
     this.now = until
     return this
   }
 
   /** Removes and returns the pending effects of one kind. */
-  seen<K extends Kind>(kind: K): Effect<K>[] {
+  takeEffects<K extends Kind>(kind: K): Effect<K>[] {
     const found: Effect<K>[] = []
     const rest: RaftEffect[] = []
     for (const effect of this.effects) {
@@ -126,7 +126,7 @@ export class Script {
     return found
   }
 
-  forget(): this {
+  clearEffects(): this {
     this.effects = []
     return this
   }
@@ -134,17 +134,17 @@ export class Script {
   // Helpers for exchanging messages with peers.
 
   /** Delivers a peer's request and returns the response, if it is immediate. */
-  asked(body: RaftRequest): RaftReply | undefined {
+  receive(body: RaftRequest): RaftReply | undefined {
     const id = ++this.requests
-    this.tell({ kind: 'request', id, body })
-    return this.answerTo(id)
+    this.step({ kind: 'request', id, body })
+    return this.responseTo(id)
   }
 
   get lastRequest(): number {
     return this.requests
   }
 
-  answerTo(id: number): RaftReply | undefined {
+  responseTo(id: number): RaftReply | undefined {
     const found = this.effects.find((effect) => effect.kind === 'answer' && effect.id === id)
     return found?.kind === 'answer' ? found.body : undefined
   }
@@ -157,13 +157,13 @@ export class Script {
   }
 
   heartbeatsTo(peer: string): Effect<'send'>[] {
-    return this.seen('send').filter((effect) => effect.heartbeat && effect.peer === peer)
+    return this.takeEffects('send').filter((effect) => effect.heartbeat && effect.peer === peer)
   }
 
   /** Responds to an append with success. */
   accept({ id, body }: Effect<'send'>): this {
     assert(body.type === 'append')
-    return this.tell({
+    return this.step({
       kind: 'reply',
       id,
       body: { type: 'append', term: body.term, lastIndex: body.prevIndex, success: true, noRetryBackoff: false },
@@ -177,7 +177,7 @@ export class Script {
     for (const peer of from.length === 0 ? ['s2'] : from) {
       const voteRequest = this.sentTo(peer).find(({ body }) => body.type === 'vote')
       assert(voteRequest !== undefined, `it did not ask ${peer} for a vote`)
-      this.tell({ kind: 'reply', id: voteRequest.id, body: { type: 'vote', term, granted: true } })
+      this.step({ kind: 'reply', id: voteRequest.id, body: { type: 'vote', term, granted: true } })
     }
     assert.equal(this.status.role, 'leader')
     return this
@@ -189,19 +189,19 @@ export class Script {
     for (const { id } of this.status.configuration.servers) {
       for (const sent of this.sentTo(id)) if (sent.body.type === 'append') this.accept(sent)
     }
-    return this.forget()
+    return this.clearEffects()
   }
 
   /** Consumes the commit effects and returns their entries as text. */
   committed(): string[] {
-    return this.seen('commit').flatMap(({ entries }) =>
+    return this.takeEffects('commit').flatMap(({ entries }) =>
       entries.map((entry) => (entry.type === 'command' ? text(entry.data) : entry.type)),
     )
   }
 
   /** Consumes the log effects and formats them as Consul does. */
   lines(): string[] {
-    return this.seen('log').map(({ level, message, fields }) => {
+    return this.takeEffects('log').map(({ level, message, fields }) => {
       const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${value}`)
       return `[${level.toUpperCase()}] ${message}${pairs.length > 0 ? ':' : ''}${pairs.join('')}`
     })

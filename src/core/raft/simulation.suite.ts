@@ -4,7 +4,7 @@
  * every event to the checker in invariants.suite.ts. It implements no Raft rules itself.
  */
 import assert from 'node:assert/strict'
-import { Agenda } from '../../base/agenda.ts'
+import { TimerQueue } from '../../base/agenda.ts'
 import type { Random } from '../../base/random.ts'
 import type { Index, ServerId } from '../../base/units.ts'
 import { Invariants } from './invariants.suite.ts'
@@ -87,14 +87,14 @@ export class Node {
   /** null while the server is down. */
   raft: Raft | null = null
   /** Incremented on each start and crash. Events for an earlier incarnation are dropped. */
-  life = 0
+  incarnation = 0
   role: Role = 'follower'
   state: State = { index: 0, digest: 0 }
   /** The highest index emitted in a `commit` effect. */
   committed: Index = 0
   preVote = false
   /** False simulates an older version, which closes the connection on a pre-vote. */
-  knowsPreVote = true
+  supportsPreVote = true
   writing: Persist | null = null
   /** The disk has changed since the invariants were last checked. */
   written = false
@@ -103,8 +103,8 @@ export class Node {
   flushing = false
   armed = Number.POSITIVE_INFINITY
   /** Received requests that await a response, with their senders. */
-  readonly asked = new Map<number, { from: Node; fromLife: number; id: number }>()
-  readonly awaited = new Set<number>()
+  readonly inbound = new Map<number, { from: Node; fromLife: number; id: number }>()
+  readonly outbound = new Set<number>()
   requests = 0
 
   constructor(server: Server) {
@@ -125,7 +125,7 @@ export interface Network {
 export class Simulation {
   readonly random: Random
   readonly nodes: Node[] = []
-  readonly judge = new Invariants()
+  readonly invariants = new Invariants()
   readonly network: Network = { loss: 0, duplicates: 0, delayMsMin: 1, delayMsMax: 5 }
   /** Hook that receives every effect. */
   watch: (node: Node, effect: RaftEffect) => void = () => {}
@@ -134,7 +134,7 @@ export class Simulation {
   trailingLogs = 8
   now = 0
   steps = 0
-  private readonly agenda = new Agenda<() => void>()
+  private readonly timers = new TimerQueue<() => void>()
   private tickets = 0
 
   constructor(random: Random, size: number) {
@@ -151,15 +151,15 @@ export class Simulation {
   // Time.
 
   after(delayMs: number, run: () => void): void {
-    this.agenda.add(this.now + delayMs, run)
+    this.timers.add(this.now + delayMs, run)
   }
 
   /** Advances time by `ms` and runs the timers that fall due. */
   run(ms: number): void {
     const until = this.now + ms
-    for (let at = this.agenda.next(); at !== undefined && at <= until; at = this.agenda.next()) {
+    for (let at = this.timers.next(); at !== undefined && at <= until; at = this.timers.next()) {
       this.now = at
-      this.agenda.takeDue(at)!()
+      this.timers.takeDue(at)!()
     }
     this.now = until
   }
@@ -181,7 +181,7 @@ export class Simulation {
 
   start(node: Node): void {
     const { disk } = node
-    node.life++
+    node.incarnation++
     node.state = disk.snapshot?.state ?? { index: 0, digest: 0 }
     node.committed = node.state.index
     node.role = 'follower'
@@ -201,7 +201,7 @@ export class Simulation {
       saved: { hardState: disk.hardState, snapshot: disk.snapshot?.meta ?? null, entries: disk.entries.slice() },
       now: this.now,
     })
-    this.judge.started(node)
+    this.invariants.started(node)
     this.arm(node)
   }
 
@@ -210,11 +210,11 @@ export class Simulation {
     if (node.writing !== null && !node.disk.full && this.random.float() < 0.5) this.write(node, node.writing)
     node.writing = null
     node.raft = null
-    node.life++
+    node.incarnation++
     node.role = 'follower'
-    node.asked.clear()
-    node.awaited.clear()
-    this.judge.stopped(node)
+    node.inbound.clear()
+    node.outbound.clear()
+    this.invariants.stopped(node)
   }
 
   step(node: Node, input: RaftInput): void {
@@ -223,7 +223,7 @@ export class Simulation {
     node.raft.step(this.now, input)
     if (node.flushing) return
     node.flushing = true
-    this.soon(node, 0, () => {
+    this.schedule(node, 0, () => {
       node.flushing = false
       this.flush(node)
     })
@@ -251,16 +251,16 @@ export class Simulation {
   }
 
   /** @returns the ticket, whose outcome `invariants` tracks, or -1 if the server is down */
-  ask(node: Node, input: Asked): number {
+  submit(node: Node, input: ClientRequest): number {
     if (node.raft === null) return -1
     const ticket = ++this.tickets
-    this.judge.asked(node, ticket, input)
+    this.invariants.requested(node, ticket, input)
     this.step(node, { ...input, ticket })
     return ticket
   }
 
   propose(node: Node, data: string): number {
-    return this.ask(node, { kind: 'propose', data: bytes(data) })
+    return this.submit(node, { kind: 'propose', data: bytes(data) })
   }
 
   snapshot(node: Node): void {
@@ -271,7 +271,7 @@ export class Simulation {
     }
     const meta: SnapshotMeta = {
       index: node.state.index,
-      term: this.judge.termOf(node.state.index),
+      term: this.invariants.termOf(node.state.index),
       configuration: committedConfiguration,
       configurationIndex: committedConfigurationIndex,
     }
@@ -281,10 +281,10 @@ export class Simulation {
 
   // Performing effects.
 
-  private soon(node: Node, delayMs: number, run: () => void): void {
-    const { life } = node
+  private schedule(node: Node, delayMs: number, run: () => void): void {
+    const { incarnation } = node
     this.after(delayMs, () => {
-      if (node.life === life) run()
+      if (node.incarnation === incarnation) run()
     })
   }
 
@@ -300,7 +300,7 @@ export class Simulation {
     }
     if (node.written && node.writing === null) {
       node.written = false
-      this.judge.rested(node)
+      this.invariants.idle(node)
     }
     this.arm(node)
   }
@@ -309,7 +309,7 @@ export class Simulation {
     const at = node.raft?.wakeAt() ?? null
     if (at === null || at >= node.armed) return
     node.armed = at
-    this.soon(node, Math.max(0, at - this.now), () => {
+    this.schedule(node, Math.max(0, at - this.now), () => {
       if (node.armed !== at) return
       node.armed = Number.POSITIVE_INFINITY
       this.step(node, { kind: 'tick' })
@@ -330,25 +330,25 @@ export class Simulation {
       case 'commit':
         assert.equal(effect.entries[0]?.index, node.committed + 1, 'commits must be contiguous')
         node.committed = effect.entries.at(-1)!.index
-        this.judge.committed(node, effect.entries)
+        this.invariants.committed(node, effect.entries)
         node.applying.push(...effect.entries)
-        this.soon(node, this.random.int(3), () => this.apply(node))
+        this.schedule(node, this.random.int(3), () => this.apply(node))
         return
       case 'restore':
-        this.soon(node, 5 + this.random.int(40), () => this.restore(node, effect.id, effect.meta))
+        this.schedule(node, 5 + this.random.int(40), () => this.restore(node, effect.id, effect.meta))
         return
       case 'role':
         node.role = effect.role
-        this.judge.role(node, effect.role, effect.term)
+        this.invariants.role(node, effect.role, effect.term)
         return
       case 'accepted':
-        this.judge.accepted(node, effect.ticket, effect.index, effect.term)
+        this.invariants.accepted(node, effect.ticket, effect.index, effect.term)
         return
       case 'refused':
-        this.judge.refused(effect.ticket, effect.why)
+        this.invariants.refused(effect.ticket, effect.why)
         return
       case 'resolved':
-        this.judge.resolved(node, effect.ticket)
+        this.invariants.resolved(node, effect.ticket)
         return
       case 'log':
         return
@@ -359,14 +359,14 @@ export class Simulation {
     for (const entry of node.applying.splice(0)) {
       if (entry.index > node.state.index) node.state = applyTo(node.state, entry)
     }
-    this.judge.applied(node)
+    this.invariants.applied(node)
     this.step(node, { kind: 'applied', index: node.state.index })
   }
 
   private persist(node: Node, effect: Persist): void {
     assert.equal(node.writing, null, 'one write at a time')
     node.writing = effect
-    this.soon(node, this.random.float() * node.disk.delayMs, () => {
+    this.schedule(node, this.random.float() * node.disk.delayMs, () => {
       node.writing = null
       if (node.disk.full) {
         this.step(node, { kind: 'persist-failed', write: effect.write, why: 'no space left on device' })
@@ -392,14 +392,14 @@ export class Simulation {
     }
     disk.entries = compactTo === null ? log : log.filter((entry) => entry.index > compactTo)
     if (compactTo !== null) disk.lastIndex = Math.max(disk.lastIndex, compactTo)
-    this.judge.wrote(entries)
+    this.invariants.wrote(entries)
     node.written = true
   }
 
   private restore(node: Node, id: number, meta: SnapshotMeta): void {
     const ok = !node.disk.full && this.random.float() > 0.1
     if (ok) {
-      const state = this.judge.stateAt(meta.index)
+      const state = this.invariants.stateAt(meta.index)
       node.disk.snapshot = { meta, state }
       node.state = state
       node.committed = meta.index
@@ -409,54 +409,54 @@ export class Simulation {
 
   private send(node: Node, { id, peer, body }: Send): void {
     const to = this.node(peer)
-    node.awaited.add(id)
+    node.outbound.add(id)
     let message: RaftRequest = body
-    if (body.type === 'append' && body.entries !== null) this.judge.sent(body.entries)
+    if (body.type === 'append' && body.entries !== null) this.invariants.sent(body.entries)
     if (body.type === 'install') {
       // Like the real driver, send the newest snapshot even if the core does not know of it yet.
       const { index, term, configuration, configurationIndex } = node.disk.snapshot!.meta
       message = { ...body, lastIndex: index, lastTerm: term, configuration, configurationIndex }
     }
-    if (body.type === 'pre-vote' && !to.knowsPreVote) {
-      const fromIncarnation = node.life
-      this.travel(node, to, () => {
+    if (body.type === 'pre-vote' && !to.supportsPreVote) {
+      const fromIncarnation = node.incarnation
+      this.deliver(node, to, () => {
         if (to.raft === null) return
-        this.travel(to, node, () => {
-          if (node.life !== fromIncarnation || !node.awaited.delete(id)) return
+        this.deliver(to, node, () => {
+          if (node.incarnation !== fromIncarnation || !node.outbound.delete(id)) return
           this.step(node, { kind: 'lost', id, unknownType: true })
         })
       })
-      this.soon(node, REPLY_TIMEOUT_MS, () => {
-        if (node.awaited.delete(id)) this.step(node, { kind: 'lost', id })
+      this.schedule(node, REPLY_TIMEOUT_MS, () => {
+        if (node.outbound.delete(id)) this.step(node, { kind: 'lost', id })
       })
       return
     }
-    const fromIncarnation = node.life
+    const fromIncarnation = node.incarnation
     const copies = this.random.float() < this.network.duplicates ? 2 : 1
     for (let copy = 0; copy < copies; copy++) {
-      this.travel(node, to, () => {
+      this.deliver(node, to, () => {
         if (to.raft === null) return
         const request = ++to.requests
-        to.asked.set(request, { from: node, fromLife: fromIncarnation, id })
+        to.inbound.set(request, { from: node, fromLife: fromIncarnation, id })
         this.step(to, { kind: 'request', id: request, body: message })
       })
     }
-    this.soon(node, REPLY_TIMEOUT_MS, () => {
-      if (node.awaited.delete(id)) this.step(node, { kind: 'lost', id })
+    this.schedule(node, REPLY_TIMEOUT_MS, () => {
+      if (node.outbound.delete(id)) this.step(node, { kind: 'lost', id })
     })
   }
 
   private answer(node: Node, request: number, body: RaftReply): void {
-    const pending = node.asked.get(request)
+    const pending = node.inbound.get(request)
     assert(pending !== undefined, 'a request must get only one response')
-    node.asked.delete(request)
+    node.inbound.delete(request)
     const { from, fromLife: fromIncarnation, id } = pending
-    this.travel(node, from, () => {
-      if (from.life === fromIncarnation && from.awaited.delete(id)) this.step(from, { kind: 'reply', id, body })
+    this.deliver(node, from, () => {
+      if (from.incarnation === fromIncarnation && from.outbound.delete(id)) this.step(from, { kind: 'reply', id, body })
     })
   }
 
-  private travel(from: Node, to: Node, arrive: () => void): void {
+  private deliver(from: Node, to: Node, arrive: () => void): void {
     const { loss, delayMsMin, delayMsMax } = this.network
     if (this.random.float() < loss) return
     const delayMs = delayMsMin + this.random.float() * (delayMsMax - delayMsMin)
@@ -467,4 +467,8 @@ export class Simulation {
 }
 
 type Ticketed = Extract<RaftInput, { ticket: number }>
-export type Asked = Ticketed extends infer Input ? (Input extends Ticketed ? Omit<Input, 'ticket'> : never) : never
+export type ClientRequest = Ticketed extends infer Input
+  ? Input extends Ticketed
+    ? Omit<Input, 'ticket'>
+    : never
+  : never

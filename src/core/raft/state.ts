@@ -7,7 +7,7 @@ import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Index, Instant, Millis, ServerId, Term } from '../../base/units.ts'
 import { Configurations, noConfiguration } from './configuration.ts'
-import type { Leading } from './leading.ts'
+import type { LeaderState } from './leading.ts'
 import { endsBefore, RaftLog } from './log.ts'
 import type {
   Configuration,
@@ -19,7 +19,7 @@ import type {
   RaftReply,
   RaftRequest,
   RaftTiming,
-  RefusedWhy,
+  RefusalReason,
   Role,
   Server,
   SnapshotMeta,
@@ -39,10 +39,10 @@ export type Sent =
   | { kind: 'vote' | 'pre-vote'; peer: ServerId; ballot: number }
   | { kind: 'timeout-now'; peer: ServerId }
   | { kind: 'heartbeat'; peer: ServerId; round: number; at: Instant }
-  | Carried
+  | SentReplication
 
 /** An in-flight append or snapshot. */
-export interface Carried {
+export interface SentReplication {
   kind: 'append' | 'install'
   peer: ServerId
   /** The verify round when it was sent. */
@@ -57,11 +57,11 @@ export interface Carried {
 }
 
 /** An election or pre-vote in progress. */
-export interface Standing {
+export interface Campaign {
   pre: boolean
   transfer: boolean
   /** Vote requests are sent only once our own vote is durable. */
-  asked: boolean
+  requestsSent: boolean
   votes: Set<ServerId>
 }
 
@@ -94,7 +94,7 @@ export class RaftState {
   snapshot: SnapshotMeta | null
   commitIndex: Index
   /** The highest index known to be committed in the cluster. `commitIndex` follows it as our writes become durable. */
-  commitKnown: Index
+  clusterCommitIndex: Index
   appliedIndex: Index
   /** See catch-up.ts. */
   catchUpTo: Index | null = null
@@ -104,7 +104,7 @@ export class RaftState {
   /** The leader's snapshot that the driver is installing. Meanwhile we neither commit nor campaign. */
   restoring: { id: number; meta: SnapshotMeta; diverged: boolean } | null = null
   /** The term in which we reported a diverged state. Any snapshot from that term's leader may replace our state. */
-  astrayIn: Term = 0
+  divergedInTerm: Term = 0
   /**
    * Ticket of the user-supplied snapshot that the driver is storing. After a crash that snapshot could supersede our
    * whole log, so until it is installed or removed we neither accept entries nor campaign.
@@ -113,18 +113,18 @@ export class RaftState {
 
   lastContact: Instant | null = null
   /** Until then a leader's lease relies on our not voting for another server: see `LeaderState.leaseHolds`. */
-  quietUntil: Instant
+  noVoteUntil: Instant
   electionDeadline: Instant
-  electionSpan: Millis = 0
+  electionTimeoutMs: Millis = 0
   /** We have logged that we cannot campaign. Reset when a leader is heard from. */
   warned = false
 
-  standing: Standing | null = null
+  campaign: Campaign | null = null
   ballot = 0
-  leading: Leading | null = null
+  leaderState: LeaderState | null = null
   leasesLost = 0
   readonly sent = new Map<number, Sent>()
-  sends = 0
+  lastRequestId = 0
 
   constructor(options: RaftOptions) {
     this.id = options.id
@@ -139,7 +139,7 @@ export class RaftState {
     this.electionDeadline = options.now
     // We may have acknowledged a leader just before the restart, and its lease is still valid.
     const hasRunBefore = options.saved.hardState.term > 0
-    this.quietUntil = hasRunBefore
+    this.noVoteUntil = hasRunBefore
       ? options.now + options.timing.leaderLeaseTimeoutMs * RESTART_VOTE_DELAY_LEASES
       : options.now
 
@@ -153,7 +153,7 @@ export class RaftState {
       this.writes.replaced(entries[0]?.index ?? snapshot.index + 1, snapshot.index)
     }
     this.commitIndex = snapshot?.index ?? 0
-    this.commitKnown = this.commitIndex
+    this.clusterCommitIndex = this.commitIndex
     this.appliedIndex = this.commitIndex
     this.configurations =
       snapshot === null ? noConfiguration() : new Configurations(snapshot.configuration, snapshot.configurationIndex)
@@ -166,7 +166,7 @@ export class RaftState {
     this.votedTerm = hardState.votedTerm
     this.votedFor = hardState.votedFor
     this.floor = hardState.floor
-    this.awaitLeader()
+    this.resetElectionTimer()
   }
 
   /**
@@ -185,13 +185,13 @@ export class RaftState {
     this.log.truncateFrom(from)
     this.writes.truncated(from)
     this.configurations.truncateFrom(from)
-    this.disown(from - 1)
+    this.rejectHeldAfter(from - 1)
   }
 
   /** Rejects the held responses that would acknowledge entries after `index`, which were dropped. */
-  disown(index: Index): void {
-    for (const { id, body } of this.writes.disowned(index)) {
-      this.effects.push({ kind: 'answer', id, body: this.turnedDown(body) })
+  rejectHeldAfter(index: Index): void {
+    for (const { id, body } of this.writes.takeHeldAfter(index)) {
+      this.effects.push({ kind: 'answer', id, body: this.asRejection(body) })
     }
   }
 
@@ -201,7 +201,7 @@ export class RaftState {
    */
   advance(): boolean {
     if (this.restoring !== null || this.role === 'shutdown') return false
-    const to = Math.min(this.commitKnown, this.writes.durableIndex)
+    const to = Math.min(this.clusterCommitIndex, this.writes.durableIndex)
     if (to <= this.commitIndex) return false
     const entries = this.log.slice(this.commitIndex + 1, to)
     this.commitIndex = to
@@ -224,18 +224,18 @@ export class RaftState {
   release(released: { id: number; body: RaftReply }[]): void {
     for (const { id, body } of released) {
       const stale = body.type !== 'timeout-now' && body.term < this.term
-      this.effects.push({ kind: 'answer', id, body: stale ? this.turnedDown(body) : body })
+      this.effects.push({ kind: 'answer', id, body: stale ? this.asRejection(body) : body })
     }
   }
 
   /** Sends a response once the hard state and the log up to `index` are durable. */
-  answer(id: number, body: RaftReply, index: Index): void {
+  respond(id: number, body: RaftReply, index: Index): void {
     if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'answer', id, body })
-    else if (this.writes.failing) this.effects.push({ kind: 'answer', id, body: this.turnedDown(body) })
+    else if (this.writes.failing) this.effects.push({ kind: 'answer', id, body: this.asRejection(body) })
     else this.writes.hold(id, body, index)
   }
 
-  turnedDown(body: RaftReply): RaftReply {
+  asRejection(body: RaftReply): RaftReply {
     switch (body.type) {
       case 'append':
       case 'install':
@@ -249,10 +249,10 @@ export class RaftState {
   }
 
   /** Steps down and adopts `term` if it is newer. An existing follower keeps its election deadline. */
-  becomeFollower(term: Term, why: RefusedWhy = 'lost-leadership'): void {
+  becomeFollower(term: Term, why: RefusalReason = 'lost-leadership'): void {
     const wasFollower = this.role === 'follower'
     this.stopLeading(term > this.term ? 'lost-leadership' : why, term > this.term)
-    this.standing = null
+    this.campaign = null
     this.sent.clear()
     this.role = 'follower'
     this.leader = ''
@@ -261,33 +261,33 @@ export class RaftState {
       this.saveHardState()
     }
     if (!wasFollower) {
-      this.say('info', 'entering follower state', { follower: this.describe(), leader: '' })
-      this.awaitLeader()
+      this.emitLog('info', 'entering follower state', { follower: this.describe(), leader: '' })
+      this.resetElectionTimer()
     }
-    this.announce()
+    this.emitRole()
   }
 
   /** @param leader its address, or "" if it has timed out */
   follow(leader: string): void {
     if (this.leader === leader) return
     this.leader = leader
-    this.announce()
+    this.emitRole()
   }
 
   /** Picks a new random election timeout. A sole voter does not wait. */
-  awaitLeader(): void {
-    this.electionSpan = this.timing.heartbeatTimeoutMs * (1 + this.random.float())
-    this.electionDeadline = this.isSoleVoter() ? this.now : this.now + this.electionSpan
+  resetElectionTimer(): void {
+    this.electionTimeoutMs = this.timing.heartbeatTimeoutMs * (1 + this.random.float())
+    this.electionDeadline = this.isSoleVoter() ? this.now : this.now + this.electionTimeoutMs
   }
 
   /** Drops the leader state and rejects all pending requests. */
-  stopLeading(why: RefusedWhy, newTerm = false): void {
-    const { leading } = this
-    if (leading === null) return
-    this.leading = null
-    for (const ticket of leading.proposals.drain()) this.refuse(ticket, why)
-    const { applying, verifyNow, verifyNext, change, changes, transfer, restore } = leading
-    for (const { ticket } of [...applying, ...verifyNow, ...verifyNext]) this.refuse(ticket, why)
+  stopLeading(why: RefusalReason, newTerm = false): void {
+    const { leaderState } = this
+    if (leaderState === null) return
+    this.leaderState = null
+    for (const ticket of leaderState.proposals.drain()) this.refuse(ticket, why)
+    const { awaitingApply, verifyNow, verifyNext, change, changes, transfer, restore } = leaderState
+    for (const { ticket } of [...awaitingApply, ...verifyNow, ...verifyNext]) this.refuse(ticket, why)
     if (change !== null) this.refuse(change.ticket, why)
     for (const { ticket } of changes) this.refuse(ticket, why)
     if (restore !== null) this.refuse(restore.ticket, why)
@@ -298,7 +298,7 @@ export class RaftState {
   }
 
   send(to: Server, body: RaftRequest, sent: Sent): void {
-    const id = ++this.sends
+    const id = ++this.lastRequestId
     this.sent.set(id, sent)
     this.effects.push({
       kind: 'send',
@@ -311,13 +311,13 @@ export class RaftState {
   }
 
   /** A candidate's log must end here or later to get our vote. */
-  get owed(): LogEnd {
+  get voteBound(): LogEnd {
     const { end } = this.log
     return this.floor !== null && endsBefore(end, this.floor) ? this.floor : end
   }
 
   /** A snapshot is replacing our state. */
-  get unsettled(): boolean {
+  get isRestoring(): boolean {
     return this.restoring !== null || this.replacing !== null
   }
 
@@ -349,17 +349,17 @@ export class RaftState {
     this.effects.push({ kind: 'resolved', ticket })
   }
 
-  announce(): void {
+  emitRole(): void {
     this.effects.push({ kind: 'role', role: this.role, term: this.term, leader: this.leaderServer() })
   }
 
-  refuse(ticket: number, why: RefusedWhy, message?: string): void {
+  refuse(ticket: number, why: RefusalReason, message?: string): void {
     this.effects.push(
       message === undefined ? { kind: 'refused', ticket, why } : { kind: 'refused', ticket, why, message },
     )
   }
 
-  say(level: LogEffect['level'], message: string, fields: LogEffect['fields']): void {
+  emitLog(level: LogEffect['level'], message: string, fields: LogEffect['fields']): void {
     this.effects.push({ kind: 'log', level, message, fields })
   }
 

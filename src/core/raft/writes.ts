@@ -31,8 +31,8 @@ export class Writes {
 
   /** Number of the last write issued. `completed` is that of the last durable one. */
   private issued = 0
-  private settled = 0
-  private under: { effect: Persist; lastIndex: Index; replacing: boolean } | null = null
+  private completed = 0
+  private inflight: { effect: Persist; lastIndex: Index; replacing: boolean } | null = null
 
   /** The content of the next write. Entries from `nextIndex` on have not been issued. */
   private nextIndex: Index
@@ -56,7 +56,7 @@ export class Writes {
   }
 
   get hardStateDurable(): boolean {
-    return this.hardStateWrite <= this.settled
+    return this.hardStateWrite <= this.completed
   }
 
   setHardState(hardState: HardState): void {
@@ -70,7 +70,7 @@ export class Writes {
       this.truncateFrom = this.truncateFrom === null ? index : Math.min(this.truncateFrom, index)
       this.nextIndex = index
     }
-    if (this.under !== null) this.under.lastIndex = Math.min(this.under.lastIndex, index - 1)
+    if (this.inflight !== null) this.inflight.lastIndex = Math.min(this.inflight.lastIndex, index - 1)
     this.durableIndex = Math.min(this.durableIndex, index - 1)
   }
 
@@ -85,12 +85,12 @@ export class Writes {
     this.durableIndex = index
     this.compactTo = index
     this.replacing = true
-    if (this.under !== null) this.under.lastIndex = index
+    if (this.inflight !== null) this.inflight.lastIndex = index
   }
 
   /** Returns the next write, if there are pending changes and no write is in flight. */
   flush(now: Instant, log: RaftLog): Persist | null {
-    if (this.under !== null || (this.retryAt !== null && now < this.retryAt)) return null
+    if (this.inflight !== null || (this.retryAt !== null && now < this.retryAt)) return null
     if (!this.pending(log)) return null
     const { replacing } = this
     // On a full disk, compact first without the pending entries, to free space for them.
@@ -104,7 +104,7 @@ export class Writes {
       hardState: this.hardState,
       compactTo: this.compactTo,
     }
-    this.under = { effect, lastIndex, replacing }
+    this.inflight = { effect, lastIndex, replacing }
     this.nextIndex = lastIndex + 1
     this.truncateFrom = null
     this.hardState = null
@@ -115,24 +115,24 @@ export class Writes {
 
   /** When `flush` can retry a failed write, or null if it is waiting for input. */
   wakeAt(log: RaftLog): Instant | null {
-    return this.retryAt !== null && this.under === null && this.pending(log) ? this.retryAt : null
+    return this.retryAt !== null && this.inflight === null && this.pending(log) ? this.retryAt : null
   }
 
   /** @returns the responses that may now be sent */
   persisted(write: number): HeldResponse[] {
-    assert(this.under !== null && this.under.effect.write === write, 'persisted: no such write is in flight')
-    this.settled = write
-    this.durableIndex = Math.max(this.durableIndex, this.under.lastIndex)
-    this.under = null
+    assert(this.inflight !== null && this.inflight.effect.write === write, 'persisted: no such write is in flight')
+    this.completed = write
+    this.durableIndex = Math.max(this.durableIndex, this.inflight.lastIndex)
+    this.inflight = null
     this.retryAt = null
     return this.release(write)
   }
 
   /** @returns all held responses, which must become rejections */
   failed(write: number, now: Instant): HeldResponse[] {
-    assert(this.under !== null && this.under.effect.write === write, 'persist-failed: no such write is in flight')
-    const { effect, replacing } = this.under
-    this.under = null
+    assert(this.inflight !== null && this.inflight.effect.write === write, 'persist-failed: no such write is in flight')
+    const { effect, replacing } = this.inflight
+    this.inflight = null
     this.retryAt = now + RETRY_MS
     // A failed write should leave nothing behind, but truncating again is cheap and repairs a partial write.
     this.nextIndex = this.durableIndex + 1
@@ -150,7 +150,7 @@ export class Writes {
 
   /** Whether a response that depends on the hard state and on the log up to `index` must wait. */
   waitsFor(index: Index): boolean {
-    return index > this.durableIndex || this.hardStateWrite > this.settled
+    return index > this.durableIndex || this.hardStateWrite > this.completed
   }
 
   /** Holds a response until the hard state and the log up to `index` are durable. */
@@ -160,7 +160,7 @@ export class Writes {
   }
 
   /** Removes and returns the held responses that acknowledge entries after `index`. */
-  disowned(index: Index): HeldResponse[] {
+  takeHeldAfter(index: Index): HeldResponse[] {
     if (this.held.length === 0) return this.held
     const dropped = this.held.filter((each) => each.index > index)
     if (dropped.length > 0) this.held = this.held.filter((each) => each.index <= index)

@@ -24,7 +24,7 @@ function remove(store: Store, key: string, op: 'delete' | 'delete-tree' = 'delet
 /** Watches a query and counts how often the watch fires. */
 function watch(store: Store, query: (txn: ReadTxn) => unknown) {
   const state = { woken: 0, stop: () => {} }
-  state.stop = store.watch(store.trace(query).footprint, () => {
+  state.stop = store.watch(store.trace(query).watchSet, () => {
     state.woken += 1
   })
   return state
@@ -63,7 +63,7 @@ suite('store', () => {
     assert.equal(store.applied, 1)
     store.read((txn) => {
       assert.equal(txn.get('nodes', 'n'), undefined)
-      assert.equal(txn.counter('nodes'), 0)
+      assert.equal(txn.tableIndex('nodes'), 0)
     })
   })
 
@@ -150,9 +150,9 @@ suite('watches', () => {
     const woken = (keys: string[], prefix: string, written: string) => {
       const store = newStore()
       for (const key of keys) set(store, key)
-      const { footprint } = store.trace((txn) => kvList(txn, prefix))
+      const { watchSet } = store.trace((txn) => kvList(txn, prefix))
       let count = 0
-      store.watch(footprint, () => {
+      store.watch(watchSet, () => {
         count += 1
       })
       set(store, written)
@@ -184,8 +184,8 @@ suite('watches', () => {
     const store = newStore()
     store.restore(1, (txn) => txn.put('nodes', sampleNode('n')))
     const sessions = watch(store, sessionList)
-    const web = watch(store, (txn) => txn.counter('service.Web'))
-    const webb = watch(store, (txn) => txn.counter('service.webb'))
+    const web = watch(store, (txn) => txn.tableIndex('service.Web'))
+    const webb = watch(store, (txn) => txn.tableIndex('service.webb'))
     store.apply(2, { type: 'CoordinateBatchUpdate', body: [] })
     set(store, 'service.web')
     assert.deepEqual([sessions.woken, web.woken, webb.woken], [0, 0, 0])
@@ -207,13 +207,13 @@ suite('watches', () => {
 
   test('a watch callback can cancel another watch fired by the same commit', () => {
     const store = newStore()
-    const { footprint } = store.trace((txn) => kvGet(txn, 'a'))
+    const { watchSet } = store.trace((txn) => kvGet(txn, 'a'))
     const woken: string[] = []
     const stops = new Map<string, () => void>()
     for (const name of ['one', 'two']) {
       stops.set(
         name,
-        store.watch(footprint, () => {
+        store.watch(watchSet, () => {
           woken.push(name)
           for (const stop of stops.values()) stop()
         }),
@@ -227,7 +227,7 @@ suite('watches', () => {
     const store = newStore()
     let woken = 0
     const again = () => {
-      store.watch(store.trace((txn) => kvGet(txn, 'a')).footprint, () => {
+      store.watch(store.trace((txn) => kvGet(txn, 'a')).watchSet, () => {
         woken += 1
         again()
       })
@@ -243,7 +243,7 @@ suite('watches', () => {
     const seen: number[] = []
     const commits: number[] = []
     store.onCommit((commit) => commits.push(commit.index))
-    store.watch(store.trace((txn) => kvList(txn, '')).footprint, () => seen.push(store.applied))
+    store.watch(store.trace((txn) => kvList(txn, '')).watchSet, () => seen.push(store.applied))
     store.batch(() => {
       set(store, 'a')
       assert.deepEqual(commits, [1])

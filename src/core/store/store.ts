@@ -9,10 +9,10 @@ import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { applyCommand } from './apply.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
-import { type Footprint, TracingTxn, Watches } from './engine/watch.ts'
+import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
 
-export type { Change, RangeGone } from './engine/rows.ts'
-export type { Footprint } from './engine/watch.ts'
+export type { Change, DeletedRange } from './engine/rows.ts'
+export type { WatchSet } from './engine/watch.ts'
 
 export interface Commit {
   index: Index
@@ -39,9 +39,9 @@ export interface Store {
   /** Returns the number of rows in a table. */
   count(table: TableName): number
   /** Runs a read and records its watch set, for a blocking query. */
-  trace<T>(query: (txn: ReadTxn) => T): { value: T; footprint: Footprint }
+  trace<T>(query: (txn: ReadTxn) => T): { value: T; watchSet: WatchSet }
   /** Calls `wake` once, on the first commit that matches the watch set or when the state is replaced. */
-  watch(footprint: Footprint, wake: (replaced: boolean) => void): () => void
+  watch(footprint: WatchSet, wake: (replaced: boolean) => void): () => void
   /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
   /** Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. */
@@ -78,27 +78,27 @@ class RowsStore implements Store {
   private readonly listeners = new Set<(commit: Commit) => void>()
   private readonly replaceListeners = new Set<() => void>()
   replaced: Store['replaced']
-  private position: Index = 0
-  private batches = 0
+  private appliedIndex: Index = 0
+  private batchDepth = 0
 
   constructor(rows: Rows) {
     this.rows = rows
   }
 
   get applied(): Index {
-    return this.position
+    return this.appliedIndex
   }
 
   apply(index: Index, command: Command): Commit {
-    assert(index > this.position, 'entries are applied once, in order')
+    assert(index > this.appliedIndex, 'entries are applied once, in order')
     const changes: Change[] = []
     const result = this.write(index, command, changes)
-    this.position = index
+    this.appliedIndex = index
     const commit: Commit = { index, changes, result }
     if (this.listeners.size > 0) for (const listener of this.listeners) listener(commit)
     if (this.watches.size > 0) {
       this.watches.touch(changes)
-      if (this.batches === 0) this.watches.wake()
+      if (this.batchDepth === 0) this.watches.wake()
     }
     return commit
   }
@@ -118,17 +118,17 @@ class RowsStore implements Store {
   }
 
   advance(index: Index): void {
-    assert(index >= this.position, 'the applied index must not decrease')
-    this.position = index
+    assert(index >= this.appliedIndex, 'the applied index must not decrease')
+    this.appliedIndex = index
   }
 
   batch<T>(run: () => T): T {
-    this.batches += 1
+    this.batchDepth += 1
     try {
       return run()
     } finally {
-      this.batches -= 1
-      if (this.batches === 0) this.watches.wake()
+      this.batchDepth -= 1
+      if (this.batchDepth === 0) this.watches.wake()
     }
   }
 
@@ -140,14 +140,14 @@ class RowsStore implements Store {
     return this.rows.count(table)
   }
 
-  trace<T>(query: (txn: ReadTxn) => T): { value: T; footprint: Footprint } {
+  trace<T>(query: (txn: ReadTxn) => T): { value: T; watchSet: WatchSet } {
     return this.rows.read((txn) => {
       const tracing = new TracingTxn(txn)
-      return { value: query(tracing), footprint: tracing.footprint }
+      return { value: query(tracing), watchSet: tracing.watchSet }
     })
   }
 
-  watch(footprint: Footprint, wake: (replaced: boolean) => void): () => void {
+  watch(footprint: WatchSet, wake: (replaced: boolean) => void): () => void {
     return this.watches.add(footprint, wake)
   }
 
@@ -162,7 +162,7 @@ class RowsStore implements Store {
   }
 
   snapshot(): { applied: Index; rows: RowsSnapshot } {
-    return { applied: this.position, rows: this.rows.snapshot() }
+    return { applied: this.appliedIndex, rows: this.rows.snapshot() }
   }
 
   restore(applied: Index, load: (put: WriteTxn) => void): void {
@@ -177,7 +177,7 @@ class RowsStore implements Store {
       txn: replacement.txn,
       commit: (applied) => {
         replacement.commit()
-        this.position = applied
+        this.appliedIndex = applied
         this.replaced = { at: applied }
         for (const listener of this.replaceListeners) listener()
         this.watches.touchAll()

@@ -2,7 +2,7 @@
 import type { Index } from '../../base/units.ts'
 import type { Result } from '../../model/command.ts'
 import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
-import { raiseCounter } from './engine/counters.ts'
+import { raiseTableIndex } from './engine/counters.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { exactKey } from './engine/tables.ts'
 
@@ -17,7 +17,7 @@ export function applySystemMetadata(txn: WriteTxn, index: Index, { Op, Entry }: 
     case 'delete':
       if (txn.get('system-metadata', exactKey(Entry.Key)) !== undefined) {
         txn.delete('system-metadata', exactKey(Entry.Key))
-        raiseCounter(txn, INDEX_KEY, index)
+        raiseTableIndex(txn, INDEX_KEY, index)
       }
       return { kind: 'done' }
     default:
@@ -32,7 +32,7 @@ export function setSystemMetadata(txn: WriteTxn, index: Index, Key: string, Valu
 function putSystemMetadata(txn: WriteTxn, index: Index, entry: SystemMetadata): void {
   const before = txn.get('system-metadata', exactKey(entry.Key))
   txn.put('system-metadata', { ...entry, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, INDEX_KEY, index)
+  raiseTableIndex(txn, INDEX_KEY, index)
 }
 
 export function systemMetadata(txn: ReadTxn, key: string): string | undefined {

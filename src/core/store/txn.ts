@@ -5,7 +5,7 @@
 
 import { quoteGo } from '../../base/go-flags.ts'
 import type { Index } from '../../base/units.ts'
-import { uuidFault } from '../../base/uuid.ts'
+import { uuidError } from '../../base/uuid.ts'
 import type { Node } from '../../model/catalog.ts'
 import type { Result } from '../../model/command.ts'
 import type { IntentionRequest } from '../../model/intention.ts'
@@ -23,9 +23,16 @@ import type {
   TxnServiceOp,
   TxnSessionOp,
 } from '../../model/txn.ts'
-import { deleteNode, deleteService, ensureNode, ensureService, hasMisspelt, nodeById } from './catalog/catalog.ts'
+import {
+  deleteNode,
+  deleteService,
+  ensureNode,
+  ensureService,
+  hasCaseMismatchedCheck,
+  nodeById,
+} from './catalog/catalog.ts'
 import { deleteCheck, ensureCheck } from './catalog/health.ts'
-import { setCounter } from './engine/counters.ts'
+import { setTableIndex } from './engine/counters.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
 import { kvCas, kvDelete, kvDeleteCas, kvDeleteTree, kvLock, kvSet, kvUnlock } from './kv/kv.ts'
@@ -220,7 +227,7 @@ function runNode(context: TxnContext, { Verb, Node }: TxnNodeOp): TxnResult[] {
 /** Looks the node up by ID if the operation has one, otherwise by name. */
 function findNode(read: ReadTxn, { ID, Node }: Node): Node | undefined {
   if (ID === '') return read.get('nodes', nodeKey(Node))
-  const error = uuidFault(ID)
+  const error = uuidError(ID)
   if (error !== undefined) throw new OpError(`node lookup by ID failed, wrong UUID: ${error} for '${ID}'`)
   return nodeById(read, ID)
 }
@@ -246,12 +253,12 @@ function runService(context: TxnContext, { Verb, Node, Service }: TxnServiceOp):
       throwIfError(ensureService(writer(context), index, Node, Service))
       return resultOf('Service', read.get('services', key)?.Service)
     case 'delete':
-      requireThat(!hasMisspelt(read, Node, Service.ID), 'Missing service registration')
+      requireThat(!hasCaseMismatchedCheck(read, Node, Service.ID), 'Missing service registration')
       deleteService(writer(context), index, Node, Service.ID)
       return NO_RESULTS
     case 'delete-cas':
       requireThat(before?.ModifyIndex === Service.ModifyIndex, `failed to delete ${name}, index is stale`)
-      requireThat(!hasMisspelt(read, Node, Service.ID), 'Missing service registration')
+      requireThat(!hasCaseMismatchedCheck(read, Node, Service.ID), 'Missing service registration')
       deleteService(writer(context), index, Node, Service.ID)
       return NO_RESULTS
     default:
@@ -308,6 +315,6 @@ function runSession(context: TxnContext, { Verb, Session }: TxnSessionOp): TxnRe
     throw new OpError('failed to delete session: failed deleting session: not found')
   }
   write.delete('sessions', key)
-  setCounter(write, 'sessions', context.index)
+  setTableIndex(write, 'sessions', context.index)
   return NO_RESULTS
 }

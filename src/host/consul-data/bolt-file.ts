@@ -11,7 +11,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { closeSync, openSync, readSync } from 'node:fs'
-import { openPageFile, wholeAt } from '../disk/page-file.ts'
+import { openPageFile, readUint64 } from '../disk/page-file.ts'
 
 const PAGE_HEADER_BYTES = 16
 const FLAGS_AT = 8
@@ -37,7 +37,7 @@ const RUN_BYTES_MAX = 1 << 29
 /** Deep enough for any real tree. */
 const DEPTH_MAX = 32
 
-export class BoltFault extends Error {
+export class BoltError extends Error {
   override name = 'BoltFault'
 }
 
@@ -93,7 +93,7 @@ function readHeader(fd: number): Header {
     if (found?.pageSize === at) second = found
   }
   const newest = [first, second].filter((each) => each !== undefined).sort((a, b) => b.txn - a.txn)[0]
-  if (newest === undefined) throw new BoltFault('invalid meta pages: the file is damaged or not a BoltDB file')
+  if (newest === undefined) throw new BoltError('invalid meta pages: the file is damaged or not a BoltDB file')
   return newest
 }
 
@@ -104,7 +104,12 @@ function headerAt(fd: number, at: number): Header | undefined {
   if (page.readBigUInt64LE(META.sum) !== fnv1a(page.subarray(META.magic, META.sum))) return undefined
   const pageSize = page.readUInt32LE(META.pageSize)
   if (pageSize < PAGE_BYTES_MIN || pageSize > PAGE_BYTES_MAX || !Number.isInteger(Math.log2(pageSize))) return undefined
-  return { pageSize, root: wholeAt(page, META.root), end: wholeAt(page, META.end), txn: wholeAt(page, META.txn) }
+  return {
+    pageSize,
+    root: readUint64(page, META.root),
+    end: readUint64(page, META.end),
+    txn: readUint64(page, META.txn),
+  }
 }
 
 function fnv1a(bytes: Uint8Array): bigint {
@@ -119,19 +124,19 @@ interface Pages {
 }
 
 function makePages(fd: number, { pageSize, end }: Header): Pages {
-  const file = openPageFile(fd, pageSize, () => new BoltFault('the file is truncated'))
+  const file = openPageFile(fd, pageSize, () => new BoltError('the file is truncated'))
 
   return {
     page(number) {
-      if (number < 2 || number >= end) throw new BoltFault(`invalid reference to page ${number}`)
+      if (number < 2 || number >= end) throw new BoltError(`invalid reference to page ${number}`)
       const at = number * pageSize
-      if (at + pageSize > file.size) throw new BoltFault('the file is truncated')
+      if (at + pageSize > file.size) throw new BoltError('the file is truncated')
       const page = file.page(at)
-      if (wholeAt(page, 0) !== number) throw new BoltFault(`page ${number} has a wrong page number`)
+      if (readUint64(page, 0) !== number) throw new BoltError(`page ${number} has a wrong page number`)
       const bytes = (1 + page.readUInt32LE(OVERFLOW_AT)) * pageSize
       if (bytes === pageSize) return page
       if (bytes > RUN_BYTES_MAX) throw corruptPage(page)
-      if (at + bytes > file.size) throw new BoltFault('the file is truncated')
+      if (at + bytes > file.size) throw new BoltError('the file is truncated')
       return file.read(at, bytes)
     },
   }
@@ -139,10 +144,10 @@ function makePages(fd: number, { pageSize, end }: Header): Pages {
 
 /** Returns a bucket's root page, which is inline for a small bucket. */
 function firstPage(pages: Pages, bucket: Buffer): Buffer {
-  if (bucket.length < BUCKET_BYTES) throw new BoltFault('a bucket is truncated')
-  const root = wholeAt(bucket, 0)
+  if (bucket.length < BUCKET_BYTES) throw new BoltError('a bucket is truncated')
+  const root = readUint64(bucket, 0)
   if (root !== 0) return pages.page(root)
-  if (bucket.length < BUCKET_BYTES + PAGE_HEADER_BYTES) throw new BoltFault('a bucket is truncated')
+  if (bucket.length < BUCKET_BYTES + PAGE_HEADER_BYTES) throw new BoltError('a bucket is truncated')
   return bucket.subarray(BUCKET_BYTES)
 }
 
@@ -166,8 +171,8 @@ function* walk(pages: Pages, root: Buffer): Generator<BoltRecord & { isBucket: b
     }
     const element = PAGE_HEADER_BYTES + ELEMENT_BYTES * step.next++
     if (!isLeaf) {
-      if (path.length === DEPTH_MAX) throw new BoltFault('the tree is too deep')
-      path.push(enter(pages.page(wholeAt(page, element + 8)), false))
+      if (path.length === DEPTH_MAX) throw new BoltError('the tree is too deep')
+      path.push(enter(pages.page(readUint64(page, element + 8)), false))
       continue
     }
     const keyAt = element + page.readUInt32LE(element + 4)
@@ -176,7 +181,7 @@ function* walk(pages: Pages, root: Buffer): Generator<BoltRecord & { isBucket: b
     if (end > page.length) throw corruptPage(page)
     const key = page.subarray(keyAt, valueAt)
     if (previousKey !== undefined && Buffer.compare(key, previousKey) <= 0) {
-      throw new BoltFault(`page ${wholeAt(page, 0)} is out of order`)
+      throw new BoltError(`page ${readUint64(page, 0)} is out of order`)
     }
     previousKey = key
     yield { key, value: page.subarray(valueAt, end), isBucket: page.readUInt32LE(element) === IS_BUCKET }
@@ -192,6 +197,6 @@ function enter(page: Buffer, isRoot: boolean): PathEntry {
   return { page, isLeaf, next: 0, count }
 }
 
-function corruptPage(page: Buffer): BoltFault {
-  return new BoltFault(`page ${wholeAt(page, 0)} is corrupt`)
+function corruptPage(page: Buffer): BoltError {
+  return new BoltError(`page ${readUint64(page, 0)} is corrupt`)
 }

@@ -149,9 +149,9 @@ suite("a Consul agent's data directory", () => {
 
   test('detects that an agent modified it meanwhile', async () => {
     const data = await openConsulData(folder)
-    await data.seeUnchanged()
+    await data.assertUnchanged()
     writeFileSync(join(folder, 'serf/local.snapshot'), 'alive: x 127.0.0.1:1\n', { flag: 'a' })
-    await assert.rejects(data.seeUnchanged(), { fault: 'in-use' })
+    await assert.rejects(data.assertUnchanged(), { fault: 'in-use' })
   })
 
   test('is distinguished from other directories', async () => {

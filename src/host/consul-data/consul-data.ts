@@ -30,7 +30,7 @@ export interface ConsulData {
   /** @returns undefined if the agent was never a server */
   openLog(): Promise<ConsulLog | undefined>
   /** @throws DiskError if an agent has modified the directory since it was opened */
-  seeUnchanged(): Promise<void>
+  assertUnchanged(): Promise<void>
 }
 
 /** @throws DiskError if it is not a Consul data directory or is in use */
@@ -98,7 +98,7 @@ export async function openConsulData(path: string): Promise<ConsulData> {
       if (await exists(RAFT_DB)) return openRaftDb(join(path, RAFT_DB))
       return (await exists(RAFT_WAL)) ? openRaftWal(join(path, 'raft', 'wal')) : undefined
     },
-    async seeUnchanged() {
+    async assertUnchanged() {
       if ((await fingerprint()) !== before) throw inUse('by an agent, which has changed it meanwhile')
     },
   }

@@ -7,7 +7,7 @@ import type { Entry, HardState } from '../../core/raft/messages.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { decodeStoredEntry } from '../../wire/raft/raft.ts'
 import { DiskError, diskError } from '../disk/error.ts'
-import { BoltFault, type BoltFile, openBoltFile } from './bolt-file.ts'
+import { BoltError, type BoltFile, openBoltFile } from './bolt-file.ts'
 
 export interface ConsulLog {
   hardState: HardState
@@ -26,10 +26,10 @@ const INDEX_BYTES = 8
 
 /** @throws DiskError that names the file and the problem */
 export function openRaftDb(path: string): ConsulLog {
-  const file = readingOf(path, () => openBoltFile(path))
+  const file = withDiskErrors(path, () => openBoltFile(path))
   try {
-    const { first, last } = readingOf(path, () => extentOf(file))
-    const hardState = readingOf(path, () => hardStateFrom(file.records('conf')))
+    const { first, last } = withDiskErrors(path, () => extentOf(file))
+    const hardState = withDiskErrors(path, () => hardStateFrom(file.records('conf')))
     return { hardState, first, last, entries: () => readEntries(file, first, last, path), close: file.close }
   } catch (error) {
     file.close()
@@ -72,29 +72,29 @@ export function hardStateFrom(
 
 function numberOf(bytes: Buffer): number {
   const number = bytes.length === INDEX_BYTES ? Number(bytes.readBigUInt64BE()) : Number.NaN
-  if (!Number.isSafeInteger(number)) throw new BoltFault(`invalid ${bytes.length}-byte integer`)
+  if (!Number.isSafeInteger(number)) throw new BoltError(`invalid ${bytes.length}-byte integer`)
   return number
 }
 
 function* readEntries(file: BoltFile, first: Index, last: Index, path: string): Generator<Entry> {
   const records = file.records('logs')
   for (let next = first; next <= last; ) {
-    const found = readingOf(path, () => records.next())
+    const found = withDiskErrors(path, () => records.next())
     if (found.done) throw corrupt(path, `entry ${next} is missing`)
     const { key, value } = found.value
     if (numberOf(key) < first) continue
-    const entry = readingOf(path, () => decodeStoredEntry(value))
+    const entry = withDiskErrors(path, () => decodeStoredEntry(value))
     if (entry.index !== next) throw corrupt(path, `expected entry ${next}, found entry ${entry.index}`)
     yield entry
     next += 1
   }
 }
 
-export function readingOf<T>(path: string, read: () => T): T {
+export function withDiskErrors<T>(path: string, read: () => T): T {
   try {
     return read()
   } catch (error) {
-    if (error instanceof BoltFault || error instanceof MsgpackError) throw corrupt(path, error.message, error)
+    if (error instanceof BoltError || error instanceof MsgpackError) throw corrupt(path, error.message, error)
     throw diskError(`raft log "${path}"`, error)
   }
 }

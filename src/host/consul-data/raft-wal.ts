@@ -10,8 +10,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Index } from '../../base/units.ts'
 import { ENTRY_TYPES, type Entry, type EntryType } from '../../core/raft/messages.ts'
-import { BoltFault, type BoltFile, openBoltFile } from './bolt-file.ts'
-import { type ConsulLog, corrupt, hardStateFrom, readingOf } from './raft-db.ts'
+import { BoltError, type BoltFile, openBoltFile } from './bolt-file.ts'
+import { type ConsulLog, corrupt, hardStateFrom, withDiskErrors } from './raft-db.ts'
 
 const META = 'wal-meta.db'
 const HEADER_BYTES = 32
@@ -39,10 +39,10 @@ interface Segment {
  */
 export function openRaftWal(folder: string): ConsulLog {
   const path = join(folder, META)
-  const meta = readingOf(path, () => openBoltFile(path))
+  const meta = withDiskErrors(path, () => openBoltFile(path))
   try {
-    const segments = readingOf(path, () => segmentsIn(meta))
-    const hardState = readingOf(path, () => hardStateFrom(meta.records('stable'), 'little'))
+    const segments = withDiskErrors(path, () => segmentsIn(meta))
+    const hardState = withDiskErrors(path, () => hardStateFrom(meta.records('stable'), 'little'))
     const tail = segments.at(-1)
     const first = segments[0]?.MinIndex ?? 1
     let last = first - 1
@@ -66,7 +66,7 @@ function segmentsIn(meta: BoltFile): Segment[] {
     for (const each of Segments ?? []) {
       const numbers = [each.ID, each.BaseIndex, each.MinIndex, each.MaxIndex]
       if (!numbers.every(Number.isSafeInteger) || each.Codec !== CODEC)
-        throw new BoltFault('unsupported segment metadata')
+        throw new BoltError('unsupported segment metadata')
     }
     return Segments ?? []
   }
@@ -82,7 +82,7 @@ function* readAll(folder: string, segments: readonly Segment[], first: Index, la
     for (; next <= end; next++) {
       const frame = frames[next - segment.BaseIndex]
       if (frame === undefined) throw corrupt(path, `entry ${next} is missing`)
-      const entry = readingOf(path, () => decodeEntry(frame))
+      const entry = withDiskErrors(path, () => decodeEntry(frame))
       if (entry.index !== next) throw corrupt(path, `expected entry ${next}, found entry ${entry.index}`)
       yield entry
     }
@@ -97,7 +97,7 @@ function pathOf(folder: string, { BaseIndex, ID }: Segment): string {
 /** @returns the encoded entries that are followed by a valid commit frame */
 function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
   const path = pathOf(folder, segment)
-  const bytes = readingOf(path, () => readFileSync(path))
+  const bytes = withDiskErrors(path, () => readFileSync(path))
   const frames: Buffer[] = []
   let committed = 0
   let batchAt = 0
@@ -133,21 +133,21 @@ function decodeEntry(bytes: Buffer): Entry {
     let value = 0
     for (let scale = 1; ; scale *= 128) {
       const byte = bytes[at++]
-      if (byte === undefined || scale > 2 ** 49) throw new BoltFault('malformed entry')
+      if (byte === undefined || scale > 2 ** 49) throw new BoltError('malformed entry')
       value += (byte & 127) * scale
       if (byte < 128) return value
     }
   }
   const data = (): Uint8Array | null => {
     const length = number()
-    if (at + length > bytes.length) throw new BoltFault('malformed entry')
+    if (at + length > bytes.length) throw new BoltError('malformed entry')
     at += length
     return length === 0 ? null : bytes.subarray(at - length, at)
   }
   const index = number()
   const term = number()
   const type = TYPE_NAMES[number()]
-  if (type === undefined) throw new BoltFault('unknown entry type')
+  if (type === undefined) throw new BoltError('unknown entry type')
   return { index, term, type, data: data() ?? NO_DATA, extensions: data() }
 }
 

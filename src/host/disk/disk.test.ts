@@ -19,7 +19,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
 import { type LogRecord, makeLog, silentLog } from '../../base/log.ts'
 import type { Disk, SnapshotDisk } from '../host.ts'
-import { systemLibrary } from '../net/unix-datagram.ts'
+import { loadLibc } from '../net/unix-datagram.ts'
 import { memoryDisk, openDisk } from './disk.ts'
 import { lockDirectory } from './lock.ts'
 
@@ -53,7 +53,7 @@ suite('a data directory', () => {
     assert.deepEqual(readdirSync(folder).sort(), ['proconsul.lock', 'proconsul.pid'])
   })
 
-  test('does not leak file descriptors to child processes', { skip: systemLibrary() === undefined }, async () => {
+  test('does not leak file descriptors to child processes', { skip: loadLibc() === undefined }, async () => {
     await withDisk(folder, async (disk) => {
       await disk.openLog()
       // Descriptors may be closed while ls runs, so ignore its exit status.

@@ -21,10 +21,10 @@ import { readKeyFile } from '../encryption/key-file.ts'
 import type { Disk, DiskEncryption, LogDisk } from '../host.ts'
 import { DiskError, diskError, hasCode } from './error.ts'
 import { makeFoldersDurably, openFiles } from './files.ts'
-import { LAYOUT, LAYOUT_FILE, LAYOUT_OF_FILES, type Layout, readLayout, writeLayout } from './layout.ts'
+import { LAYOUT, LAYOUT_FILE, LAYOUT_FILES_ONLY, type Layout, readLayout, writeLayout } from './layout.ts'
 import { lockDirectory } from './lock.ts'
 
-export { DiskError, type DiskFault } from './error.ts'
+export { DiskError, type DiskErrorKind } from './error.ts'
 export { memoryDisk } from './memory.ts'
 
 /** The same mode as Consul's. */
@@ -47,7 +47,7 @@ export async function openDisk(
   let logDisk: LogDisk | undefined
   try {
     const found = await readLayout(path)
-    const layout = found ?? { layout: (await exists(join(raft, 'log'))) ? LAYOUT : LAYOUT_OF_FILES }
+    const layout = found ?? { layout: (await exists(join(raft, 'log'))) ? LAYOUT : LAYOUT_FILES_ONLY }
     const save = async (change: Partial<Layout>) => {
       await writeLayout(path, { ...layout, ...change })
       Object.assign(layout, change)
@@ -58,8 +58,8 @@ export async function openDisk(
     }
     const encryption = await openEncryption({
       path,
-      wanted: encryptionConfig,
-      masters: masterKeys,
+      config: encryptionConfig,
+      masterKeys,
       layout,
       save,
       files: openFiles(path),
@@ -68,9 +68,9 @@ export async function openDisk(
     const { files, sealing } = encryption
     let settled = true
     if (await exists(raft)) {
-      const { settleLog } = await import('./raft-log-place.ts')
-      settled = await settleLog({ raft, sealing, raise: upgradeLayout, log })
-      if (sealing.vault !== undefined) settled = (await (await openSnapshots()).refresh()) && settled
+      const { upgradeLog } = await import('./raft-log-place.ts')
+      settled = await upgradeLog({ raft, sealing, upgradeLayout, log })
+      if (sealing.cipher !== undefined) settled = (await (await openSnapshots()).refresh()) && settled
     }
     await encryption.settled(settled)
 
@@ -93,7 +93,7 @@ export async function openDisk(
         await upgradeLayout()
         // Imported lazily, because client agents have no Raft log.
         const { openRaftLog } = await import('../log/open.ts')
-        logDisk = await openRaftLog(raft, log, sealing.on ? sealing.vault : undefined)
+        logDisk = await openRaftLog(raft, log, sealing.enabled ? sealing.cipher : undefined)
         return logDisk
       },
       openSnapshots,

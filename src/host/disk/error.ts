@@ -1,7 +1,7 @@
 /** Errors of the data directory and the disk, with a kind for callers and a message for operators. */
 import { messageOf } from '../../base/message-of.ts'
 
-export type DiskFault =
+export type DiskErrorKind =
   /** Another process, or another agent in this one, holds the directory. */
   | 'in-use'
   | 'not-a-directory'
@@ -22,14 +22,14 @@ export type DiskFault =
 
 export class DiskError extends Error {
   override name = 'DiskError'
-  readonly fault: DiskFault
-  constructor(fault: DiskFault, message: string, options?: ErrorOptions) {
+  readonly fault: DiskErrorKind
+  constructor(fault: DiskErrorKind, message: string, options?: ErrorOptions) {
     super(message, options)
     this.fault = fault
   }
 }
 
-const BY_ERRNO: Record<string, [DiskFault, string]> = {
+const BY_ERRNO: Record<string, [DiskErrorKind, string]> = {
   EACCES: ['permission', 'permission denied'],
   EPERM: ['permission', 'permission denied'],
   EROFS: ['permission', 'the file system is read-only'],

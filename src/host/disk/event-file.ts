@@ -21,7 +21,7 @@ interface OpenFile {
   since: number
   bytes: number
   /** False for special files such as /dev/stdout, which are never moved. */
-  plain: boolean
+  isRegular: boolean
 }
 
 /** @throws Error when the file cannot be opened */
@@ -49,7 +49,7 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
     const found = await file.stat()
     // Apply the mode regardless of the umask.
     if (found.isFile() && found.size === 0) await file.chmod(mode)
-    return { file, path: name, since: now, bytes: found.size, plain: found.isFile() }
+    return { file, path: name, since: now, bytes: found.size, isRegular: found.isFile() }
   }
 
   /** Returns a strictly increasing timestamp in nanoseconds. */
@@ -90,9 +90,9 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
     return (rotateBytes > 0 && bytes >= rotateBytes) || (rotateMs > 0 && clock() - since >= rotateMs)
   }
 
-  async function wasMoved({ path: name, plain, file }: OpenFile): Promise<boolean> {
+  async function wasMoved({ path: name, isRegular, file }: OpenFile): Promise<boolean> {
     const now = clock()
-    if (!plain || now - checkedAt < MOVE_CHECK_MS) return false
+    if (!isRegular || now - checkedAt < MOVE_CHECK_MS) return false
     checkedAt = now
     const [here, ours] = await Promise.all([stat(name).catch(() => undefined), file.stat()])
     return here === undefined || here.ino !== ours.ino || here.dev !== ours.dev

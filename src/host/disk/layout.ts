@@ -3,18 +3,18 @@
  * version is the lowest that can read the directory: it stays 1 while there are only small files, as on client agents.
  */
 import { join } from 'node:path'
-import type { KeptKeys } from '../encryption/data-keys.ts'
+import type { WrappedKeys } from '../encryption/data-keys.ts'
 import { DiskError } from './error.ts'
 import { openFiles, writeFileDurably } from './files.ts'
 
 export const LAYOUT_FILE = 'proconsul.json'
 /** Incremented when older versions can no longer read the directory. The previous value in this file was 1. */
 export const LAYOUT = 3
-export const LAYOUT_OF_FILES = 1
+export const LAYOUT_FILES_ONLY = 1
 
 export interface Layout {
   layout: number
-  encryption?: KeptKeys | undefined
+  encryption?: WrappedKeys | undefined
 }
 
 /**
@@ -28,7 +28,7 @@ export async function readLayout(folder: string): Promise<Layout | undefined> {
   if (found === undefined) {
     throw new DiskError('corrupt', `data directory "${folder}": ${LAYOUT_FILE} is unreadable`)
   }
-  if (found.layout === LAYOUT || found.layout === LAYOUT_OF_FILES) return found
+  if (found.layout === LAYOUT || found.layout === LAYOUT_FILES_ONLY) return found
   throw new DiskError(
     'foreign',
     `data directory "${folder}" has layout ${found.layout}; this version of Proconsul knows layouts up to ${LAYOUT}`,

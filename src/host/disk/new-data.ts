@@ -6,11 +6,11 @@ import { lchown, readdir, rename, rm, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Log } from '../../base/log.ts'
 import type { SnapshotDisk } from '../host.ts'
-import { BEGUN, FOLDER as LOG, type WholeLog, writeRaftLog } from '../log/open.ts'
+import { BEGUN, type ImportedLog, FOLDER as LOG, writeRaftLog } from '../log/open.ts'
 import { DiskError, diskError, hasCode } from './error.ts'
 import { type Files, openFiles, syncFolder, UNFINISHED, writeFileDurably } from './files.ts'
 import { makeFolders } from './folders.ts'
-import { LAYOUT, LAYOUT_OF_FILES, writeLayout } from './layout.ts'
+import { LAYOUT, LAYOUT_FILES_ONLY, writeLayout } from './layout.ts'
 import { lockDirectory } from './lock.ts'
 import { openSnapshotDisk } from './snapshots.ts'
 
@@ -28,7 +28,7 @@ export interface NewData {
   /** Only for a server. */
   openSnapshots(): Promise<SnapshotDisk>
   /** Call once, after writing the snapshot. */
-  writeLog(source: WholeLog): Promise<void>
+  writeLog(source: ImportedLog): Promise<void>
   finish(): Promise<void>
   /** Removes everything that was written. */
   discard(): Promise<void>
@@ -78,7 +78,7 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
     },
     async finish() {
       try {
-        await writeLayout(path, { layout: hasLog ? LAYOUT : LAYOUT_OF_FILES })
+        await writeLayout(path, { layout: hasLog ? LAYOUT : LAYOUT_FILES_ONLY })
         if (process.getuid?.() === 0) await chownRecursive(created ?? path, newOwner)
         if (hasLog) {
           await rename(join(raft, LOG) + UNFINISHED, join(raft, LOG))

@@ -56,6 +56,6 @@ export function openPageFile(fd: number, pageSize: number, truncatedError: () =>
 }
 
 /** Reads a little-endian u64. Values above 2^53 are inexact, but no valid value is that large. */
-export function wholeAt(bytes: Buffer, at: number): number {
+export function readUint64(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + bytes.readUInt32LE(at + 4) * 2 ** 32
 }

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import type { Log } from '../../base/log.ts'
 import type { Sealing } from '../encryption/sealed-files.ts'
 import { decodeSegmentHeader, SEGMENT_HEADER_BYTES } from '../log/format.ts'
-import { FOLDER, openRaftLog, type WholeLog, writeRaftLog } from '../log/open.ts'
+import { FOLDER, type ImportedLog, openRaftLog, writeRaftLog } from '../log/open.ts'
 import { syncFolder, UNFINISHED } from './files.ts'
 
 const NEW_LOG = `${FOLDER}${UNFINISHED}`
@@ -18,12 +18,12 @@ const REPLACED_LOG = 'log.old'
 const OLD_LOG = 'log.mdb'
 const OLD_FILES = [OLD_LOG, `${OLD_LOG}-lock`, `${OLD_LOG}.begun`]
 
-export interface LogPlaceParts {
+export interface LogUpgradeDeps {
   /** The `raft` directory of the data directory. */
   raft: string
   sealing: Sealing
   /** Called before installing a log that older versions cannot read. */
-  raise(): Promise<void>
+  upgradeLayout(): Promise<void>
   log: Log
 }
 
@@ -31,7 +31,7 @@ export interface LogPlaceParts {
  * @returns whether the whole log now matches the encryption setting
  * @throws DiskError
  */
-export async function settleLog({ raft, sealing, raise, log }: LogPlaceParts): Promise<boolean> {
+export async function upgradeLog({ raft, sealing, upgradeLayout, log }: LogUpgradeDeps): Promise<boolean> {
   const names = await readdir(raft)
   const path = join(raft, FOLDER)
   if (names.includes(NEW_LOG)) await rm(join(raft, NEW_LOG), { recursive: true })
@@ -39,10 +39,10 @@ export async function settleLog({ raft, sealing, raise, log }: LogPlaceParts): P
     if (names.includes(FOLDER)) await rm(join(raft, REPLACED_LOG), { recursive: true })
     else await rename(join(raft, REPLACED_LOG), path)
   }
-  const seal = sealing.on ? sealing.vault : undefined
+  const seal = sealing.enabled ? sealing.cipher : undefined
   let settled = true
   if (names.includes(FOLDER) || names.includes(REPLACED_LOG)) {
-    settled = (await isSealedAs(path, sealing.on)) || (await reencrypt())
+    settled = (await isSealedAs(path, sealing.enabled)) || (await reencrypt())
   } else if (OLD_FILES.some((name) => names.includes(name))) await upgrade()
   await Promise.all(
     OLD_FILES.filter((name) => names.includes(name)).map((name) => rm(join(raft, name), { force: true })),
@@ -65,21 +65,21 @@ export async function settleLog({ raft, sealing, raise, log }: LogPlaceParts): P
   }
 
   async function reencrypt(): Promise<boolean> {
-    const before = await openRaftLog(raft, log, sealing.vault)
+    const before = await openRaftLog(raft, log, sealing.cipher)
     const { hardState, entries, last, lost } = await before.load().finally(() => before.close())
     if (lost !== undefined) {
       // Leave the loss to be handled by the code that opens the log.
-      log.warn('cannot change the encryption of the raft log while it has lost entries', { error: lost.why })
+      log.warn('cannot change the encryption of the raft log while it has lost entries', { error: lost.reason })
       return false
     }
-    log.info(sealing.on ? 'encrypting the raft log' : 'decrypting the raft log', { entries: entries.length })
+    log.info(sealing.enabled ? 'encrypting the raft log' : 'decrypting the raft log', { entries: entries.length })
     await rewrite({ hardState, first: entries[0]?.index ?? last + 1, entries })
     return true
   }
 
-  async function rewrite(source: WholeLog): Promise<void> {
+  async function rewrite(source: ImportedLog): Promise<void> {
     await writeRaftLog(join(raft, NEW_LOG), source, log, seal)
-    await raise()
+    await upgradeLayout()
     const exists = (await readdir(raft)).includes(FOLDER)
     if (exists) await rename(path, join(raft, REPLACED_LOG))
     await rename(join(raft, NEW_LOG), path)

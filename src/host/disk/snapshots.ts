@@ -13,8 +13,8 @@ import { messageOf } from '../../base/message-of.ts'
 import { isSealed, MAGIC, type Sealing } from '../encryption/sealed-files.ts'
 import {
   newStreamId,
-  openedBytes,
   openStream,
+  plaintextBytes,
   STREAM_HEAD_BYTES,
   sealStream,
   streamIdOf,
@@ -38,7 +38,7 @@ interface Received extends ReceivedState {
   keepAlone(name: string, meta: Uint8Array): Promise<void>
 }
 
-const NOT_SEALED: Sealing = { vault: undefined, on: false }
+const NOT_SEALED: Sealing = { cipher: undefined, enabled: false }
 
 export interface OpenedSnapshots extends SnapshotDisk {
   /**
@@ -103,7 +103,7 @@ export async function openSnapshotDisk(
       for (const name of await snapshotNames(folder)) {
         const path = join(folder, name)
         try {
-          if (isSealed(await headOf(join(path, STATE))) === sealing.on) continue
+          if (isSealed(await headOf(join(path, STATE))) === sealing.enabled) continue
           const { meta, state } = await read(path, await verify(path))
           await (await receive(name, state)).keep(name, meta)
         } catch (error) {
@@ -123,13 +123,13 @@ export async function openSnapshotDisk(
     const meta = new Uint8Array(await readFile(join(path, META)))
     const state = readChunks(join(path, STATE))
     if (!isSealed(meta)) return { meta, state, size: bytes }
-    const { vault } = sealing
-    if (vault === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
+    const { cipher } = sealing
+    if (cipher === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
     const id = streamIdOf(await headOf(join(path, STATE)))
     return {
-      meta: vault.open(meta.subarray(MAGIC.length), metaAad(id)),
-      state: openStream(vault, state),
-      size: openedBytes(bytes),
+      meta: cipher.open(meta.subarray(MAGIC.length), metaAad(id)),
+      state: openStream(cipher, state),
+      size: plaintextBytes(bytes),
     }
   }
 
@@ -157,7 +157,7 @@ export async function openSnapshotDisk(
         throw diskError(`snapshot "${path}"`, error)
       }
     }
-    const vault = sealing.on ? sealing.vault : undefined
+    const vault = sealing.enabled ? sealing.cipher : undefined
     const id = newStreamId()
     const stateSum = await guarded(join(folder, tempName), async () => {
       await rm(unfinished, { recursive: true, force: true })

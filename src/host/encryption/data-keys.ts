@@ -5,19 +5,19 @@
 import { Buffer } from 'node:buffer'
 import { DiskError } from '../disk/error.ts'
 import type { MasterKey } from './key-file.ts'
-import { SECRET_BYTES, Vault } from './vault.ts'
+import { DataCipher, SECRET_BYTES } from './vault.ts'
 
 const AAD = Buffer.from('data keys')
 
-export interface KeptKeys {
+export interface WrappedKeys {
   /** ID of the master key. */
   key: string
   /** The concatenated data keys, encrypted and base64-encoded. */
   sealed: string
 }
 
-export function lockKeys(secrets: readonly Uint8Array[], master: MasterKey): KeptKeys {
-  const sealed = new Vault([master.secret]).seal(Buffer.concat(secrets), AAD)
+export function wrapKeys(secrets: readonly Uint8Array[], master: MasterKey): WrappedKeys {
+  const sealed = new DataCipher([master.secret]).seal(Buffer.concat(secrets), AAD)
   return { key: master.id, sealed: Buffer.from(sealed).toString('base64') }
 }
 
@@ -26,7 +26,12 @@ export function lockKeys(secrets: readonly Uint8Array[], master: MasterKey): Kep
  * @param keyFile path of the key file, or "" if none is configured
  * @throws DiskError if the required master key is not among `masterKeys`
  */
-export function unlockKeys(wrapped: KeptKeys, masterKeys: readonly MasterKey[], what: string, keyFile: string): Vault {
+export function unwrapKeys(
+  wrapped: WrappedKeys,
+  masterKeys: readonly MasterKey[],
+  what: string,
+  keyFile: string,
+): DataCipher {
   const master = masterKeys.find(({ id }) => id === wrapped.key)
   if (master === undefined) {
     const held = masterKeys.map(({ id }) => id).join(', ')
@@ -34,9 +39,9 @@ export function unlockKeys(wrapped: KeptKeys, masterKeys: readonly MasterKey[], 
     throw new DiskError('permission', `${what} is encrypted with the key ${wrapped.key}, and ${where}`)
   }
   try {
-    const all = new Vault([master.secret]).open(Buffer.from(wrapped.sealed, 'base64'), AAD)
+    const all = new DataCipher([master.secret]).open(Buffer.from(wrapped.sealed, 'base64'), AAD)
     const count = all.length / SECRET_BYTES
-    return new Vault(Array.from({ length: count }, (_, n) => all.slice(n * SECRET_BYTES, (n + 1) * SECRET_BYTES)))
+    return new DataCipher(Array.from({ length: count }, (_, n) => all.slice(n * SECRET_BYTES, (n + 1) * SECRET_BYTES)))
   } catch (error) {
     throw new DiskError('corrupt', `${what}: the data keys in proconsul.json are damaged`, { cause: error })
   }

@@ -9,10 +9,10 @@ import { makeLog, silentLog } from '../../base/log.ts'
 import { openDisk } from '../disk/disk.ts'
 import type { Disk, DiskEncryption } from '../host.ts'
 import { masterKey, readKeyFile } from './key-file.ts'
-import { newStreamId, openedBytes, openStream, sealStream } from './sealed-stream.ts'
-import { OVERHEAD, SECRET_BYTES, Vault } from './vault.ts'
+import { newStreamId, openStream, plaintextBytes, sealStream } from './sealed-stream.ts'
+import { DataCipher, OVERHEAD, SECRET_BYTES } from './vault.ts'
 
-const newCipher = () => new Vault([randomBytes(SECRET_BYTES)])
+const newCipher = () => new DataCipher([randomBytes(SECRET_BYTES)])
 const keyText = (n: number) => Buffer.alloc(32, n).toString('base64')
 const idOf = (n: number) => masterKey(Buffer.alloc(32, n)).id
 const text = (value: Uint8Array | undefined) => value && Buffer.from(value).toString()
@@ -57,7 +57,7 @@ suite('the data cipher', () => {
     assert.equal(cipher.isCurrent(sealed), false)
     const next = cipher.seal(bytes('next'), aad)
     assert.equal(cipher.isCurrent(next), true)
-    const again = new Vault(cipher.secrets)
+    const again = new DataCipher(cipher.secrets)
     assert.deepEqual(
       [sealed, next].map((each) => text(again.open(each, aad))),
       ['secret', 'next'],
@@ -87,7 +87,7 @@ test('a stream round-trips at any length and chunk size, and detects truncation'
         for (let at = 0; at < all.length; at += piece) yield all.subarray(at, at + piece)
       }
       const sealed = await collected(sealStream(cipher, newStreamId(), pieces(plain)))
-      assert.equal(openedBytes(sealed.length), length)
+      assert.equal(plaintextBytes(sealed.length), length)
       assert.ok(plain.equals(await collected(openStream(cipher, pieces(sealed)))))
       const cut = sealed.subarray(0, sealed.length - (length > 2 ** 18 ? (length % 2 ** 18 || 2 ** 18) + OVERHEAD : 1))
       await assert.rejects(collected(openStream(cipher, pieces(cut))), /decryption failed/)

@@ -7,17 +7,17 @@ import type { Log } from '../../base/log.ts'
 import type { Files } from '../disk/files.ts'
 import { LAYOUT, type Layout } from '../disk/layout.ts'
 import type { DiskEncryption } from '../host.ts'
-import { lockKeys, unlockKeys } from './data-keys.ts'
+import { unwrapKeys, wrapKeys } from './data-keys.ts'
 import { type MasterKey, readKeyFile } from './key-file.ts'
 import { type SealedFiles, type Sealing, sealFiles } from './sealed-files.ts'
-import { SECRET_BYTES, Vault } from './vault.ts'
+import { DataCipher, SECRET_BYTES } from './vault.ts'
 
-export interface EncryptionParts {
+export interface EncryptionDeps {
   /** Path of the data directory. */
   path: string
-  wanted: DiskEncryption
+  config: DiskEncryption
   /** The keys from the key file; empty if none is configured. */
-  masters: readonly MasterKey[]
+  masterKeys: readonly MasterKey[]
   layout: Layout
   save(change: Partial<Layout>): Promise<void>
   /** Raw file access, without encryption. */
@@ -41,26 +41,26 @@ export interface Encryption {
 }
 
 /** @throws DiskError if the required key is missing, without changing anything */
-export async function openEncryption(deps: EncryptionParts): Promise<Encryption> {
-  const { path, wanted, masters, layout, save, log } = deps
-  const on = wanted.keyFile !== '' && wanted.enabled
+export async function openEncryption(deps: EncryptionDeps): Promise<Encryption> {
+  const { path, config, masterKeys, layout, save, log } = deps
+  const enabled = config.keyFile !== '' && config.enabled
   const before = layout.encryption
-  const cipher = before && unlockKeys(before, masters, `data directory "${path}"`, wanted.keyFile)
-  const sealing: Sealing = { vault: cipher, on }
+  const cipher = before && unwrapKeys(before, masterKeys, `data directory "${path}"`, config.keyFile)
+  const sealing: Sealing = { cipher, enabled }
   const files = sealFiles(deps.files, sealing, log)
-  if (on) await useMasterKey(masters[0]!)
+  if (enabled) await useMasterKey(masterKeys[0]!)
   // Without a cipher, nothing is encrypted and nothing needs to be.
-  const filesSettled = sealing.vault === undefined || (await files.refresh())
+  const filesSettled = sealing.cipher === undefined || (await files.refresh())
 
   /** A new master key also adds a new data key, which is persisted before it is used. */
   async function useMasterKey(master: MasterKey): Promise<void> {
     const used = layout.encryption?.key
     if (used === master.id) return
     const secret = randomBytes(SECRET_BYTES)
-    const secrets = [...(sealing.vault?.secrets ?? []), secret]
-    await save({ layout: LAYOUT, encryption: lockKeys(secrets, master) })
-    if (sealing.vault === undefined) sealing.vault = new Vault(secrets)
-    else sealing.vault.add(secret)
+    const secrets = [...(sealing.cipher?.secrets ?? []), secret]
+    await save({ layout: LAYOUT, encryption: wrapKeys(secrets, master) })
+    if (sealing.cipher === undefined) sealing.cipher = new DataCipher(secrets)
+    else sealing.cipher.add(secret)
     log.info('the data directory is now encrypted with this key and needs no other', {
       key: master.id,
       ...(used !== undefined && { before: used }),
@@ -71,7 +71,7 @@ export async function openEncryption(deps: EncryptionParts): Promise<Encryption>
     files,
     sealing,
     async settled(all) {
-      if (on || layout.encryption === undefined) return
+      if (enabled || layout.encryption === undefined) return
       if (!all || !filesSettled) {
         log.warn('the data directory still needs its key: not all of it could be decrypted', { key: before?.key })
         return
@@ -80,10 +80,10 @@ export async function openEncryption(deps: EncryptionParts): Promise<Encryption>
       log.info('the data directory is no longer encrypted and needs no key', { before: before?.key })
     },
     async changeKeys(reloaded) {
-      if (on !== (reloaded.keyFile !== '' && reloaded.enabled)) {
+      if (enabled !== (reloaded.keyFile !== '' && reloaded.enabled)) {
         log.warn('enabling or disabling encryption of the data directory requires a restart')
       }
-      if (!on || reloaded.keyFile === '' || !reloaded.enabled) return
+      if (!enabled || reloaded.keyFile === '' || !reloaded.enabled) return
       const [master] = await readKeyFile(reloaded.keyFile)
       await useMasterKey(master!)
       await files.refresh()

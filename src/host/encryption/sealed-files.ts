@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { DiskError } from '../disk/error.ts'
 import type { Files } from '../disk/files.ts'
-import type { Vault } from './vault.ts'
+import type { DataCipher } from './vault.ts'
 
 /** Prefix that identifies an encrypted file. */
 export const MAGIC = Buffer.from('PCSEALED')
@@ -22,9 +22,9 @@ const CONCURRENCY = 16
 
 export interface Sealing {
   /** Undefined if the directory has no data keys. */
-  vault: Vault | undefined
+  cipher: DataCipher | undefined
   /** Whether new writes are encrypted. */
-  on: boolean
+  enabled: boolean
 }
 
 export interface SealedFiles extends Files {
@@ -44,16 +44,16 @@ export function sealFiles(files: Files, sealing: Sealing, log: Log): SealedFiles
   const decrypt = (name: string, bytes: Uint8Array): Uint8Array => {
     if (!isSealed(bytes)) return bytes
     try {
-      if (sealing.vault === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
-      return sealing.vault.open(bytes.subarray(MAGIC.length), aadOf(name))
+      if (sealing.cipher === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
+      return sealing.cipher.open(bytes.subarray(MAGIC.length), aadOf(name))
     } catch (error) {
       throw new DiskError('corrupt', `file "${name}" of the data directory: ${messageOf(error)}`, { cause: error })
     }
   }
   const encryptIfSecret = (name: string, bytes: Uint8Array): Uint8Array =>
-    sealing.on && isSecret(name) ? Buffer.concat([MAGIC, sealing.vault!.seal(bytes, aadOf(name))]) : bytes
+    sealing.enabled && isSecret(name) ? Buffer.concat([MAGIC, sealing.cipher!.seal(bytes, aadOf(name))]) : bytes
   const isUpToDate = (bytes: Uint8Array): boolean =>
-    isSealed(bytes) ? sealing.on && sealing.vault!.isCurrent(bytes.subarray(MAGIC.length)) : !sealing.on
+    isSealed(bytes) ? sealing.enabled && sealing.cipher!.isCurrent(bytes.subarray(MAGIC.length)) : !sealing.enabled
 
   return {
     ...files,

@@ -6,7 +6,7 @@
 import { Buffer } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
 import { MAGIC } from './sealed-files.ts'
-import { OVERHEAD, type Vault } from './vault.ts'
+import { type DataCipher, OVERHEAD } from './vault.ts'
 
 const ID_BYTES = 16
 export const STREAM_HEAD_BYTES = MAGIC.length + ID_BYTES
@@ -18,7 +18,7 @@ type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>
 export const newStreamId = (): Uint8Array => randomBytes(ID_BYTES)
 export const streamIdOf = (head: Uint8Array): Uint8Array => head.slice(MAGIC.length, STREAM_HEAD_BYTES)
 
-export async function* sealStream(cipher: Vault, id: Uint8Array, chunks: Chunks): AsyncGenerator<Uint8Array> {
+export async function* sealStream(cipher: DataCipher, id: Uint8Array, chunks: Chunks): AsyncGenerator<Uint8Array> {
   yield Buffer.concat([MAGIC, id])
   let frame = 0
   for await (const { bytes, last } of rechunk(chunks, FRAME_BYTES))
@@ -29,7 +29,7 @@ export async function* sealStream(cipher: Vault, id: Uint8Array, chunks: Chunks)
  * @param sealed the whole file
  * @throws Error if authentication fails
  */
-export async function* openStream(cipher: Vault, sealed: Chunks): AsyncGenerator<Uint8Array> {
+export async function* openStream(cipher: DataCipher, sealed: Chunks): AsyncGenerator<Uint8Array> {
   let id: Uint8Array | undefined
   let frame = 0
   async function* afterHeader(): AsyncGenerator<Uint8Array> {
@@ -51,7 +51,7 @@ export async function* openStream(cipher: Vault, sealed: Chunks): AsyncGenerator
 }
 
 /** Returns the plaintext size of an encrypted file. */
-export function openedBytes(fileBytes: number): number {
+export function plaintextBytes(fileBytes: number): number {
   const frames = fileBytes - STREAM_HEAD_BYTES
   return frames - Math.ceil(frames / (FRAME_BYTES + OVERHEAD)) * OVERHEAD
 }

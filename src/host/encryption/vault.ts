@@ -26,7 +26,7 @@ const USES_MAX = 2 ** 32
 /** Maximum number of cached derived keys. Each earlier process used its own. */
 const DERIVED_MAX = 1000
 
-export class Vault {
+export class DataCipher {
   readonly overhead = OVERHEAD
   /** The data keys. The last one encrypts. */
   readonly #secrets: Uint8Array[]

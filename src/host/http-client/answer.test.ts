@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { AnswerFault, AnswerReader, HEAD_BYTES_MAX } from './answer.ts'
+import { HEAD_BYTES_MAX, ResponseError, ResponseReader } from './answer.ts'
 
 interface Parsed {
   status: number
@@ -16,7 +16,7 @@ interface Parsed {
 function read(bytes: Buffer | string, { method = 'GET', cuts = [Number.POSITIVE_INFINITY] } = {}): Parsed {
   const input = typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes
   const body: Uint8Array[] = []
-  const reader = new AnswerReader(method, (chunk) => body.push(Uint8Array.from(chunk)))
+  const reader = new ResponseReader(method, (chunk) => body.push(Uint8Array.from(chunk)))
   let complete = false
   let failure: string | undefined
   try {
@@ -25,9 +25,9 @@ function read(bytes: Buffer | string, { method = 'GET', cuts = [Number.POSITIVE_
       complete = reader.add(input.subarray(at, end))
       at = end
     }
-    if (!reader.headed) failure = reader.cutShort().message
+    if (!reader.headersDone) failure = reader.eofError().message
   } catch (error) {
-    if (!(error instanceof AnswerFault)) throw error
+    if (!(error instanceof ResponseError)) throw error
     failure = error.message
   }
   const { status, reason } = reader
@@ -99,7 +99,7 @@ suite('ResponseReader', () => {
   })
 
   test('rejects endless headers without buffering them', () => {
-    const reader = new AnswerReader('GET', () => {})
+    const reader = new ResponseReader('GET', () => {})
     reader.add(Buffer.from('HTTP/1.1 200 OK\r\nX: '))
     const piece = Buffer.alloc(1 << 20, 'x')
     const feed = () => {

@@ -17,26 +17,26 @@ const QUOTED_MAX = 4096
 const CHUNK_LINE_BYTES_MAX = 4096
 
 /** A malformed response. The message is Go's. */
-export class AnswerFault extends Error {
+export class ResponseError extends Error {
   override name = 'ResponseError'
 }
 
 type State = 'status' | 'headers' | 'sized' | 'unsized' | 'chunk' | 'chunk-data' | 'chunk-end' | 'done'
 
 /** Status and headers of a response. */
-export interface Answer {
+export interface ResponseHead {
   readonly status: number
   /** Status code and reason phrase: "200 OK". */
   readonly reason: string
   /** Returns the first value of a retained header, by lower-case name. */
-  header(name: Kept): string | undefined
+  header(name: RetainedHeader): string | undefined
 }
 
-export class AnswerReader implements Answer {
+export class ResponseReader implements ResponseHead {
   status = 0
   reason = ''
   /** True once the status line and all headers are parsed. */
-  headed = false
+  headersDone = false
   readonly #bodiless: boolean
   readonly #onChunk: (chunk: Uint8Array) => void
   #state: State = 'status'
@@ -57,7 +57,7 @@ export class AnswerReader implements Answer {
     this.#onChunk = onChunk
   }
 
-  header(name: Kept): string | undefined {
+  header(name: RetainedHeader): string | undefined {
     return this.#headers.get(name)
   }
 
@@ -69,14 +69,14 @@ export class AnswerReader implements Answer {
   }
 
   /** Call when the input ends before the headers are complete. @returns the error to report */
-  cutShort(): AnswerFault {
-    if (this.#headBytes === 0) return new AnswerFault('EOF')
+  eofError(): ResponseError {
+    if (this.#headBytes === 0) return new ResponseError('EOF')
     try {
       if (this.#line !== '') this.#parseLine(this.#line)
       if (this.#header !== undefined) this.#addHeader(this.#header)
       return brokenConnection('unexpected EOF')
     } catch (error) {
-      return error as AnswerFault
+      return error as ResponseError
     }
   }
 
@@ -104,10 +104,10 @@ export class AnswerReader implements Answer {
     const capacity = LINE_BYTES_MAX - this.#line.length
     if (capacity > 0) this.#line += bytes.toString('latin1', at, Math.min(end, at + capacity))
     this.#lineBytes += end - at
-    if (!this.headed) {
+    if (!this.headersDone) {
       this.#headBytes += end - at + 1
       if (this.#headBytes > HEAD_BYTES_MAX) {
-        throw new AnswerFault(`net/http: server response headers exceeded ${HEAD_BYTES_MAX} bytes; aborted`)
+        throw new ResponseError(`net/http: server response headers exceeded ${HEAD_BYTES_MAX} bytes; aborted`)
       }
     } else if (this.#lineBytes > CHUNK_LINE_BYTES_MAX) this.#state = 'done'
     if (newline < 0) return end
@@ -189,7 +189,7 @@ export class AnswerReader implements Answer {
     const length = this.header('content-length') ?? ''
     if (!/^\d*$/.test(length) || Number(length) >= 2 ** 63)
       throw brokenConnection(`bad Content-Length ${quoted(length)}`)
-    this.headed = true
+    this.headersDone = true
     if (this.#bodiless || this.status === 101 || this.status === 204 || this.status === 304) this.#state = 'done'
     else if (encoding !== undefined) this.#state = 'chunk'
     else if (length === '') this.#state = 'unsized'
@@ -209,9 +209,9 @@ const RETAINED_HEADERS = [
   'content-type',
   'transfer-encoding',
 ] as const
-export type Kept = (typeof RETAINED_HEADERS)[number]
+export type RetainedHeader = (typeof RETAINED_HEADERS)[number]
 
-function isRetained(name: string): name is Kept {
+function isRetained(name: string): name is RetainedHeader {
   return (RETAINED_HEADERS as readonly string[]).includes(name)
 }
 
@@ -219,8 +219,8 @@ function isRetained(name: string): name is Kept {
 const NAME = /^[!#$%&'*+\-.^`|~\w ]*$/
 const CONTROL = /[\0-\x08\x0a-\x1f\x7f]/
 
-function brokenConnection(reason: string): AnswerFault {
-  return new AnswerFault(`net/http: HTTP/1.x transport connection broken: ${reason}`)
+function brokenConnection(reason: string): ResponseError {
+  return new ResponseError(`net/http: HTTP/1.x transport connection broken: ${reason}`)
 }
 
 function trimmed(text: string): string {

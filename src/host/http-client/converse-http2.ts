@@ -2,26 +2,26 @@
 import { STATUS_CODES } from 'node:http'
 import { connect, type IncomingHttpHeaders } from 'node:http2'
 import type { Socket } from 'node:net'
-import type { Answer } from './answer.ts'
-import type { Conversation } from './converse.ts'
-import type { HttpRequest, Written } from './request.ts'
+import type { ResponseHead } from './answer.ts'
+import type { RoundTripOptions } from './converse.ts'
+import type { HttpRequest, PreparedRequest } from './request.ts'
 import { requestTarget } from './url.ts'
 
 /** Connection-specific headers, which HTTP/2 forbids. */
 const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade|te|host)$/i
 
 /** The HTTP/2 counterpart of `roundTrip`. @param onChunk receives each body chunk, with the response head */
-export function converseHttp2(
+export function roundTripHttp2(
   socket: Socket,
   { method, url }: HttpRequest,
-  { host, fields, content }: Written,
-  onChunk: (chunk: Uint8Array, response: Answer) => void,
-  { signal, enough }: Conversation,
-): Promise<Answer> {
+  { host, fields, content }: PreparedRequest,
+  onChunk: (chunk: Uint8Array, response: ResponseHead) => void,
+  { signal, skipBody }: RoundTripOptions,
+): Promise<ResponseHead> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted()
     const session = connect('https://localhost', { createConnection: () => socket, maxSessionMemory: 1 })
-    let response: Answer | undefined
+    let response: ResponseHead | undefined
     const end = (error?: unknown) => {
       signal.removeEventListener('abort', stop)
       session.destroy()
@@ -40,7 +40,7 @@ export function converseHttp2(
     const stream = session.request({ ...pseudoHeaders, ...headers }, { endStream: content.length === 0 })
     stream.on('response', (received) => {
       response = toResponseHead(received)
-      if (enough(response)) end()
+      if (skipBody(response)) end()
     })
     stream.on('data', (chunk: Uint8Array) => response !== undefined && onChunk(chunk, response))
     stream.on('error', end).on('close', () => end())
@@ -48,7 +48,7 @@ export function converseHttp2(
   })
 }
 
-function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): Answer {
+function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): ResponseHead {
   const status = headers[':status'] ?? 0
   return { status, reason: `${status} ${STATUS_CODES[status] ?? ''}`, header: (name) => headers[name] }
 }

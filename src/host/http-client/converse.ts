@@ -1,11 +1,11 @@
 /** Sends one HTTP/1 request on a connection and reads its response. */
 import type { Socket } from 'node:net'
-import type { Answer, AnswerReader } from './answer.ts'
+import type { ResponseHead, ResponseReader } from './answer.ts'
 
-export interface Conversation {
+export interface RoundTripOptions {
   signal: AbortSignal
   /** Called once the headers are parsed. @returns true to skip the body */
-  enough(response: Answer): boolean
+  skipBody(response: ResponseHead): boolean
 }
 
 /**
@@ -13,26 +13,26 @@ export interface Conversation {
  * connection stays open; the caller closes or reuses it.
  * @throws ResponseError, the system error, or the signal's reason
  */
-export function converse(
+export function roundTrip(
   socket: Socket,
   request: Uint8Array,
-  reader: AnswerReader,
-  { signal, enough }: Conversation,
+  reader: ResponseReader,
+  { signal, skipBody }: RoundTripOptions,
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (error?: unknown) => {
       socket.off('data', data).off('error', end).off('end', closed).off('close', closed)
       signal.removeEventListener('abort', stop)
       socket.pause()
-      if (error === undefined || reader.headed) resolve()
+      if (error === undefined || reader.headersDone) resolve()
       else reject(error)
     }
     const stop = () => end(signal.reason)
-    const closed = () => end(reader.cutShort())
+    const closed = () => end(reader.eofError())
     const data = (chunk: Buffer) => {
-      const hadHeaders = reader.headed
+      const hadHeaders = reader.headersDone
       try {
-        if (reader.add(chunk) || (!hadHeaders && reader.headed && enough(reader))) end()
+        if (reader.add(chunk) || (!hadHeaders && reader.headersDone && skipBody(reader))) end()
       } catch (error) {
         end(error)
       }

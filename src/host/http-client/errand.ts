@@ -3,12 +3,12 @@
  * review.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import type { Errand, ErrandAnswer } from '../host.ts'
-import { AnswerReader, EXPOSED_HEADERS } from './answer.ts'
-import { converse } from './converse.ts'
-import { faultOf } from './fault.ts'
-import { openFor } from './open.ts'
-import { headersFault, requestBytes, writeFields } from './request.ts'
+import type { OutboundRequest, OutboundResponse } from '../host.ts'
+import { EXPOSED_HEADERS, ResponseReader } from './answer.ts'
+import { roundTrip } from './converse.ts'
+import { describeRequestError } from './fault.ts'
+import { openConnection } from './open.ts'
+import { prepareRequest, requestBytes, validateHeaders } from './request.ts'
 import { type HttpUrl, parseUrl, resolveUrl, urlText } from './url.ts'
 
 /** Maximum response size. Legitimate responses, such as key sets, have a few kilobytes. */
@@ -18,7 +18,7 @@ const REDIRECTS = new Set([301, 302, 303, 307, 308])
 const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
 
 /** @throws Error with Go's message, which includes the URL with its password redacted */
-export async function runErrand(request: Errand): Promise<ErrandAnswer> {
+export async function sendRequest(request: OutboundRequest): Promise<OutboundResponse> {
   const timeout = new AbortController()
   const timer = setTimeout(() => timeout.abort(new Error(TIMEOUT_MESSAGE)), request.timeoutMs)
   const verb = request.method[0] + request.method.slice(1).toLowerCase()
@@ -33,17 +33,17 @@ export async function runErrand(request: Errand): Promise<ErrandAnswer> {
       url = resolveUrl(url, location)
     }
   } catch (error) {
-    throw new Error(`${verb} ${quoteGo(urlText(url))}: ${faultOf(url, error)}`, { cause: error })
+    throw new Error(`${verb} ${quoteGo(urlText(url))}: ${describeRequestError(url, error)}`, { cause: error })
   } finally {
     clearTimeout(timer)
   }
 }
 
 async function sendOnce(
-  { method, headers, body, timeoutMs, ...options }: Errand,
+  { method, headers, body, timeoutMs, ...options }: OutboundRequest,
   url: HttpUrl,
   signal: AbortSignal,
-): Promise<ErrandAnswer> {
+): Promise<OutboundResponse> {
   if (url.scheme !== 'http' && url.scheme !== 'https') {
     throw new Error(`unsupported protocol scheme ${quoteGo(url.scheme)}`)
   }
@@ -54,23 +54,26 @@ async function sendOnce(
       Object.entries({ 'Accept-Encoding': 'identity', ...headers }).map(([name, value]) => [name, [value]]),
     ),
   }
-  const invalid = headersFault(request.headers)
+  const invalid = validateHeaders(request.headers)
   if (invalid !== undefined) throw new Error(invalid)
-  const { skipVerify = false, serverName = '', ca, papers } = options
-  const tls = { skipVerify, serverName, ca, papers }
+  const { skipVerify = false, serverName = '', ca, credentials } = options
+  const tls = { skipVerify, serverName, ca, credentials }
   const { proxyUrl } = options
-  const { socket, proxy } = await openFor(url, {
-    ...{ tls, patience: timeoutMs, signal, protocol: 'http/1.1' },
-    ...(proxyUrl && { choose: () => parseUrl(proxyUrl) }),
+  const { socket, proxy } = await openConnection(url, {
+    ...{ tls, timeoutMs, signal, protocol: 'http/1.1' },
+    ...(proxyUrl && { selectProxy: () => parseUrl(proxyUrl) }),
   })
   try {
     const chunks: Uint8Array[] = []
     let size = 0
-    const reader = new AnswerReader(method, (chunk) => {
+    const reader = new ResponseReader(method, (chunk) => {
       size += chunk.length
       if (size <= BODY_BYTES_MAX) chunks.push(Uint8Array.from(chunk))
     })
-    await converse(socket, requestBytes(request, writeFields(request), proxy), reader, { signal, enough: () => false })
+    await roundTrip(socket, requestBytes(request, prepareRequest(request), proxy), reader, {
+      signal,
+      skipBody: () => false,
+    })
     signal.throwIfAborted()
     if (size > BODY_BYTES_MAX) throw new Error(`response body exceeds ${BODY_BYTES_MAX} bytes`)
     const { status, reason } = reader

@@ -9,9 +9,9 @@ import { createServer as createHttps } from 'node:https'
 import { type AddressInfo, connect, createServer as createTcp, type Server } from 'node:net'
 import { after, before, test } from 'node:test'
 import type { Probe } from '../../model/check-run.ts'
-import { tryProbe } from '../probes/probes.ts'
-import { openFor, ProxyFault } from './open.ts'
-import { proxiesOf } from './proxies.ts'
+import { runProbe } from '../probes/probes.ts'
+import { openConnection, ProxyError } from './open.ts'
+import { makeProxySelector } from './proxies.ts'
 import { parseUrl } from './url.ts'
 
 const LOOPBACK = '127.0.0.87'
@@ -74,7 +74,7 @@ function http(url: string): Promise<{ status: string; output: string }> {
     ...{ tls: TLS, timeout: 60_000, outputMax: 4096 },
   }
   requests.length = 0
-  return tryProbe(probe, NEVER)
+  return runProbe(probe, NEVER)
 }
 
 test('checks use the proxy from the environment, except for loopback addresses', async () => {
@@ -93,20 +93,20 @@ test('checks use the proxy from the environment, except for loopback addresses',
 
 test('a SOCKS proxy receives the host name, port and credentials', async () => {
   requests.length = 0
-  const choose = proxiesOf({ HTTPS_PROXY: `socks5://me:pw@${at(socks)}` })
-  const options = { tls: TLS, protocol: 'http/1.1', patience: 60_000, signal: NEVER, choose }
-  const { socket } = await openFor(parseUrl('https://shop.example/'), options)
+  const selectProxy = makeProxySelector({ HTTPS_PROXY: `socks5://me:pw@${at(socks)}` })
+  const options = { tls: TLS, protocol: 'http/1.1', timeoutMs: 60_000, signal: NEVER, selectProxy }
+  const { socket } = await openConnection(parseUrl('https://shop.example/'), options)
   socket.destroy()
   const name = Buffer.from('shop.example').toString('hex')
   assert.deepEqual(requests, ['05020002', '01026d65027077', `050100030c${name}01bb`])
 })
 
 test('an unreachable proxy is reported as a proxy error', async () => {
-  const choose = proxiesOf({ HTTP_PROXY: '127.0.0.88:1' })
-  const opened = openFor(parseUrl('http://shop.example/'), {
-    ...{ tls: TLS, protocol: 'http/1.1', patience: 60_000, signal: NEVER, choose },
+  const selectProxy = makeProxySelector({ HTTP_PROXY: '127.0.0.88:1' })
+  const opened = openConnection(parseUrl('http://shop.example/'), {
+    ...{ tls: TLS, protocol: 'http/1.1', timeoutMs: 60_000, signal: NEVER, selectProxy },
   })
   await assert.rejects(opened, (error) => {
-    return error instanceof ProxyFault && (error.cause as NodeJS.ErrnoException).code === 'ECONNREFUSED'
+    return error instanceof ProxyError && (error.cause as NodeJS.ErrnoException).code === 'ECONNREFUSED'
   })
 })

@@ -6,10 +6,10 @@ import type { Socket } from 'node:net'
 import type { Millis } from '../../base/units.ts'
 import type { ProbeTls } from '../../model/check-run.ts'
 import { dialTcp } from '../net/dial.ts'
-import { secured } from '../tls/tls.ts'
-import { AnswerReader } from './answer.ts'
-import { converse } from './converse.ts'
-import { type ChooseProxy, DEFAULT_PORTS, fullAddress, proxyFor } from './proxies.ts'
+import { upgradeToTls } from '../tls/tls.ts'
+import { ResponseReader } from './answer.ts'
+import { roundTrip } from './converse.ts'
+import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './proxies.ts'
 import { socksConnect } from './socks.ts'
 import { authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
 
@@ -17,9 +17,9 @@ export interface OpenOptions {
   tls: ProbeTls
   /** The ALPN protocol. */
   protocol: string
-  patience: Millis
+  timeoutMs: Millis
   signal: AbortSignal
-  choose?: ChooseProxy
+  selectProxy?: ProxySelector
 }
 
 export interface Opened {
@@ -32,18 +32,18 @@ export interface Opened {
 }
 
 /** The proxy could not be reached; see `cause`. */
-export class ProxyFault extends Error {
+export class ProxyError extends Error {
   override name = 'ProxyError'
 }
 
 /** @throws the errors of `openTunnel` and of the TLS handshake */
-export async function openFor(url: HttpUrl, options: OpenOptions): Promise<Opened> {
-  const { tls, protocol, signal, choose = proxyFor } = options
+export async function openConnection(url: HttpUrl, options: OpenOptions): Promise<Opened> {
+  const { tls, protocol, signal, selectProxy = proxyFor } = options
   if (url.scheme === 'https') {
     const socket = await openTunnel(url, options)
-    return { socket: await secured(socket, { host: hostAndPort(url).name, ...tls, protocol }, signal) }
+    return { socket: await upgradeToTls(socket, { host: hostAndPort(url).name, ...tls, protocol }, signal) }
   }
-  const proxy = choose(url)
+  const proxy = selectProxy(url)
   if (proxy === undefined || proxy.scheme === 'socks5') return { socket: await openTunnel(url, options) }
   return { socket: await dialProxy(proxy, options), proxy: { authorization: authorizationOf(proxy) } }
 }
@@ -53,8 +53,8 @@ export async function openFor(url: HttpUrl, options: OpenOptions): Promise<Opene
  * @throws the errors of `dialTcp`; ProxyError; an error with the proxy's message
  */
 export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<Socket> {
-  const { signal, choose = proxyFor } = options
-  const proxy = choose(url)
+  const { signal, selectProxy = proxyFor } = options
+  const proxy = selectProxy(url)
   if (proxy === undefined) return dial(url, options)
   const socket = await dialProxy(proxy, options)
   try {
@@ -67,9 +67,9 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
   }
 }
 
-function dial(url: HttpUrl, { patience, signal }: OpenOptions): Promise<Socket> {
+function dial(url: HttpUrl, { timeoutMs, signal }: OpenOptions): Promise<Socket> {
   const { name, port } = hostAndPort(url)
-  return dialTcp({ host: name, port: port === '' ? DEFAULT_PORTS[url.scheme]! : Number(port) }, patience, signal)
+  return dialTcp({ host: name, port: port === '' ? DEFAULT_PORTS[url.scheme]! : Number(port) }, timeoutMs, signal)
 }
 
 async function dialProxy(proxy: HttpUrl, options: OpenOptions): Promise<Socket> {
@@ -77,10 +77,10 @@ async function dialProxy(proxy: HttpUrl, options: OpenOptions): Promise<Socket> 
     const socket = await dial(proxy, options)
     if (proxy.scheme !== 'https') return socket
     const { name: host } = hostAndPort(proxy)
-    return await secured(socket, { host, ...options.tls, protocol: 'http/1.1' }, options.signal)
+    return await upgradeToTls(socket, { host, ...options.tls, protocol: 'http/1.1' }, options.signal)
   } catch (error) {
     options.signal.throwIfAborted()
-    throw new ProxyFault('failed to connect to the proxy', { cause: error })
+    throw new ProxyError('failed to connect to the proxy', { cause: error })
   }
 }
 
@@ -89,7 +89,7 @@ async function tunnel(socket: Socket, to: string, authorization: string, signal:
   const request = Buffer.from(
     `CONNECT ${to} HTTP/1.1\r\nHost: ${to}\r\nUser-Agent: Go-http-client/1.1\r\n${authHeader}\r\n`,
   )
-  const reader = new AnswerReader('CONNECT', () => {})
-  await converse(socket, request, reader, { signal, enough: () => true })
+  const reader = new ResponseReader('CONNECT', () => {})
+  await roundTrip(socket, request, reader, { signal, skipBody: () => true })
   if (reader.status !== 200) throw new Error(reader.reason.slice('200 '.length) || 'unknown status code')
 }

@@ -1,11 +1,11 @@
 /** Proxy selection follows Go's rules for HTTP_PROXY, HTTPS_PROXY and NO_PROXY. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Environment, proxiesOf } from './proxies.ts'
+import { type Environment, makeProxySelector } from './proxies.ts'
 import { parseUrl } from './url.ts'
 
 function chosen(environment: Environment, url: string): string | undefined {
-  return proxiesOf(environment)(parseUrl(url))?.host
+  return makeProxySelector(environment)(parseUrl(url))?.host
 }
 
 test('the scheme selects the variable, in upper or lower case', () => {

@@ -8,19 +8,19 @@ import { type HttpUrl, hostAndPort, parseUrl } from './url.ts'
 
 export type Environment = Record<string, string | undefined>
 /** @returns the proxy's URL, or undefined. @throws if the configured proxy must not be used */
-export type ChooseProxy = (url: HttpUrl) => HttpUrl | undefined
+export type ProxySelector = (url: HttpUrl) => HttpUrl | undefined
 
 export const DEFAULT_PORTS: Record<string, number> = { http: 80, https: 443, socks5: 1080 }
 
-let processSelector: ChooseProxy | undefined
+let processSelector: ProxySelector | undefined
 
 /** Selects by the environment of this process, which is read once. */
-export const proxyFor: ChooseProxy = (url) => {
-  processSelector ??= proxiesOf(process.env)
+export const proxyFor: ProxySelector = (url) => {
+  processSelector ??= makeProxySelector(process.env)
   return processSelector(url)
 }
 
-export function proxiesOf(environment: Environment): ChooseProxy {
+export function makeProxySelector(environment: Environment): ProxySelector {
   const get = (name: string) => environment[name] || environment[name.toLowerCase()] || ''
   const proxies: Record<string, HttpUrl | undefined> = {
     http: parseProxy(get('HTTP_PROXY')),

@@ -3,8 +3,8 @@ import { once } from 'node:events'
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { suite, test } from 'node:test'
-import type { Relay } from '../host.ts'
-import { passOn } from './relay.ts'
+import type { RelayRequest } from '../host.ts'
+import { relayRequest } from './relay.ts'
 
 async function withServer<T>(handler: RequestListener, run: (url: string) => Promise<T>): Promise<T> {
   const server = createServer(handler)
@@ -17,8 +17,8 @@ async function withServer<T>(handler: RequestListener, run: (url: string) => Pro
   }
 }
 
-const requestTo = (url: string, more: Partial<Relay> = {}): Relay => ({
-  ...{ url, headers: [], patienceMs: 10_000, bodyBytesMax: 1000, gone: new AbortController().signal },
+const requestTo = (url: string, more: Partial<RelayRequest> = {}): RelayRequest => ({
+  ...{ url, headers: [], timeoutMs: 10_000, bodyBytesMax: 1000, signal: new AbortController().signal },
   ...more,
 })
 
@@ -39,7 +39,7 @@ suite('relayed requests', () => {
     }
     await withServer(handler, async (url) => {
       const headers = ['Cookie', 'c=3', 'Connection', 'keep-alive, X-Hop', 'X-Hop', 'mine', 'X-Kept', '1']
-      const { status, headers: received, body } = await passOn(requestTo(`${url}/a%2Fb?q=%20x`, { headers }))
+      const { status, headers: received, body } = await relayRequest(requestTo(`${url}/a%2Fb?q=%20x`, { headers }))
       assert.equal(status, 418)
       assert.deepEqual(received, ['Set-Cookie', 'a=1', 'Set-Cookie', 'b=2', 'Content-Type', 'text/x'])
       const host = url.slice('http://'.length)
@@ -51,7 +51,7 @@ suite('relayed requests', () => {
   test('credentials in the URL are sent as basic auth', async () => {
     const handler: RequestListener = (request, response) => response.end(request.headers.authorization)
     await withServer(handler, async (url) => {
-      const { body } = await passOn(requestTo(url.replace('//', '//me:secret@')))
+      const { body } = await relayRequest(requestTo(url.replace('//', '//me:secret@')))
       assert.equal(await read(body), `Basic ${Buffer.from('me:secret').toString('base64')}`)
     })
   })
@@ -59,18 +59,18 @@ suite('relayed requests', () => {
   test('fails when the upstream hangs, stalls, sends too much or is down', async () => {
     await withServer(
       () => {},
-      (url) => assert.rejects(passOn(requestTo(url, { patienceMs: 50 })), /^Error: no response within 0.05 s$/),
+      (url) => assert.rejects(relayRequest(requestTo(url, { timeoutMs: 50 })), /^Error: no response within 0.05 s$/),
     )
     await withServer(
       (_, response) => response.write('begun'),
       async (url) => {
-        const { body } = await passOn(requestTo(url, { patienceMs: 50 }))
+        const { body } = await relayRequest(requestTo(url, { timeoutMs: 50 }))
         await assert.rejects(read(body))
       },
     )
     await withServer(
       (_, response) => response.end('x'.repeat(1001)),
-      (url) => assert.rejects(passOn(requestTo(url)), /response body of 1001 bytes exceeds 1000 bytes/),
+      (url) => assert.rejects(relayRequest(requestTo(url)), /response body of 1001 bytes exceeds 1000 bytes/),
     )
     await withServer(
       (_, response) => {
@@ -78,7 +78,7 @@ suite('relayed requests', () => {
         response.end('x'.repeat(600))
       },
       async (url) => {
-        const { body } = await passOn(requestTo(url))
+        const { body } = await relayRequest(requestTo(url))
         await assert.rejects(read(body), /exceeds 1000 bytes/)
       },
     )
@@ -86,8 +86,8 @@ suite('relayed requests', () => {
       () => {},
       async (url) => url,
     )
-    await assert.rejects(passOn(requestTo(closed)), /connection refused/)
-    await assert.rejects(passOn(requestTo('ftp://127.0.0.1/')), /not an http or https URL/)
+    await assert.rejects(relayRequest(requestTo(closed)), /connection refused/)
+    await assert.rejects(relayRequest(requestTo('ftp://127.0.0.1/')), /not an http or https URL/)
   })
 
   test('aborting the signal ends the response', async () => {
@@ -95,7 +95,7 @@ suite('relayed requests', () => {
       (_, response) => response.write('begun'),
       async (url) => {
         const controller = new AbortController()
-        const { body } = await passOn(requestTo(url, { gone: controller.signal }))
+        const { body } = await relayRequest(requestTo(url, { signal: controller.signal }))
         const reading = assert.rejects(read(body))
         controller.abort()
         await reading

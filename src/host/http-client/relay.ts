@@ -2,9 +2,9 @@
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
-import type { HttpResponse, Relay } from '../host.ts'
-import { faultOf } from './fault.ts'
-import { openFor } from './open.ts'
+import type { HttpResponse, RelayRequest } from '../host.ts'
+import { describeRequestError } from './fault.ts'
+import { openConnection } from './open.ts'
 import { authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
 
 /** Maximum size of the status line and headers. */
@@ -16,19 +16,19 @@ const HOP_BY_HOP = new Set(
 )
 
 /** @throws Error that describes why there is no response */
-export async function passOn(request: Relay): Promise<HttpResponse> {
+export async function relayRequest(request: RelayRequest): Promise<HttpResponse> {
   const url = parseUrl(request.url)
   if ((url.scheme !== 'http' && url.scheme !== 'https') || url.host === '') throw new Error('not an http or https URL')
   const timeout = new AbortController()
   const timer = setTimeout(
-    () => timeout.abort(new Error(`no response within ${request.patienceMs / 1000} s`)),
-    request.patienceMs,
+    () => timeout.abort(new Error(`no response within ${request.timeoutMs / 1000} s`)),
+    request.timeoutMs,
   )
-  const signal = AbortSignal.any([timeout.signal, request.gone])
+  const signal = AbortSignal.any([timeout.signal, request.signal])
   let socket: Socket | undefined
   try {
     const tls = { skipVerify: false, serverName: '' }
-    const opened = await openFor(url, { tls, patience: request.patienceMs, signal, protocol: 'http/1.1' })
+    const opened = await openConnection(url, { tls, timeoutMs: request.timeoutMs, signal, protocol: 'http/1.1' })
     socket = opened.socket
     const response = await send(request, url, opened.socket, opened.proxy, signal)
     const length = Number(response.headers['content-length'] ?? 0)
@@ -43,14 +43,14 @@ export async function passOn(request: Relay): Promise<HttpResponse> {
     }
   } catch (error) {
     socket?.destroy()
-    throw new Error(signal.aborted ? messageOf(signal.reason) : faultOf(url, error), { cause: error })
+    throw new Error(signal.aborted ? messageOf(signal.reason) : describeRequestError(url, error), { cause: error })
   } finally {
     clearTimeout(timer)
   }
 }
 
 function send(
-  { headers }: Relay,
+  { headers }: RelayRequest,
   url: HttpUrl,
   socket: Socket,
   proxy: { authorization: string } | undefined,
@@ -83,16 +83,20 @@ function endToEndHeaders(headers: readonly string[]): string[] {
 }
 
 /** Streams the body with backpressure. Throws if it is truncated, stalls or exceeds the size limit. */
-async function* streamBody(response: IncomingMessage, socket: Socket, request: Relay): AsyncGenerator<Uint8Array> {
+async function* streamBody(
+  response: IncomingMessage,
+  socket: Socket,
+  request: RelayRequest,
+): AsyncGenerator<Uint8Array> {
   const stop = () => socket.destroy(new Error('request canceled'))
-  request.gone.addEventListener('abort', stop, { once: true })
+  request.signal.addEventListener('abort', stop, { once: true })
   const source = response[Symbol.asyncIterator]() as AsyncIterator<Buffer>
   let size = 0
   try {
     for (;;) {
       const timer = setTimeout(
         () => socket.destroy(new Error('timed out reading the response body')),
-        request.patienceMs,
+        request.timeoutMs,
       )
       const step = await source.next().finally(() => clearTimeout(timer))
       if (step.done === true) return
@@ -101,7 +105,7 @@ async function* streamBody(response: IncomingMessage, socket: Socket, request: R
       yield step.value
     }
   } finally {
-    request.gone.removeEventListener('abort', stop)
+    request.signal.removeEventListener('abort', stop)
     socket.destroy()
   }
 }

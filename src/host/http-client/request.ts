@@ -21,7 +21,7 @@ const TOKEN = /^[!#$%&'*+\-.^_`|~\w]+$/
 const CONTROL = /[\0-\x08\x0a-\x1f\x7f]/
 
 /** @returns an error message if a header is invalid */
-export function headersFault(headers: HttpRequest['headers']): string | undefined {
+export function validateHeaders(headers: HttpRequest['headers']): string | undefined {
   for (const [name, values] of Object.entries(headers)) {
     if (!TOKEN.test(name)) return `net/http: invalid header field name ${quoteGo(name)}`
     if (values.some((value) => CONTROL.test(value))) {
@@ -31,26 +31,26 @@ export function headersFault(headers: HttpRequest['headers']): string | undefine
   return undefined
 }
 
-export function methodFault(method: string): string | undefined {
+export function validateMethod(method: string): string | undefined {
   return TOKEN.test(method) ? undefined : `net/http: invalid method ${quoteGo(method)}`
 }
 
 /** Headers that are generated instead of being copied from the caller's. */
 const GENERATED_HEADERS = new Set(['host', 'user-agent', 'content-length', 'transfer-encoding', 'trailer'])
 
-export interface Written {
+export interface PreparedRequest {
   host: string
   /** All headers except Host, in order. */
   fields: [name: string, value: string][]
   content: Uint8Array
   /** Whether `Accept-Encoding: gzip` was added, so that the client must decompress the response. */
-  takesGzip: boolean
+  acceptsGzip: boolean
 }
 
-export function writeFields({ method, url, headers, body }: HttpRequest): Written {
+export function prepareRequest({ method, url, headers, body }: HttpRequest): PreparedRequest {
   const provided = new Map(Object.entries(headers).map(([name, values]) => [name.toLowerCase(), values[0] ?? '']))
   const content = bytesFromText(body)
-  const fields: Written['fields'] = []
+  const fields: PreparedRequest['fields'] = []
   const agent = provided.get('user-agent')?.trim()
   if (agent !== undefined && agent !== '') fields.push(['User-Agent', agent])
   if (content.length > 0 || ['POST', 'PUT', 'PATCH'].includes(method))
@@ -61,9 +61,9 @@ export function writeFields({ method, url, headers, body }: HttpRequest): Writte
   const authorization = authorizationOf(url)
   if (authorization !== '' && !provided.get('authorization')) fields.push(['Authorization', authorization])
   // A caller that sets Accept-Encoding itself gets the response body undecoded.
-  const takesGzip = !provided.get('accept-encoding') && !provided.get('range') && method !== 'HEAD'
-  if (takesGzip) fields.push(['Accept-Encoding', 'gzip'])
-  return { host: hostHeader(provided.get('host') || url.host), fields, content, takesGzip }
+  const acceptsGzip = !provided.get('accept-encoding') && !provided.get('range') && method !== 'HEAD'
+  if (acceptsGzip) fields.push(['Accept-Encoding', 'gzip'])
+  return { host: hostHeader(provided.get('host') || url.host), fields, content, acceptsGzip }
 }
 
 /**
@@ -72,7 +72,7 @@ export function writeFields({ method, url, headers, body }: HttpRequest): Writte
  */
 export function requestBytes(
   { method, url }: HttpRequest,
-  { host, fields, content }: Written,
+  { host, fields, content }: PreparedRequest,
   proxy?: { authorization: string },
 ): Uint8Array {
   const origin = proxy === undefined || url.opaque !== '' ? '' : `${url.scheme}://${host}`

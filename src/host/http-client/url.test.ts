@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { hostAndPort, parseUrl, requestTarget, resolveUrl, UrlFault, urlText } from './url.ts'
+import { hostAndPort, parseUrl, requestTarget, resolveUrl, UrlError, urlText } from './url.ts'
 
 test('host and path are preserved as written', () => {
   for (const [url, name, port, target] of [
@@ -40,7 +40,7 @@ test("invalid URLs are rejected with Go's messages", () => {
     ['http://[a]@b c/', 'invalid character " " in host name'],
     ['http://a"b@c/', 'net/url: invalid userinfo'],
   ] as const) {
-    assert.throws(() => parseUrl(url), new UrlFault(`parse ${JSON.stringify(url)}: ${reason}`), url)
+    assert.throws(() => parseUrl(url), new UrlError(`parse ${JSON.stringify(url)}: ${reason}`), url)
   }
   // These are valid URLs, though not HTTP ones.
   assert.equal(parseUrl('localhost:80/x').scheme, 'localhost')
@@ -103,7 +103,7 @@ test('any input is either rejected or yields a request line without control char
           assert.doesNotMatch(requestTarget(url) + url.host, /[\0-\x1f]/)
           assert.match(url.path, /^[!-~]*$/)
         } catch (error) {
-          if (!(error instanceof UrlFault)) throw error
+          if (!(error instanceof UrlError)) throw error
         }
       }
     }),

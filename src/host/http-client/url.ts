@@ -22,7 +22,7 @@ export interface HttpUrl {
 }
 
 /** An invalid URL. The message is Go's. */
-export class UrlFault extends Error {
+export class UrlError extends Error {
   override name = 'UrlError'
 }
 
@@ -32,7 +32,7 @@ const SCHEME = /^([a-z][a-z\d+.-]*):/i
 /** @throws UrlError */
 export function parseUrl(text: string): HttpUrl {
   const [raw = ''] = text.split('#', 1)
-  const fail = (reason: string) => new UrlFault(`parse ${quoteGo(raw)}: ${reason}`)
+  const fail = (reason: string) => new UrlError(`parse ${quoteGo(raw)}: ${reason}`)
   if (CONTROL.test(raw)) throw fail('net/url: invalid control character in URL')
   if (raw.startsWith(':')) throw fail('missing protocol scheme')
   const scheme = SCHEME.exec(raw)?.[1] ?? ''

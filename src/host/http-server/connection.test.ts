@@ -4,18 +4,18 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { suite, test } from 'node:test'
 import type { HttpHandler } from '../host.ts'
-import { HttpConnection, type Site } from './connection.ts'
-import { HeldBodies } from './held-bodies.ts'
+import { HttpConnection, type ListenerState } from './connection.ts'
+import { BodyBudget } from './held-bodies.ts'
 
 const TIMEOUT_SWEEPS = 10
 
 /** A connection with a fake socket and manually triggered timeout sweeps. */
 function connection(bytesMax: number, handle: HttpHandler) {
-  const listener: Site = {
+  const listener: ListenerState = {
     handle,
     bodyBytesMax: () => bytesMax,
     connections: new Set(),
-    held: new HeldBodies(),
+    bodyBudget: new BodyBudget(),
     headBytesMax: 1000,
     reportLimit() {},
     sweeps: 1,

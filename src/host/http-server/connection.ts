@@ -10,24 +10,24 @@ import type { Socket } from 'node:net'
 import type { ReportLimit } from '../../base/limits.ts'
 import {
   ChunkedReader,
-  HeadFault,
+  HeadError,
   headEnd,
   parseHead,
   parseRequestLine,
+  REQUEST_TIMEOUT,
   type RequestHead,
   TOO_LARGE,
-  TOO_LATE,
 } from '../../wire/http.ts'
 import type { BodyChunks, HttpHandler, HttpResponse } from '../host.ts'
-import { Unread } from '../net/unread.ts'
+import { ReadBuffer } from '../net/unread.ts'
 import { BodyStream } from './body-stream.ts'
-import type { HeldBodies } from './held-bodies.ts'
-import { knowsChunks, type Manner, sendChunks, sendHeadOfChunks, sendWhole } from './http-answer.ts'
+import type { BodyBudget } from './held-bodies.ts'
+import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked } from './http-answer.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { Request } from './request.ts'
 
 /** A connection, as seen by its listener. */
-export interface Client {
+export interface ServerConnection {
   /** Closes the connection if it is idle; otherwise it closes after the current response. */
   closeWhenIdle(): void
   destroy(): void
@@ -40,11 +40,11 @@ export interface Client {
 }
 
 /** State shared by all connections of a listener. */
-export interface Site {
+export interface ListenerState {
   readonly handle: HttpHandler
   readonly bodyBytesMax: (method: string, url: string) => number
-  readonly connections: Set<Client>
-  readonly held: HeldBodies
+  readonly connections: Set<ServerConnection>
+  readonly bodyBudget: BodyBudget
   readonly reportLimit: ReportLimit
   /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
@@ -71,19 +71,19 @@ const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
 /** State of the request body that is being read. */
 interface Incoming {
-  purpose: 'collect' | 'stream' | 'discard'
+  mode: 'collect' | 'stream' | 'discard'
   /** Bytes remaining; -1 for a chunked body. */
-  left: number
+  remaining: number
   chunked: ChunkedReader | undefined
   parts: Buffer[]
   bytes: number
   bytesMax: number
 }
 
-export class HttpConnection implements Client {
-  readonly #listener: Site
+export class HttpConnection implements ServerConnection {
+  readonly #listener: ListenerState
   readonly #socket: Socket
-  readonly #unread = new Unread()
+  readonly #unread = new ReadBuffer()
   /** Number of unread bytes already searched for the end of the headers. */
   #scanned = 0
   /** The sweep count when the current request began; 0 between requests. */
@@ -116,7 +116,7 @@ export class HttpConnection implements Client {
   readonly #settle = (response: HttpResponse) => this.#reply(response)
   readonly #onHandlerError = () => this.#reply(internalError())
 
-  constructor(listener: Site, socket: Socket) {
+  constructor(listener: ListenerState, socket: Socket) {
     this.#listener = listener
     this.#socket = socket
     listener.connections.add(this)
@@ -139,21 +139,21 @@ export class HttpConnection implements Client {
   expire(headerSweeps: number, requestSweeps: number): void {
     if (this.#since === 0 || this.#ending) return
     // A streamed body that is paused by our own backpressure does not time out.
-    if (this.#paused && this.#incoming?.purpose === 'stream') this.#since = this.#listener.sweeps
+    if (this.#paused && this.#incoming?.mode === 'stream') this.#since = this.#listener.sweeps
     if (this.#request !== undefined && this.#incoming === undefined) return
     if (this.#listener.sweeps - this.#since <= (this.#request === undefined ? headerSweeps : requestSweeps)) return
     this.#report('requestTimeout')
     if (this.#responding) this.destroy()
-    else this.#reject(TOO_LATE)
+    else this.#reject(REQUEST_TIMEOUT)
   }
 
   /** Sends `response` and closes without parsing any input. */
-  turnAway(response: string): void {
+  rejectWith(response: string): void {
     this.#socket.write(response, 'latin1')
     this.#end()
   }
 
-  roomier(): void {
+  onBudgetFreed(): void {
     this.#updateBackpressure()
   }
 
@@ -207,11 +207,11 @@ export class HttpConnection implements Client {
   }
 
   #streamIsFull(): boolean {
-    return this.#incoming?.purpose === 'stream' && this.#request?.chunks?.full === true
+    return this.#incoming?.mode === 'stream' && this.#request?.chunks?.full === true
   }
 
   #bodyMustWait(): boolean {
-    return this.#incoming?.purpose === 'collect' && !this.#listener.held.mayGrow(this)
+    return this.#incoming?.mode === 'collect' && !this.#listener.bodyBudget.mayGrow(this)
   }
 
   /** @returns false if more input is needed */
@@ -228,9 +228,9 @@ export class HttpConnection implements Client {
       return false
     }
     const head = parseHead(unread.toString('latin1', 0, end))
-    this.#unread.take(end)
+    this.#unread.consume(end)
     this.#scanned = 0
-    if (head instanceof HeadFault) this.#reject(head)
+    if (head instanceof HeadError) this.#reject(head)
     else this.#begin(head)
     return true
   }
@@ -241,7 +241,7 @@ export class HttpConnection implements Client {
     const lf = unread.indexOf(10)
     if (lf < 0) return
     const line = parseRequestLine(unread.toString('latin1', 0, lf + 1))
-    if (line instanceof HeadFault) this.#reject(line)
+    if (line instanceof HeadError) this.#reject(line)
   }
 
   #begin(head: RequestHead): void {
@@ -265,10 +265,10 @@ export class HttpConnection implements Client {
     }
     if (head.expect === 'continue') this.#socket.write(CONTINUE, 'latin1')
     const chunked = head.length < 0 ? new ChunkedReader() : undefined
-    const incoming: Incoming = { purpose: 'collect', left: head.length, chunked, parts: [], bytes: 0, bytesMax }
+    const incoming: Incoming = { mode: 'collect', remaining: head.length, chunked, parts: [], bytes: 0, bytesMax }
     this.#incoming = incoming
     if (bytesMax === Number.POSITIVE_INFINITY) {
-      incoming.purpose = 'stream'
+      incoming.mode = 'stream'
       request.chunks = new BodyStream(() => this.#updateBackpressure())
       this.#dispatch(request)
     } else if (head.length > bytesMax) this.#rejectBody(request, incoming)
@@ -276,9 +276,9 @@ export class HttpConnection implements Client {
 
   /** Responds immediately and discards the rest of the body. */
   #rejectBody(request: Request, incoming: Incoming): void {
-    incoming.purpose = 'discard'
+    incoming.mode = 'discard'
     incoming.parts = []
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     request.tooLarge = true
     this.#report('bodySize')
     this.#dispatch(request)
@@ -290,24 +290,24 @@ export class HttpConnection implements Client {
     const { chunked } = incoming
     let end: number | undefined
     if (chunked === undefined) {
-      end = Math.min(incoming.left, unread.length)
-      incoming.left -= end
+      end = Math.min(incoming.remaining, unread.length)
+      incoming.remaining -= end
       if (end > 0) this.#onBodyData(incoming, end === unread.length ? unread : unread.subarray(0, end))
     } else end = chunked.read(unread, (data) => this.#onBodyData(incoming, data))
     if (end === undefined) {
       this.#onMalformedBody(incoming)
       return true
     }
-    this.#unread.take(end)
-    if (chunked === undefined ? incoming.left > 0 : !chunked.done) {
+    this.#unread.consume(end)
+    if (chunked === undefined ? incoming.remaining > 0 : !chunked.done) {
       if (this.#halfClosed) this.#onTruncatedBody(incoming)
       return false
     }
     this.#incoming = undefined
     const request = this.#request
     if (request === undefined) this.#idleOrClose()
-    else if (incoming.purpose === 'stream') request.chunks!.end()
-    else if (incoming.purpose === 'collect') {
+    else if (incoming.mode === 'stream') request.chunks!.end()
+    else if (incoming.mode === 'collect') {
       const { parts, bytes } = incoming
       request.body = parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
       this.#dispatch(request)
@@ -316,12 +316,12 @@ export class HttpConnection implements Client {
   }
 
   #onBodyData(incoming: Incoming, data: Buffer): void {
-    if (incoming.purpose === 'stream') {
+    if (incoming.mode === 'stream') {
       // A streamed body has no size or total time limit; it times out only when it stalls.
       this.#since = this.#listener.sweeps
       return this.#request!.chunks!.push(data)
     }
-    if (incoming.purpose === 'discard') {
+    if (incoming.mode === 'discard') {
       this.#lingers = true
       return this.#discard(data.length)
     }
@@ -329,19 +329,19 @@ export class HttpConnection implements Client {
     if (incoming.bytes > incoming.bytesMax) this.#rejectBody(this.#request!, incoming)
     else {
       incoming.parts.push(data)
-      this.#listener.held.hold(this, incoming.bytes)
+      this.#listener.bodyBudget.hold(this, incoming.bytes)
     }
   }
 
   /** Handles malformed chunked encoding. The framing is lost, so the connection cannot be reused. */
-  #onMalformedBody({ purpose }: Incoming): void {
+  #onMalformedBody({ mode }: Incoming): void {
     this.#incoming = undefined
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     this.#persistent = false
     this.#unread.clear()
-    if (purpose === 'stream') this.#request!.chunks!.fail(new Error('malformed chunked encoding'))
+    if (mode === 'stream') this.#request!.chunks!.fail(new Error('malformed chunked encoding'))
     if (this.#responding) return
-    if (purpose === 'discard') return this.#end()
+    if (mode === 'discard') return this.#end()
     this.#responding = true
     const headers = ['Content-Type', 'text/plain; charset=utf-8']
     this.#reply({ status: 500, headers, body: 'malformed chunked encoding' })
@@ -373,12 +373,12 @@ export class HttpConnection implements Client {
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array)) this.#replyInChunks(request, response, body)
     else {
-      sendWhole(this.#socket, this.#framing(request), response, body)
+      sendResponse(this.#socket, this.#framing(request), response, body)
       this.#finish()
     }
   }
 
-  #framing({ method, minor }: Request): Manner {
+  #framing({ method, minor }: Request): Framing {
     return { method, minor, persistent: this.#persistent }
   }
 
@@ -387,11 +387,11 @@ export class HttpConnection implements Client {
    * client cannot mistake a truncated body for a complete one.
    */
   #replyInChunks(request: Request, response: HttpResponse, chunks: BodyChunks): void {
-    if (!knowsChunks(request)) this.#persistent = false
+    if (!supportsChunked(request)) this.#persistent = false
     const framing = this.#framing(request)
     if (request.method === 'HEAD') {
-      sendHeadOfChunks(this.#socket, framing, response)
-      request.leave()
+      sendChunkedHead(this.#socket, framing, response)
+      request.abort()
       return this.#finish()
     }
     if (!response.live) {
@@ -416,11 +416,11 @@ export class HttpConnection implements Client {
     this.#responding = false
     this.#sending = false
     this.#request = undefined
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     if (this.#halfClosed) clearTimeout(this.#timer)
     if (this.#incoming === undefined) this.#idleOrClose()
     else if (this.#halfClosed) this.#end()
-    else this.#incoming.purpose = 'discard'
+    else this.#incoming.mode = 'discard'
     if (this.#socket.writableNeedDrain) this.#needsDrain = true
     this.#advance()
   }
@@ -437,7 +437,7 @@ export class HttpConnection implements Client {
     this.#listener.reportLimit(HTTP_LIMITS[limit], { client: this.#socket.remoteAddress })
   }
 
-  #reject({ status, text }: HeadFault): void {
+  #reject({ status, text }: HeadError): void {
     if (status === TOO_LARGE.status) this.#report('headerSize')
     const headers = 'Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n'
     this.#socket.write(`HTTP/1.1 ${status}\r\n${headers}${text}`, 'latin1')
@@ -465,7 +465,7 @@ export class HttpConnection implements Client {
     this.#ending = true
     this.#unread.clear()
     this.#incoming = undefined
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     this.#updateBackpressure()
   }
 
@@ -480,8 +480,8 @@ export class HttpConnection implements Client {
    * The body was truncated by a half-close. Destroys the connection, unless the body was being discarded and a response
    * is in progress.
    */
-  #onTruncatedBody({ purpose }: Incoming): void {
-    if (purpose !== 'discard' || !this.#responding) this.destroy()
+  #onTruncatedBody({ mode }: Incoming): void {
+    if (mode !== 'discard' || !this.#responding) this.destroy()
   }
 
   #startHalfCloseTimer(): void {
@@ -493,11 +493,11 @@ export class HttpConnection implements Client {
     this.#listener.connections.delete(this)
     this.#unread.clear()
     this.#incoming = undefined
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     const request = this.#request
     if (request === undefined) return
     request.chunks?.fail(new Error('connection closed before the request body was complete'))
-    request.leave()
+    request.abort()
     this.#request = undefined
   }
 }

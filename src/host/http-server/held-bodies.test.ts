@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { HeldBodies, type Holder } from './held-bodies.ts'
+import { BodyBudget, type Holder } from './held-bodies.ts'
 
 const MIB = 1 << 20
 
 function makeHolder(): Holder & { notified: number } {
   return {
     notified: 0,
-    roomier() {
+    onBudgetFreed() {
       this.notified += 1
     },
   }
@@ -16,7 +16,7 @@ function makeHolder(): Holder & { notified: number } {
 
 suite('BodyBudget', () => {
   test('small bodies and the oldest large body are never paused', () => {
-    const budget = new HeldBodies(4 * MIB)
+    const budget = new BodyBudget(4 * MIB)
     const [small, first, second] = [makeHolder(), makeHolder(), makeHolder()]
     budget.hold(small, MIB)
     budget.hold(first, 2 * MIB)
@@ -31,7 +31,7 @@ suite('BodyBudget', () => {
     const steps = fc.array(fc.tuple(fc.nat({ max: 4 }), fc.nat({ max: 3 * MIB }), fc.boolean()), { maxLength: 40 })
     fc.assert(
       fc.property(steps, (sequence) => {
-        const budget = new HeldBodies(4 * MIB)
+        const budget = new BodyBudget(4 * MIB)
         const holders = Array.from({ length: 5 }, makeHolder)
         const bytes = [0, 0, 0, 0, 0]
         for (const [at, more, releases] of sequence) {

@@ -7,14 +7,14 @@
 /** Only bodies larger than this count against the budget. */
 const SMALL_BYTES_MAX = 1 << 20
 /** Default budget. The oldest body, and data in flight when the others are paused, can exceed it. */
-export const HELD_BYTES_MAX = 64 << 20
+export const BODY_BUDGET_BYTES = 64 << 20
 
 export interface Holder {
   /** Called when part of the budget was released. */
-  roomier(): void
+  onBudgetFreed(): void
 }
 
-export class HeldBodies {
+export class BodyBudget {
   readonly #bytesMax: number
   /** Bytes per holder, in the order in which their bodies became large. */
   readonly #held = new Map<Holder, number>()
@@ -22,7 +22,7 @@ export class HeldBodies {
   #total = 0
 
   /** @param onFull called whenever the total reaches `bytesMax` */
-  constructor(bytesMax: number = HELD_BYTES_MAX, onFull: () => void = () => {}) {
+  constructor(bytesMax: number = BODY_BUDGET_BYTES, onFull: () => void = () => {}) {
     this.#onFull = onFull
     this.#bytesMax = bytesMax
   }
@@ -48,6 +48,6 @@ export class HeldBodies {
     if (bytes === undefined) return
     this.#held.delete(holder)
     this.#total -= bytes
-    for (const other of [...this.#held.keys()]) other.roomier()
+    for (const other of [...this.#held.keys()]) other.onBudgetFreed()
   }
 }

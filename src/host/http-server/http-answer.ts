@@ -3,14 +3,14 @@
  * happens to the connection afterwards.
  */
 import type { Socket } from 'node:net'
-import { answerHead, dateHeader } from '../../wire/http.ts'
+import { dateHeader, responseHead } from '../../wire/http.ts'
 import type { BodyChunks, HttpResponse } from '../host.ts'
 
 /** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
 const JOINED_BYTES_MAX = 16 << 10
 
 /** The properties of the request that determine how the response is framed. */
-export interface Manner {
+export interface Framing {
   method: string
   /** Minor version of HTTP/1.x. */
   minor: 0 | 1
@@ -18,15 +18,15 @@ export interface Manner {
   persistent: boolean
 }
 
-export function sendWhole(
+export function sendResponse(
   socket: Socket,
-  framing: Manner,
+  framing: Framing,
   { status, headers }: HttpResponse,
   body: string | Uint8Array = '',
 ): void {
   const bodiless = status === 204 || status === 304
   const length = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength
-  let head = answerHead(status, framing.minor, headers)
+  let head = responseHead(status, framing.minor, headers)
   if (!bodiless) head += `Content-Length: ${length}\r\n`
   head += finalHeaders(framing)
   if (bodiless || framing.method === 'HEAD' || length === 0) socket.write(head, 'latin1')
@@ -50,35 +50,35 @@ export function sendWhole(
  * Returns the Date and Connection headers and the blank line. Keep-alive is the default in HTTP/1.1, and close in
  * HTTP/1.0.
  */
-function finalHeaders({ minor, persistent }: Manner): string {
+function finalHeaders({ minor, persistent }: Framing): string {
   const date = dateHeader(Date.now())
   if (persistent) return minor === 1 ? `${date}\r\n` : `${date}Connection: keep-alive\r\n\r\n`
   return minor === 1 ? `${date}Connection: close\r\n\r\n` : `${date}\r\n`
 }
 
 /** Whether the client supports chunked encoding. If not, closing the connection ends the body. */
-export function knowsChunks({ minor }: Pick<Manner, 'minor'>): boolean {
+export function supportsChunked({ minor }: Pick<Framing, 'minor'>): boolean {
   return minor === 1
 }
 
 /** Sends only the headers of a chunked response, for HEAD. */
-export function sendHeadOfChunks(socket: Socket, framing: Manner, response: HttpResponse): void {
+export function sendChunkedHead(socket: Socket, framing: Framing, response: HttpResponse): void {
   socket.write(chunkedHead(framing, response), 'latin1')
 }
 
-function chunkedHead(framing: Manner, { status, headers }: HttpResponse): string {
-  const coding = knowsChunks(framing) ? 'Transfer-Encoding: chunked\r\n' : ''
-  return answerHead(status, framing.minor, headers) + coding + finalHeaders(framing)
+function chunkedHead(framing: Framing, { status, headers }: HttpResponse): string {
+  const coding = supportsChunked(framing) ? 'Transfer-Encoding: chunked\r\n' : ''
+  return responseHead(status, framing.minor, headers) + coding + finalHeaders(framing)
 }
 
 /** Resolves when the body is written or the client has disconnected. Rejects if the chunk iterator throws. */
 export async function sendChunks(
   socket: Socket,
-  framing: Manner,
+  framing: Framing,
   response: HttpResponse,
   chunks: BodyChunks,
 ): Promise<void> {
-  const framed = knowsChunks(framing)
+  const framed = supportsChunked(framing)
   let prefix = chunkedHead(framing, response)
   if (response.live) {
     socket.write(prefix, 'latin1')

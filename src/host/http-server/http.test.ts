@@ -257,7 +257,7 @@ suite('requests', () => {
     const entered = Promise.withResolvers<void>()
     const disconnected = Promise.withResolvers<void>()
     const listener = await listen((request) => {
-      request.onGone(() => {
+      request.onAbort(() => {
         aborted.push(request.url)
         disconnected.resolve()
       })
@@ -283,7 +283,7 @@ suite('requests', () => {
         await new Promise((resolve) => setImmediate(resolve))
         return echo(request)
       }
-      request.onGone(aborted.resolve)
+      request.onAbort(aborted.resolve)
       return new Promise(() => {})
     })
     const c = await client(listener)
@@ -598,7 +598,7 @@ suite('shutdown', () => {
       { host: '127.0.0.1', port: 0 },
       () => 0,
       (request) => {
-        request.onGone(aborted.resolve)
+        request.onAbort(aborted.resolve)
         entered.resolve()
         return new Promise(() => {})
       },

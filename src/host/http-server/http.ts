@@ -16,8 +16,8 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, HttpHandler, HttpLimits, Listener } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
-import { HttpConnection, type Site } from './connection.ts'
-import { HeldBodies } from './held-bodies.ts'
+import { HttpConnection, type ListenerState } from './connection.ts'
+import { BodyBudget } from './held-bodies.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** Timeouts for receiving the headers and the entire request. */
@@ -45,25 +45,25 @@ export async function listenHttp(
   limits: HttpLimits = {},
 ): Promise<Listener> {
   const { reportLimit = IGNORE_LIMITS } = limits
-  const listener: Site = {
+  const listener: ListenerState = {
     handle,
     reportLimit,
     bodyBytesMax,
     connections: new Set(),
-    held: new HeldBodies(limits.heldBytesMax, () => reportLimit(HTTP_LIMITS.bodyMemory)),
+    bodyBudget: new BodyBudget(limits.heldBytesMax, () => reportLimit(HTTP_LIMITS.bodyMemory)),
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     sweeps: 1,
     closing: false,
   }
   const admit = limitClients(limits, reportLimit)
-  const { serveSecurely } = limits.secure === undefined ? {} : await import('./https.ts')
+  const { serveHttps } = limits.secure === undefined ? {} : await import('./https.ts')
   const tuning = { noDelay: true, keepAlive: true, keepAliveInitialDelay: TCP_KEEPALIVE_DELAY_MS }
   const server = createServer({ allowHalfOpen: true, ...tuning }, (socket) => {
     if (shedConnection(socket, 'client', reportLimit)) return
     const rejection = admit(socket) ? undefined : TOO_MANY_RESPONSE
-    if (serveSecurely !== undefined) return serveSecurely(listener, socket, limits.secure!, rejection)
+    if (serveHttps !== undefined) return serveHttps(listener, socket, limits.secure!, rejection)
     const connection = new HttpConnection(listener, socket)
-    if (rejection !== undefined) connection.turnAway(rejection)
+    if (rejection !== undefined) connection.rejectWith(rejection)
   })
 
   const path = socketPath(bind.host)
@@ -96,7 +96,7 @@ export async function listenHttp(
 }
 
 /** Sweeps for timed-out requests periodically, so a timeout fires up to one interval late. */
-function expireRequests(listener: Site, requestMs: Millis): NodeJS.Timeout {
+function expireRequests(listener: ListenerState, requestMs: Millis): NodeJS.Timeout {
   const intervalMs = Math.min(SWEEP_INTERVAL_MS, requestMs)
   const requestSweeps = requestMs / intervalMs
   const headerSweeps = Math.min(HEADERS_TIMEOUT_MS, requestMs) / intervalMs
@@ -137,7 +137,7 @@ function limitClients(
   }
 }
 
-async function close(server: Server, { connections }: Site, graceMs: Millis): Promise<void> {
+async function close(server: Server, { connections }: ListenerState, graceMs: Millis): Promise<void> {
   if (!server.listening) return
   const graceTimer = setTimeout(() => {
     for (const connection of connections) connection.destroy()

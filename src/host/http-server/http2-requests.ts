@@ -8,7 +8,7 @@ import type { TLSSocket } from 'node:tls'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
 import { closeWithPeer, NO_RESET_LIMIT } from '../http2/session.ts'
 import { BodyStream } from './body-stream.ts'
-import type { Client, Site } from './connection.ts'
+import type { ListenerState, ServerConnection } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** Maximum concurrent streams per connection, as in Go's server. */
@@ -24,14 +24,14 @@ const SESSION_MEGABYTES_MAX = 64
 /** Connection-specific headers, which HTTP/2 forbids (RFC 9113 section 8.2.2). */
 const HTTP1_ONLY_HEADERS = new Set(['connection', 'keep-alive', 'transfer-encoding', 'upgrade'])
 
-export class Http2Connection implements Client {
-  readonly #listener: Site
+export class Http2Connection implements ServerConnection {
+  readonly #listener: ListenerState
   readonly #session: ServerHttp2Session
   readonly #streams = new Set<Exchange>()
   readonly #handlers = { running: 0 }
 
   /** @param onSettings called when the client's first SETTINGS frame arrives */
-  constructor(listener: Site, socket: TLSSocket, onSettings: () => void) {
+  constructor(listener: ListenerState, socket: TLSSocket, onSettings: () => void) {
     this.#listener = listener
     const remote: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
     const http2 = process.getBuiltinModule('node:http2')
@@ -71,7 +71,7 @@ export class Http2Connection implements Client {
 
   expire(_headerSweeps: number, requestSweeps: number): void {
     for (const exchange of this.#streams) {
-      if (exchange.comingSince === 0 || this.#listener.sweeps - exchange.comingSince <= requestSweeps) continue
+      if (exchange.receivingSince === 0 || this.#listener.sweeps - exchange.receivingSince <= requestSweeps) continue
       this.#listener.reportLimit(HTTP_LIMITS.requestTimeout, { client: exchange.remote.host })
       exchange.cancel()
     }
@@ -87,8 +87,8 @@ class Exchange implements HttpRequest {
   tooLarge = false
   chunks: BodyStream | undefined
   /** The sweep count at the start of the request, or at the last chunk of a streamed body; 0 once it is complete. */
-  comingSince: number
-  readonly #listener: Site
+  receivingSince: number
+  readonly #listener: ListenerState
   readonly #stream: ServerHttp2Stream
   readonly #headers: IncomingHttpHeaders
   readonly #handlers: { running: number }
@@ -96,7 +96,7 @@ class Exchange implements HttpRequest {
   #dispatched = false
 
   constructor(
-    listener: Site,
+    listener: ListenerState,
     stream: ServerHttp2Stream,
     headers: IncomingHttpHeaders,
     remote: Address,
@@ -109,7 +109,7 @@ class Exchange implements HttpRequest {
     this.remote = remote
     this.method = String(headers[':method'])
     this.url = String(headers[':path'] ?? '')
-    this.comingSince = listener.sweeps
+    this.receivingSince = listener.sweeps
     stream.once('close', () => this.#close())
   }
 
@@ -124,7 +124,7 @@ class Exchange implements HttpRequest {
     )
   }
 
-  onGone(run: () => void): void {
+  onAbort(run: () => void): void {
     this.#abortListeners.push(run)
   }
 
@@ -133,7 +133,7 @@ class Exchange implements HttpRequest {
   }
 
   /** Resumes reading the body if the budget allows. */
-  roomier(): void {
+  onBudgetFreed(): void {
     this.#updateBackpressure()
   }
 
@@ -146,12 +146,12 @@ class Exchange implements HttpRequest {
       const chunks = new BodyStream(() => this.#updateBackpressure())
       this.chunks = chunks
       stream.on('data', (chunk: Buffer) => {
-        this.comingSince = this.#listener.sweeps
+        this.receivingSince = this.#listener.sweeps
         chunks.push(chunk)
         this.#updateBackpressure()
       })
       stream.once('end', () => {
-        this.comingSince = 0
+        this.receivingSince = 0
         chunks.end()
       })
       return this.#dispatch()
@@ -163,26 +163,26 @@ class Exchange implements HttpRequest {
       bytes += chunk.length
       if (bytes > bytesMax) return this.#rejectBody()
       parts.push(chunk)
-      this.#listener.held.hold(this, bytes)
+      this.#listener.bodyBudget.hold(this, bytes)
       this.#updateBackpressure()
     })
     stream.once('end', () => {
       if (this.#dispatched) return
-      this.comingSince = 0
+      this.receivingSince = 0
       this.body = parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
       this.#dispatch()
     })
   }
 
   #updateBackpressure(): void {
-    if (this.chunks?.full || !this.#listener.held.mayGrow(this)) this.#stream.pause()
+    if (this.chunks?.full || !this.#listener.bodyBudget.mayGrow(this)) this.#stream.pause()
     else this.#stream.resume()
   }
 
   #rejectBody(): void {
     this.tooLarge = true
     this.#listener.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     this.#dispatch()
   }
 
@@ -226,7 +226,7 @@ class Exchange implements HttpRequest {
   }
 
   #close(): void {
-    this.#listener.held.release(this)
+    this.#listener.bodyBudget.release(this)
     this.chunks?.fail(new Error('stream closed before the request body was complete'))
     for (const run of this.#abortListeners.splice(0)) run()
   }

@@ -4,12 +4,12 @@ import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
-import { makeAuthority, serverNames } from '../../../test/support/certificates.ts'
+import { makeTestCa, serverNames } from '../../../test/support/certificates.ts'
 import { makeTlsServer } from '../tls/server.ts'
 import { listenHttp } from './http.ts'
 
 test('a client over its connection limit gets a 429, and shutdown closes stalled handshakes', async () => {
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const serverCert = await authority.issue(serverNames())
   const tlsOptions = { ...serverCert, ca: [authority.cert], minVersion: 'TLSv1.2', ciphers: [] } as const
   const server = makeTlsServer(tlsOptions, { verify: false, protocols: ['h2', 'http/1.1'] })
@@ -40,7 +40,7 @@ test('a client over its connection limit gets a 429, and shutdown closes stalled
 })
 
 test('with client verification, only a valid client certificate from the CA is accepted', async () => {
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const serverCert = await authority.issue(serverNames())
   const tlsOptions = { ...serverCert, ca: [authority.cert], minVersion: 'TLSv1.2', ciphers: [] } as const
   const server = makeTlsServer(tlsOptions, { verify: true, protocols: ['h2', 'http/1.1'] })
@@ -59,7 +59,7 @@ test('with client verification, only a valid client certificate from the CA is a
   try {
     assert.match(await request(await authority.issue({ uses: ['client'] })), /^HTTP\/1\.1 200 OK[\s\S]*fine$/)
     assert.match(await request({}), /CERTIFICATE_REQUIRED$/)
-    const untrusted = [await (await makeAuthority()).issue(), await authority.issue({ uses: ['server'] })]
+    const untrusted = [await (await makeTestCa()).issue(), await authority.issue({ uses: ['server'] })]
     const expired = await authority.issue({ fromDays: -9, untilDays: -1 })
     for (const credentials of [...untrusted, expired]) assert.doesNotMatch(await request(credentials), /HTTP/)
   } finally {

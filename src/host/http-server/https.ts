@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { SecureHttp } from '../host.ts'
-import { type Client, HttpConnection, type Site } from './connection.ts'
+import { HttpConnection, type ListenerState, type ServerConnection } from './connection.ts'
 import { Http2Connection } from './http2-requests.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
@@ -17,10 +17,15 @@ const PLAINTEXT_RESPONSE = 'HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP 
 const REJECT_TIMEOUT_MS = 500
 
 /** @param rejection the response to send instead of serving the client */
-export function serveSecurely(listener: Site, socket: Socket, secure: SecureHttp, rejection: string | undefined): void {
+export function serveHttps(
+  listener: ListenerState,
+  socket: Socket,
+  secure: SecureHttp,
+  rejection: string | undefined,
+): void {
   // `close` follows every error.
   socket.on('error', () => {})
-  const pending: Client = {
+  const pending: ServerConnection = {
     // No request is in flight yet.
     closeWhenIdle: () => void socket.destroy(),
     destroy: () => void socket.destroy(),
@@ -40,7 +45,7 @@ export function serveSecurely(listener: Site, socket: Socket, secure: SecureHttp
 
   const serve = (tlsSocket: TLSSocket): void => {
     listener.connections.delete(pending)
-    if (rejection !== undefined) new HttpConnection(listener, tlsSocket).turnAway(rejection)
+    if (rejection !== undefined) new HttpConnection(listener, tlsSocket).rejectWith(rejection)
     else if (tlsSocket.alpnProtocol === 'h2') new Http2Connection(listener, tlsSocket, onFirstRequest)
     else {
       new HttpConnection(listener, tlsSocket)

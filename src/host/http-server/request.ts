@@ -47,13 +47,13 @@ export class Request implements HttpRequest {
     return this.#headers
   }
 
-  onGone(run: () => void): void {
+  onAbort(run: () => void): void {
     if (this.#abortListeners === undefined) this.#abortListeners = [run]
     else this.#abortListeners.push(run)
   }
 
   /** Notifies the handler that the response is no longer needed. */
-  leave(): void {
+  abort(): void {
     const listeners = this.#abortListeners
     this.#abortListeners = undefined
     for (const run of listeners ?? []) run()

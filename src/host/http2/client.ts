@@ -5,7 +5,7 @@ import type { Conn } from '../host.ts'
 import { duplexOf } from '../net/conn-duplex.ts'
 import { closeWithPeer } from './session.ts'
 
-export interface AnswerHandler {
+export interface ResponseHandler {
   /** The response headers; always the first event. */
   head?(headers: Readonly<Record<string, string | string[] | undefined>>): void
   /** The handler takes ownership of the chunk. */
@@ -14,7 +14,7 @@ export interface AnswerHandler {
   close(trailers: Record<string, string> | undefined): void
 }
 
-export interface Http2Answer {
+export interface Http2ClientCall {
   /** Applies backpressure until `resume`. */
   pause(): void
   resume(): void
@@ -38,9 +38,9 @@ export interface Http2Peer {
   /** True once the session accepts no new calls. */
   readonly closed: boolean
   /** True once the peer has sent its SETTINGS. A peer that closes earlier does not support gRPC on this port. */
-  readonly greeted: boolean
+  readonly handshakeDone: boolean
   /** @param body the entire request body */
-  call(path: string, headers: Record<string, string>, body: Uint8Array, handler: AnswerHandler): Http2Answer
+  call(path: string, headers: Record<string, string>, body: Uint8Array, handler: ResponseHandler): Http2ClientCall
   destroy(): void
 }
 
@@ -77,7 +77,7 @@ export function openHttp2(conn: Conn, prefix: Uint8Array): Http2Peer {
     get closed() {
       return session.closed || session.destroyed
     },
-    get greeted() {
+    get handshakeDone() {
       return handshakeDone
     },
     call(path, headers, body, { head, data, close }) {

@@ -58,7 +58,7 @@ export interface Http2Call {
 /** Grace period at shutdown for peers to receive the end of their calls. */
 const CLOSE_GRACE_MS = 500
 
-export interface Http2Door {
+export interface Http2Listener {
   /** Takes over a connection. @returns the handler for the connection's events */
   accept(conn: Conn): ConnHandler
   /** Stops accepting calls. Resolves when the open ones have ended or the grace period has expired. */
@@ -70,7 +70,7 @@ export function serveHttp2(
   headers: Record<string, string>,
   onCall: (call: Http2Call) => void,
   reportLimit = IGNORE_LIMITS,
-): Http2Door {
+): Http2Listener {
   let server: Http2Server | undefined
   const sessions = new Set<ServerHttp2Session>()
   return {

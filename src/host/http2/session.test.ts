@@ -5,7 +5,7 @@ import { type ClientHttp2Session, connect, constants, createServer } from 'node:
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
-import { makeAuthority, serverNames } from '../../../test/support/certificates.ts'
+import { makeTestCa, serverNames } from '../../../test/support/certificates.ts'
 import type { HttpHandler, HttpResponse } from '../host.ts'
 import { listenHttp } from '../http-server/http.ts'
 import { dialStream, listenStream } from '../net/stream.ts'
@@ -19,7 +19,7 @@ const OK: HttpResponse = { status: 200, headers: [], body: 'ok' }
 const BATCH = 200
 
 async function https(t: TestContext, handle: HttpHandler) {
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const serverCert = await authority.issue(serverNames())
   const server = makeTlsServer(
     { ...serverCert, ca: [], minVersion: 'TLSv1.2', ciphers: [] },
@@ -52,7 +52,7 @@ async function cancelStreams(session: ClientHttp2Session, count: number): Promis
 test('cancelled watches do not close the HTTPS connection', async (t) => {
   const unrelated = Promise.withResolvers<HttpResponse>()
   const { session } = await https(t, (request) => {
-    if (request.url === '/wait') return new Promise((done) => request.onGone(() => done(OK)))
+    if (request.url === '/wait') return new Promise((done) => request.onAbort(() => done(OK)))
     return request.url === '/now' ? OK : unrelated.promise
   })
   const response = text(session.request({ ':path': '/unrelated' })).catch(String)

@@ -2,12 +2,12 @@
 import { Buffer } from 'node:buffer'
 import { type Body, bodyBytes, type Change, encodeBody, entryBytes, NO_CHANGE } from './body.ts'
 import {
+  associatedData,
   finishRecord,
-  placeOf,
   RECORD_HEADER_BYTES,
+  type RecordCipher,
   type RecordHeader,
   recordBytes,
-  type Seal,
   type Segment,
 } from './format.ts'
 
@@ -19,11 +19,11 @@ const SCRATCH_BYTES = 1 << 16
 const YIELD_BYTES = 2 << 20
 
 export function bodyOf(change: Change): Body {
-  return { standing: null, ...change }
+  return { manifest: null, ...change }
 }
 
 /** Converts a change to record bodies, splitting it if its entries are too large for one. */
-export function pieces(change: Change): Body[] {
+export function splitIntoRecords(change: Change): Body[] {
   if (change.entries.reduce((sum, entry) => sum + entryBytes(entry), 0) <= RECORD_BYTES) return [bodyOf(change)]
   const bodies: Body[] = [{ ...NO_CHANGE, truncateFrom: change.truncateFrom }]
   let bytes = 0
@@ -41,12 +41,12 @@ export function pieces(change: Change): Body[] {
 }
 
 export class BatchEncoder {
-  private readonly seal: Seal | undefined
+  private readonly seal: RecordCipher | undefined
   private readonly pause: () => Promise<void>
   private readonly scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
 
   /** @param pause yields to the event loop */
-  constructor(seal: Seal | undefined, pause: () => Promise<void>) {
+  constructor(seal: RecordCipher | undefined, pause: () => Promise<void>) {
     this.seal = seal
     this.pause = pause
   }
@@ -84,7 +84,7 @@ export class BatchEncoder {
       else {
         const plaintext = Buffer.allocUnsafe(plainBytes)
         encodeBody(body, plaintext)
-        bodySlot.set(seal.seal(plaintext, placeOf(at + filled, length, header, segment)))
+        bodySlot.set(seal.seal(plaintext, associatedData(at + filled, length, header, segment)))
       }
       finishRecord(record, at + filled, length, header, segment)
       filled += record.length

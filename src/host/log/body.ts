@@ -18,7 +18,7 @@ export interface Run {
 }
 
 /** Which entries the log has and which segments hold them. If empty, `last` is `first` - 1. */
-export interface Standing {
+export interface Manifest {
   first: Index
   last: Index
   runs: Run[]
@@ -28,10 +28,10 @@ export interface Standing {
 
 /** The fields are applied in this order: manifest, truncateFrom, entries, hardState, compactTo. */
 export interface Body extends Change {
-  standing: Standing | null
+  manifest: Manifest | null
 }
 
-export const NO_CHANGE: Body = { standing: null, truncateFrom: null, entries: [], hardState: null, compactTo: null }
+export const NO_CHANGE: Body = { manifest: null, truncateFrom: null, entries: [], hardState: null, compactTo: null }
 
 /**
  * Little-endian: a u32 bit mask of the fields present, then those fields in this order. Indexes and terms are f64
@@ -44,9 +44,9 @@ const RUN_BYTES = 32
 const EXTENSIONS_BYTES_MAX = 2 ** 24 - 2
 const TYPE_NAMES = Object.keys(ENTRY_TYPES) as EntryType[]
 
-export function bodyBytes({ standing, truncateFrom, entries, hardState, compactTo }: Body): number {
+export function bodyBytes({ manifest, truncateFrom, entries, hardState, compactTo }: Body): number {
   let bytes = 4
-  if (standing !== null) bytes += 24 + standing.runs.length * RUN_BYTES + standing.terms.length * 16
+  if (manifest !== null) bytes += 24 + manifest.runs.length * RUN_BYTES + manifest.terms.length * 16
   if (truncateFrom !== null) bytes += 8
   if (entries.length > 0) bytes += 12
   for (const entry of entries) bytes += entryBytes(entry)
@@ -62,7 +62,7 @@ export function entryBytes({ data, extensions }: Entry): number {
 
 /** @param out must be at least `bodyBytes` long */
 export function encodeBody(body: Body, out: Buffer): void {
-  const { standing, truncateFrom, entries, hardState, compactTo } = body
+  const { manifest, truncateFrom, entries, hardState, compactTo } = body
   let present = 0
   let at = 4
   const number = (value: number): void => {
@@ -71,15 +71,15 @@ export function encodeBody(body: Body, out: Buffer): void {
   const count = (value: number): void => {
     at = out.writeUInt32LE(value, at)
   }
-  if (standing !== null) {
+  if (manifest !== null) {
     present += FIELD_BITS.standing
-    number(standing.first)
-    number(standing.last)
-    count(standing.runs.length)
-    count(standing.terms.length)
-    for (const { segment, from, to, batch } of standing.runs)
+    number(manifest.first)
+    number(manifest.last)
+    count(manifest.runs.length)
+    count(manifest.terms.length)
+    for (const { segment, from, to, batch } of manifest.runs)
       for (const value of [segment, from, to, batch]) number(value)
-    for (const { index, term } of standing.terms) {
+    for (const { index, term } of manifest.terms) {
       number(index)
       number(term)
     }
@@ -142,7 +142,7 @@ export function decodeBody(bytes: Uint8Array): Body {
   const body: Body = { ...NO_CHANGE }
   if (present & FIELD_BITS.standing) {
     const [first, last, runs, terms] = [number(), number(), count(), count()]
-    body.standing = {
+    body.manifest = {
       first,
       last,
       runs: list(runs, () => ({ segment: number(), from: number(), to: number(), batch: number() })),

@@ -21,7 +21,7 @@ const FORMAT = 1
  * Encrypts record bodies. After a crash the same position is rewritten with different content, so nonces must not be
  * derived from it.
  */
-export interface Seal {
+export interface RecordCipher {
   /** Constant number of bytes that encryption adds. */
   readonly overhead: number
   /** @param aad associated data that binds the ciphertext to its record and position */
@@ -113,7 +113,7 @@ function fillHeader(out: Buffer, at: number, body: number, { batch, more, end, t
 }
 
 /** The associated data for encrypting a body: the segment's pattern, the record's offset and its header fields. */
-export function placeOf(at: number, body: number, header: RecordHeader, segment: Segment): Uint8Array {
+export function associatedData(at: number, body: number, header: RecordHeader, segment: Segment): Uint8Array {
   const out = Buffer.alloc(RECORD_HEADER_BYTES + 8)
   fillHeader(out, at, body, header)
   out.set(segment.pattern, RECORD_HEADER_BYTES)

@@ -3,21 +3,21 @@
  * contiguous.
  */
 import { type Entry, type HardState, type LogEnd, NO_HARD_STATE } from '../../core/raft/messages.ts'
-import type { Body, Run, Standing } from './body.ts'
+import type { Body, Manifest, Run } from './body.ts'
 
-export interface Ledger extends Standing {
+export interface WalState extends Manifest {
   hardState: HardState
 }
 
-export const EMPTY_LEDGER: Ledger = { first: 1, last: 0, runs: [], terms: [], hardState: NO_HARD_STATE }
+export const EMPTY_WAL_STATE: WalState = { first: 1, last: 0, runs: [], terms: [], hardState: NO_HARD_STATE }
 
 /**
  * @param segment the segment to which the change is written
  * @returns the new state, or an error message if the change is invalid
  */
-export function changed(before: Ledger, body: Body, segment: number): Ledger | string {
-  const { standing, truncateFrom, entries, hardState, compactTo } = body
-  const after: Ledger = standing === null ? { ...before } : { ...standing, hardState: before.hardState }
+export function applyBody(before: WalState, body: Body, segment: number): WalState | string {
+  const { manifest, truncateFrom, entries, hardState, compactTo } = body
+  const after: WalState = manifest === null ? { ...before } : { ...manifest, hardState: before.hardState }
   if (truncateFrom !== null && truncateFrom <= after.last) {
     after.last = truncateFrom - 1
     after.runs = clipped(after.runs, 1, after.last)
@@ -46,7 +46,7 @@ export function changed(before: Ledger, body: Body, segment: number): Ledger | s
 }
 
 /** The log's last index and term. The term is 0 if unknown. */
-export function endOf({ last, terms }: Standing): LogEnd {
+export function endOf({ last, terms }: Manifest): LogEnd {
   return { index: last, term: terms.at(-1)?.term ?? 0 }
 }
 
@@ -57,7 +57,7 @@ export function clipped(runs: Run[], first: number, last: number): Run[] {
 }
 
 /** Returns an error message if the entries do not continue the log. An empty log may resume at any later index. */
-function findGap(entries: Entry[], { first, last }: Standing): string | undefined {
+function findGap(entries: Entry[], { first, last }: Manifest): string | undefined {
   const from = entries[0]!.index
   if (from !== last + 1 && !(last < first && from > last)) {
     return `entry ${from} does not follow ${last}, the last one written`

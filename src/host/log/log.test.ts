@@ -8,7 +8,7 @@ import { type Entry, type HardState, UNKNOWN_INDEX } from '../../core/raft/messa
 import type { LogDisk } from '../host.ts'
 import type { Change } from './body.ts'
 import { openLogFiles } from './files.ts'
-import { decodeSegmentHeader, type Seal } from './format.ts'
+import { decodeSegmentHeader, type RecordCipher } from './format.ts'
 import { type LogOptions, openLog } from './log.ts'
 import type { LogFiles } from './port.ts'
 import { TAIL_MARKER } from './tail-marker.ts'
@@ -49,7 +49,7 @@ async function reload(
   options?: Partial<LogOptions>,
 ): Promise<{ hardState: HardState; entries: Entry[] }> {
   await log.close()
-  const again = await open({ begun: true, ...options })
+  const again = await open({ mustExist: true, ...options })
   const found = await again.load()
   await again.close()
   assert.equal(found.lost, undefined)
@@ -179,7 +179,7 @@ suite('the segmented raft log', () => {
 })
 
 /** A toy cipher with the relevant properties of a real one: overhead and associated data. */
-function xorSeal(key: number): Seal {
+function xorSeal(key: number): RecordCipher {
   const mask = (bytes: Uint8Array, location: Uint8Array) =>
     bytes.map((byte, n) => byte ^ key ^ location[n % location.length]!)
   return {
@@ -227,7 +227,7 @@ suite('a damaged raft log', () => {
   const UNKNOWN_END = { end: { index: UNKNOWN_INDEX, term: STATE.term }, term: STATE.term }
 
   async function load(): ReturnType<LogDisk['load']> {
-    const log = await open({ begun: true })
+    const log = await open({ mustExist: true })
     return log.load().finally(() => log.close())
   }
 
@@ -266,14 +266,14 @@ suite('a damaged raft log', () => {
     test(`with a changed byte in ${what} reports the file and where the log ended`, async () => {
       const location = (await writeLog())(index)
       flip(location)
-      const log = await open({ begun: true })
+      const log = await open({ mustExist: true })
       const { entries, lost } = await log.load()
       assert.deepEqual(
         indexes({ entries }),
         Array.from({ length: index - 1 }, (_, i) => i + 1),
       )
-      assert.ok(lost!.why.includes(`${location.path}", at byte `), lost!.why)
-      assert.match(lost!.why, /checksum mismatch/)
+      assert.ok(lost!.reason.includes(`${location.path}", at byte `), lost!.reason)
+      assert.match(lost!.reason, /checksum mismatch/)
       assert.deepEqual(lost!.known?.end, { index: 80, term: 1 })
       // The log can continue from the loss and is then intact.
       await log.write(change({ truncateFrom: index, entries: entries.length > 0 ? [entry(index, 20, 9)] : [] }))
@@ -284,7 +284,7 @@ suite('a damaged raft log', () => {
 
   test('ignores damage before the requested index', async () => {
     flip((await writeLog())(5))
-    const log = await open({ begun: true })
+    const log = await open({ mustExist: true })
     const { entries, lost } = await log.load(60)
     assert.deepEqual([entries.length, lost], [21, undefined])
     await log.close()
@@ -293,9 +293,9 @@ suite('a damaged raft log', () => {
   test('reports which segment is missing', async () => {
     const { path } = (await writeLog())(30)
     rmSync(path)
-    const log = await open({ begun: true })
+    const log = await open({ mustExist: true })
     const { lost } = await log.load()
-    assert.ok(lost!.why.includes(path) && /cannot be read/.test(lost!.why), lost!.why)
+    assert.ok(lost!.reason.includes(path) && /cannot be read/.test(lost!.reason), lost!.reason)
     await log.close()
   })
 
@@ -308,9 +308,12 @@ suite('a damaged raft log', () => {
       const { path } = (await writeLog())(80)
       for (const name of doomed(basename(path))) rmSync(join(folder, name))
       for (let start = 0; start < 2; start++) {
-        assert.deepEqual((await load()).lost, { why: `raft log "${path}": the segment is missing`, known: UNKNOWN_END })
+        assert.deepEqual((await load()).lost, {
+          reason: `raft log "${path}": the segment is missing`,
+          known: UNKNOWN_END,
+        })
       }
-      const log = await open({ begun: true })
+      const log = await open({ mustExist: true })
       const next = (await log.load()).entries.length + 1
       await log.write(change({ truncateFrom: next, entries: [entry(next, 20, 9)] }))
       assert.equal((await reload(log)).entries.length, next)
@@ -320,19 +323,19 @@ suite('a damaged raft log', () => {
   test('whose newest segment was replaced by an older copy reports the loss', async () => {
     const { path } = (await writeLog())(80)
     const older = readFileSync(path)
-    const log = await open({ begun: true })
+    const log = await open({ mustExist: true })
     await log.write(change({ entries: [entry(81)] }))
     await log.close()
     writeFileSync(path, older)
-    const why = `raft log "${path}": its newest records are missing`
-    assert.deepEqual((await load()).lost, { why, known: UNKNOWN_END })
+    const reason = `raft log "${path}": its newest records are missing`
+    assert.deepEqual((await load()).lost, { reason, known: UNKNOWN_END })
   })
 
   test('has lost nothing when only unwritten space is cut off, as a short write leaves it', async () => {
     await writeLog()
     for (const name of segments().slice(-2)) truncateSync(join(folder, name), SEGMENT_BYTES - 4096)
     rmSync(join(folder, TAIL_MARKER))
-    const log = await open({ begun: true })
+    const log = await open({ mustExist: true })
     assert.equal((await log.load()).lost, undefined)
     for (const each of entries(81, 140, 500)) await log.write(change({ entries: [each] }))
     assert.equal((await reload(log)).entries.length, 140)
@@ -368,7 +371,7 @@ suite('a damaged raft log', () => {
     for (const damaged of [original.subarray(0, at + 100), Buffer.from(original).fill(0, at + 100)]) {
       writeFileSync(path, damaged)
       const { lost } = await load()
-      assert.deepEqual([lost?.why.includes(path), lost?.known], [true, undefined])
+      assert.deepEqual([lost?.reason.includes(path), lost?.known], [true, undefined])
     }
   })
 
@@ -382,9 +385,9 @@ suite('a damaged raft log', () => {
     ]) {
       writeFileSync(path, original)
       damage()
-      const log = await open({ begun: true })
+      const log = await open({ mustExist: true })
       const { lost } = await log.load()
-      assert.ok(lost!.why.includes(path), lost!.why)
+      assert.ok(lost!.reason.includes(path), lost!.reason)
       await log.close()
     }
   })
@@ -397,6 +400,6 @@ suite('a damaged raft log', () => {
     for (const name of segments()) truncateSync(join(folder, name), 0)
     await assert.rejects(open(), { fault: 'corrupt' })
     for (const name of segments()) rmSync(join(folder, name))
-    await assert.rejects(open({ begun: true }), { fault: 'corrupt', message: /missing or empty/ })
+    await assert.rejects(open({ mustExist: true }), { fault: 'corrupt', message: /missing or empty/ })
   })
 })

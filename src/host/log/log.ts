@@ -12,10 +12,16 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
 import type { LogDisk } from '../host.ts'
-import { BatchEncoder, bodyOf, pieces } from './batch.ts'
+import { BatchEncoder, bodyOf, splitIntoRecords } from './batch.ts'
 import { type Body, type Change, entryBytes, NO_CHANGE } from './body.ts'
-import { decodeSegmentHeader, encodeSegmentHeader, SEGMENT_HEADER_BYTES, type Seal, type Segment } from './format.ts'
-import { changed, clipped, endOf, type Ledger } from './ledger.ts'
+import {
+  decodeSegmentHeader,
+  encodeSegmentHeader,
+  type RecordCipher,
+  SEGMENT_HEADER_BYTES,
+  type Segment,
+} from './format.ts'
+import { applyBody, clipped, endOf, type WalState } from './ledger.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
@@ -33,9 +39,9 @@ const ALLOCATE_RETRY_MS = 1000
 export interface LogOptions {
   files: LogFiles
   log: Log
-  seal?: Seal | undefined
+  seal?: RecordCipher | undefined
   /** The log has existed before, so an empty directory means data loss. */
-  begun?: boolean
+  mustExist?: boolean
   segmentBytes?: number
 }
 
@@ -58,7 +64,7 @@ interface Current {
   /**
    * Why the segment takes no more writes: a write failed, a newer segment may exist, or the encryption setting changed.
    */
-  over: 'broken' | 'superseded' | 'encryption-changed' | undefined
+  retired: 'broken' | 'superseded' | 'encryption-changed' | undefined
 }
 
 /** @throws DiskError */
@@ -66,12 +72,12 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
   try {
     const recovered = await recover(options.files, options.seal)
     const { current, lost } = recovered
-    const missing = options.begun ? `raft log "${options.files.path}": missing or empty` : undefined
-    const fatal = current === undefined && lost?.known === undefined ? (lost?.why ?? missing) : undefined
+    const missing = options.mustExist ? `raft log "${options.files.path}": missing or empty` : undefined
+    const fatal = current === undefined && lost?.known === undefined ? (lost?.reason ?? missing) : undefined
     if (fatal !== undefined) throw new DiskError('corrupt', `${fatal}. ${REPLACE_DATA_DIR}`)
     const log = new SegmentedLog(options, recovered)
     try {
-      await log.begin()
+      await log.start()
     } catch (error) {
       await log.close()
       throw error
@@ -79,7 +85,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
     return {
       load: (from) => log.load(from),
       write: (change) => log.write(change),
-      scarce: () => log.scarce(),
+      lowSpace: () => log.lowSpace(),
       withReserve: (run) => log.withReserve(run),
       close: () => log.close(),
     }
@@ -91,7 +97,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
 class SegmentedLog implements LogDisk {
   private readonly files: LogFiles
   private readonly log: Log
-  private readonly seal: Seal | undefined
+  private readonly seal: RecordCipher | undefined
   private readonly segmentBytes: number
   private readonly queue: Pending[] = []
   private readonly encoder: BatchEncoder
@@ -99,22 +105,22 @@ class SegmentedLog implements LogDisk {
   private readonly reserve: Reserve
   /** Retained until `load` has read the entries. */
   private recovered: Recovered | undefined
-  private ledger: Ledger
+  private state: WalState
   private batch: number
   private current: Current | undefined
   /** The last valid batch when the log was opened. */
-  private readonly found: number
+  private readonly lastBatchAtOpen: number
   /** Numbers of the segments on disk. */
   private readonly numbers: Set<number>
   private newest: number
   private spare: Segment | undefined
   /** The background task that preallocates the next segment. */
-  private sparing: Promise<void> | undefined
+  private spareTask: Promise<void> | undefined
   /** Its attempt in progress. */
-  private attempt: Promise<void> | undefined
-  private wakeSparing: (() => void) | undefined
+  private allocation: Promise<void> | undefined
+  private wakeSpareTask: (() => void) | undefined
   /** Why the next segment could not be allocated. */
-  private trouble: DiskError | undefined
+  private allocationError: DiskError | undefined
   private writing: Promise<void> | undefined
   private closed = false
 
@@ -127,29 +133,29 @@ class SegmentedLog implements LogDisk {
     this.reserve = new Reserve(files, segmentBytes / 2, recovered.names.includes(RESERVE))
     this.segmentBytes = segmentBytes
     this.recovered = recovered
-    this.ledger = recovered.ledger
+    this.state = recovered.state
     this.batch = recovered.batch
-    this.found = recovered.current?.scan.batches.at(-1)?.number ?? 0
+    this.lastBatchAtOpen = recovered.current?.scan.batches.at(-1)?.number ?? 0
     this.numbers = new Set(recovered.numbers)
     this.newest = Math.max(recovered.tail?.segment ?? 0, ...recovered.numbers)
     this.spare = recovered.spare
   }
 
   /** Resumes the recovered log, or creates a new one. */
-  async begin(): Promise<void> {
+  async start(): Promise<void> {
     const { current, lost } = this.recovered!
     // Leave the files untouched until the caller decides how to handle the loss.
     if (lost !== undefined) return
-    if (current !== undefined) await this.goOn(current)
+    if (current !== undefined) await this.resume(current)
     else await this.commit([NO_CHANGE])
     const next = this.current!.segment.number
     for (const number of this.numbers) if (number > next && number !== this.spare?.number) this.remove(number)
-    this.tidy()
-    this.keepSpare()
+    this.removeUnusedSegments()
+    this.ensureSpare()
   }
 
   async load(from = 1): ReturnType<LogDisk['load']> {
-    const { hardState, last } = this.ledger
+    const { hardState, last } = this.state
     const recovered = this.recovered ?? (await recover(this.files, this.seal))
     const { entries, lost } = await readEntries(this.files, recovered, from, this.seal)
     this.recovered = undefined
@@ -165,23 +171,23 @@ class SegmentedLog implements LogDisk {
   }
 
   /** When no further segment can be allocated, the last half segment is reserved for writes that free space. */
-  scarce(): string | undefined {
-    if (this.trouble === undefined || this.current === undefined) return undefined
+  lowSpace(): string | undefined {
+    if (this.allocationError === undefined || this.current === undefined) return undefined
     const { at, segment } = this.current
-    return segment.bytes - at < this.segmentBytes / 2 ? this.trouble.message : undefined
+    return segment.bytes - at < this.segmentBytes / 2 ? this.allocationError.message : undefined
   }
 
   withReserve(run: () => Promise<void>): Promise<void> {
     // Reallocate the reserve immediately, before anything else takes the space.
-    return this.reserve.use(run, this.attempt).finally(() => this.wakeSparing?.())
+    return this.reserve.use(run, this.allocation).finally(() => this.wakeSpareTask?.())
   }
 
   async close(): Promise<void> {
     if (this.closed) return
     this.closed = true
     await this.writing
-    this.wakeSparing?.()
-    await this.sparing
+    this.wakeSpareTask?.()
+    await this.spareTask
     await this.marker.close()
     await this.current?.file.close()
     this.current = undefined
@@ -208,11 +214,11 @@ class SegmentedLog implements LogDisk {
 
   /** Takes the changes for the next batch. Rejects an out-of-order change and all after it. */
   private takeGroup(): Pending[] {
-    let { ledger: state } = this
+    let { state } = this
     let bytes = 0
     let count = 0
     for (const { change } of this.queue) {
-      const after = changed(state, bodyOf(change), 0)
+      const after = applyBody(state, bodyOf(change), 0)
       if (typeof after === 'string') {
         const rejection = new DiskError('out-of-order', `raft log "${this.files.path}": ${after}`)
         for (const late of this.queue.splice(count)) late.reject(rejection)
@@ -227,21 +233,21 @@ class SegmentedLog implements LogDisk {
   }
 
   private async commit(changes: Change[]): Promise<void> {
-    let bodies = changes.flatMap(pieces)
-    let { ledger: state, current } = this
+    let bodies = changes.flatMap(splitIntoRecords)
+    let { state, current } = this
     const appends = changes.some(({ entries }) => entries.length > 0)
     // When space is low, keep some for hard state changes.
-    const reservedBytes = this.trouble !== undefined && appends ? this.segmentBytes / 32 : 0
+    const reservedBytes = this.allocationError !== undefined && appends ? this.segmentBytes / 32 : 0
     if (
       current === undefined ||
-      current.over ||
+      current.retired ||
       current.at + this.encoder.bytesOf(bodies) + reservedBytes > current.segment.bytes
     ) {
-      bodies = [...this.opening(), ...bodies]
-      current = await this.nextSegment(this.encoder.bytesOf(bodies), appends && !current?.over)
+      bodies = [...this.segmentPreamble(), ...bodies]
+      current = await this.nextSegment(this.encoder.bytesOf(bodies), appends && !current?.retired)
     }
     for (const body of bodies) {
-      const after = changed(state, body, current.segment.number)
+      const after = applyBody(state, body, current.segment.number)
       if (typeof after === 'string') throw new Error(after)
       state = after
     }
@@ -252,12 +258,12 @@ class SegmentedLog implements LogDisk {
       await current.file.write(current.at, bytes)
     } catch (error) {
       if (current === this.current) {
-        current.over = 'broken'
+        current.retired = 'broken'
         this.log.warn('failed to write the raft log, retrying in a new segment', { error: messageOf(error) })
         return this.commit(changes)
       }
       // A restart may still find this segment valid and newest, so older segments must not be written again.
-      if (this.current !== undefined) this.current.over ??= 'superseded'
+      if (this.current !== undefined) this.current.retired ??= 'superseded'
       current.file.close().catch(() => {})
       this.remove(current.segment.number)
       throw error
@@ -267,28 +273,29 @@ class SegmentedLog implements LogDisk {
     const page = current.at - (current.at % PAGE_BYTES)
     current.recent.push({ end: current.at, entries: bodies.flatMap((body) => body.entries) })
     current.recent = current.recent.filter(({ end }) => end > page)
-    this.ledger = state
-    await this.mark(current)
+    this.state = state
+    await this.advanceTailMarker(current)
     const before = this.current
     if (before !== current) {
       this.current = current
       before?.file.close().catch(() => {})
-      this.tidy()
-      this.keepSpare()
-    } else if (changes.some(({ truncateFrom, compactTo }) => truncateFrom !== null || compactTo !== null)) this.tidy()
+      this.removeUnusedSegments()
+      this.ensureSpare()
+    } else if (changes.some(({ truncateFrom, compactTo }) => truncateFrom !== null || compactTo !== null))
+      this.removeUnusedSegments()
   }
 
   /** Call it once the segment's last batch is durable. */
-  private mark({ segment, batch }: Current): Promise<void> | undefined {
-    return this.marker.advance({ segment: segment.number, batch, term: this.ledger.hardState.term })
+  private advanceTailMarker({ segment, batch }: Current): Promise<void> | undefined {
+    return this.marker.advance({ segment: segment.number, batch, term: this.state.hardState.term })
   }
 
   /** The first records of a segment: the manifest and hard state, so that older segments can be removed. */
-  private opening(): Body[] {
-    const { hardState, ...previous } = this.ledger
-    const batch = this.current?.batch ?? this.found
+  private segmentPreamble(): Body[] {
+    const { hardState, ...previous } = this.state
+    const batch = this.current?.batch ?? this.lastBatchAtOpen
     const runs = previous.runs.map((run) => (run.batch === 0 ? { ...run, batch } : run))
-    const rewritten = this.current?.over === 'broken' ? this.inBrokenPage(this.current) : []
+    const rewritten = this.current?.retired === 'broken' ? this.inBrokenPage(this.current) : []
     const last = rewritten.length === 0 ? previous.last : rewritten[0]!.index - 1
     const manifest = {
       first: previous.first,
@@ -296,13 +303,13 @@ class SegmentedLog implements LogDisk {
       runs: clipped(runs, previous.first, last),
       terms: previous.terms.filter(({ index }) => index <= last),
     }
-    const body: Body = { ...NO_CHANGE, standing: manifest, hardState }
-    return [body, ...(rewritten.length === 0 ? [] : pieces({ ...NO_CHANGE, entries: rewritten }))]
+    const body: Body = { ...NO_CHANGE, manifest, hardState }
+    return [body, ...(rewritten.length === 0 ? [] : splitIntoRecords({ ...NO_CHANGE, entries: rewritten }))]
   }
 
   /** Entries that share a page with a failed write, and so may be damaged on disk. */
   private inBrokenPage({ recent }: Current): Entry[] {
-    const { first, last } = this.ledger
+    const { first, last } = this.state
     const entries: Entry[] = []
     for (const entry of recent.flatMap((batch) => batch.entries)) {
       while (entries.length > 0 && entries.at(-1)!.index >= entry.index) entries.pop()
@@ -311,7 +318,7 @@ class SegmentedLog implements LogDisk {
     return entries.filter(({ index }) => index >= first && index <= last)
   }
 
-  private async goOn({ segment, file, scan }: NonNullable<Recovered['current']>): Promise<void> {
+  private async resume({ segment, file, scan }: NonNullable<Recovered['current']>): Promise<void> {
     const { batches, end, dirtyUntil } = scan
     const last = batches.at(-1)!
     const page = end - (end % PAGE_BYTES)
@@ -323,7 +330,7 @@ class SegmentedLog implements LogDisk {
       at: end,
       batch: last.number,
       recent: recent.filter((batch) => batch.end > page || batch.end === end),
-      over: segment.sealed === (this.seal !== undefined) ? undefined : 'encryption-changed',
+      retired: segment.sealed === (this.seal !== undefined) ? undefined : 'encryption-changed',
     }
     this.current = current
     // The process may have died before the last batch was durable, and a later fsync would not report that. So rewrite
@@ -332,9 +339,9 @@ class SegmentedLog implements LogDisk {
     bytes.set(file.subarray(last.at, end))
     try {
       await current.file.write(last.at, bytes)
-      await this.mark(current)
+      await this.advanceTailMarker(current)
     } catch (error) {
-      current.over = 'broken'
+      current.retired = 'broken'
       this.log.warn('failed to write the raft log', { error: messageOf(error) })
       await this.commit([NO_CHANGE]).catch(async (retryError: unknown) => {
         // A full disk must not prevent startup, since the server may be able to free space.
@@ -350,7 +357,7 @@ class SegmentedLog implements LogDisk {
    */
   private async nextSegment(bytes: number, keepsHeadroom: boolean): Promise<Current> {
     const needed = SEGMENT_HEADER_BYTES + bytes
-    if (needed <= this.segmentBytes) await this.attempt?.catch(() => {})
+    if (needed <= this.segmentBytes) await this.allocation?.catch(() => {})
     let segment = this.spare
     if (segment !== undefined && segment.bytes >= needed && segment.sealed === (this.seal !== undefined)) {
       this.spare = undefined
@@ -360,7 +367,7 @@ class SegmentedLog implements LogDisk {
     }
     try {
       const file = await this.files.open(segmentName(segment.number))
-      return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], over: undefined }
+      return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], retired: undefined }
     } catch (error) {
       // Out of descriptors, the segment serves the next attempt: retries must not fill the disk with unused ones.
       if (this.spare === undefined && diskError('', error).fault === 'exhausted') this.spare = segment
@@ -385,16 +392,16 @@ class SegmentedLog implements LogDisk {
   }
 
   /** Removes the segments that hold no live entries. */
-  private tidy(): void {
-    const used = new Set(this.ledger.runs.map(({ segment }) => segment))
+  private removeUnusedSegments(): void {
+    const used = new Set(this.state.runs.map(({ segment }) => segment))
     const current = this.current?.segment.number ?? 0
     // Segment numbers must increase, so an older spare is unusable.
     if (this.spare !== undefined && this.spare.number < current) this.spare = undefined
     for (const number of this.numbers) if (number < current && !used.has(number)) this.remove(number)
   }
 
-  private keepSpare(): void {
-    if (!this.closed) this.sparing ??= this.makeSpare().finally(() => (this.sparing = undefined))
+  private ensureSpare(): void {
+    if (!this.closed) this.spareTask ??= this.makeSpare().finally(() => (this.spareTask = undefined))
   }
 
   private async makeSpare(): Promise<void> {
@@ -403,32 +410,32 @@ class SegmentedLog implements LogDisk {
         await this.pause(ALLOCATE_RETRY_MS)
         continue
       }
-      this.attempt = this.reserve.allocateWith(async () => {
+      this.allocation = this.reserve.allocateWith(async () => {
         await checkHeadroom(this.files, this.numbers.size, this.segmentBytes)
         this.spare = await this.create(this.segmentBytes)
-        this.tidy()
+        this.removeUnusedSegments()
       })
       try {
-        await this.attempt
-        if (this.trouble !== undefined) this.log.info('disk space is available for the raft log again')
-        this.trouble = undefined
+        await this.allocation
+        if (this.allocationError !== undefined) this.log.info('disk space is available for the raft log again')
+        this.allocationError = undefined
       } catch (error) {
-        this.attempt = undefined
-        if (this.trouble === undefined) {
-          this.trouble = diskError(`raft log "${this.files.path}"`, error)
-          this.log.error('failed to allocate a raft log segment', { error: this.trouble.message })
+        this.allocation = undefined
+        if (this.allocationError === undefined) {
+          this.allocationError = diskError(`raft log "${this.files.path}"`, error)
+          this.log.error('failed to allocate a raft log segment', { error: this.allocationError.message })
         }
         await this.pause(ALLOCATE_RETRY_MS)
       }
     }
-    this.attempt = undefined
+    this.allocation = undefined
   }
 
   private pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.files.wake(ms, resolve)
       if (ms > 0)
-        this.wakeSparing = () => {
+        this.wakeSpareTask = () => {
           cancel()
           resolve()
         }

@@ -14,7 +14,7 @@ import { makeFolders } from '../disk/folders.ts'
 import type { LogDisk } from '../host.ts'
 import { entryBytes } from './body.ts'
 import { openLogFiles } from './files.ts'
-import type { Seal } from './format.ts'
+import type { RecordCipher } from './format.ts'
 import { openLog } from './log.ts'
 
 /** Relative to the `raft` directory. */
@@ -33,17 +33,17 @@ const IMPORT_BATCH_BYTES = 1 << 20
  * @param seal omit to store records unencrypted
  * @throws DiskError
  */
-export async function openRaftLog(raft: string, log: Log, seal?: Seal): Promise<LogDisk> {
+export async function openRaftLog(raft: string, log: Log, seal?: RecordCipher): Promise<LogDisk> {
   const folder = join(raft, FOLDER)
   const marker = join(raft, BEGUN)
-  const begun = await exists(marker)
+  const mustExist = await exists(marker)
   await prepare(folder)
-  const opened = await openLog({ files: openLogFiles(folder), log, seal, begun })
-  if (!begun) await writeFileDurably(marker, new Uint8Array())
+  const opened = await openLog({ files: openLogFiles(folder), log, seal, mustExist })
+  if (!mustExist) await writeFileDurably(marker, new Uint8Array())
   return opened
 }
 
-export interface WholeLog {
+export interface ImportedLog {
   hardState: HardState
   /** Index of the first entry, or of the next one if the log is empty. */
   first: Index
@@ -55,7 +55,7 @@ export interface WholeLog {
  * Imports a log. When this resolves everything is durable, and the directory can be renamed to `raft/log`.
  * @param folder is created if missing, and must otherwise be empty
  */
-export async function writeRaftLog(folder: string, source: WholeLog, log: Log, seal?: Seal): Promise<void> {
+export async function writeRaftLog(folder: string, source: ImportedLog, log: Log, seal?: RecordCipher): Promise<void> {
   await prepare(folder)
   const disk = await openLog({ files: openLogFiles(folder), log, seal })
   const write = (entries: Entry[]) => disk.write({ truncateFrom: null, entries, hardState: null, compactTo: null })

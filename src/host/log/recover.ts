@@ -7,8 +7,8 @@ import type { Index } from '../../base/units.ts'
 import { type Entry, UNKNOWN_INDEX } from '../../core/raft/messages.ts'
 import { DiskError, diskError, isEnvironmental } from '../disk/error.ts'
 import type { LostLog } from '../host.ts'
-import { decodeSegmentHeader, type Seal, type Segment } from './format.ts'
-import { changed, EMPTY_LEDGER, endOf, type Ledger } from './ledger.ts'
+import { decodeSegmentHeader, type RecordCipher, type Segment } from './format.ts'
+import { applyBody, EMPTY_WAL_STATE, endOf, type WalState } from './ledger.ts'
 import type { LogFiles } from './port.ts'
 import { type Scan, type ScanOptions, scanSegment } from './scan.ts'
 import { decodeTail, TAIL_MARKER, type Tail } from './tail-marker.ts'
@@ -21,7 +21,7 @@ export function segmentName(number: number): string {
 
 export interface Recovered {
   /** The state up to the first loss, if any. */
-  ledger: Ledger
+  state: WalState
   /** The newest segment in use, with its content. */
   current: { segment: Segment; file: Uint8Array; scan: Scan } | undefined
   /** A preallocated, empty segment. */
@@ -37,7 +37,7 @@ export interface Recovered {
   lost: LostLog | undefined
 }
 
-export async function recover(files: LogFiles, seal: Seal | undefined): Promise<Recovered> {
+export async function recover(files: LogFiles, seal: RecordCipher | undefined): Promise<Recovered> {
   const names = await files.list()
   const tail = names.includes(TAIL_MARKER) ? decodeTail(await files.read(TAIL_MARKER)) : undefined
   const numbers = names
@@ -45,7 +45,7 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     .map((name) => Number.parseInt(name, 10))
     .sort((a, b) => b - a)
   const recovered: Recovered = {
-    ledger: EMPTY_LEDGER,
+    state: EMPTY_WAL_STATE,
     current: undefined,
     spare: undefined,
     numbers,
@@ -60,7 +60,7 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     const file = await files.read(segmentName(number))
     const segment = decodeSegmentHeader(file)
     if (segment === undefined || segment.number !== number) {
-      recovered.lost ??= { why: errorAt(files, number, 0, 'invalid segment header'), known: undefined }
+      recovered.lost ??= { reason: errorAt(files, number, 0, 'invalid segment header'), known: undefined }
       reached ??= { segment: number, batch: Number.POSITIVE_INFINITY }
       continue
     }
@@ -69,7 +69,7 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     // A short write may have left the file smaller than its header says.
     segment.bytes = Math.min(segment.bytes, file.length)
     if (damage !== undefined) {
-      recovered.lost ??= { why: errorAt(files, number, damage.at, damage.what), known: damage.known }
+      recovered.lost ??= { reason: errorAt(files, number, damage.at, damage.what), known: damage.known }
       recovered.batch = Math.max(recovered.batch, damage.known?.batch ?? 0)
       reached ??= { segment: number, batch: damage.known?.batch ?? Number.POSITIVE_INFINITY }
     }
@@ -81,18 +81,18 @@ export async function recover(files: LogFiles, seal: Seal | undefined): Promise<
     }
     recovered.current = { segment, file, scan }
     recovered.batch = Math.max(recovered.batch, batches.at(-1)!.number)
-    recovered.ledger = replay(files, segment, scan)
+    recovered.state = replay(files, segment, scan)
     reached ??= { segment: number, batch: batches.at(-1)!.number }
     break
   }
   if (tail === undefined) return recovered
   if (reached === undefined || isBefore(reached, tail)) {
     const what = numbers.includes(tail.segment) ? 'its newest records are missing' : 'the segment is missing'
-    recovered.lost = { why: `raft log "${files.path}/${segmentName(tail.segment)}": ${what}`, known: undefined }
+    recovered.lost = { reason: `raft log "${files.path}/${segmentName(tail.segment)}": ${what}`, known: undefined }
   }
   if (recovered.lost !== undefined) {
     // Where the log ended is unknown, but no entry of it was of a later term.
-    const term = Math.max(tail.term, recovered.ledger.hardState.term)
+    const term = Math.max(tail.term, recovered.state.hardState.term)
     recovered.lost.known ??= { end: { index: UNKNOWN_INDEX, term }, term }
   }
   return recovered
@@ -104,11 +104,11 @@ function isBefore(a: Position, b: Position): boolean {
   return a.segment === b.segment ? a.batch < b.batch : a.segment < b.segment
 }
 
-function replay(files: LogFiles, { number }: Segment, { batches }: Scan): Ledger {
-  let state: Ledger = EMPTY_LEDGER
+function replay(files: LogFiles, { number }: Segment, { batches }: Scan): WalState {
+  let state: WalState = EMPTY_WAL_STATE
   for (const { at, bodies } of batches) {
     for (const body of bodies) {
-      const after = changed(state, body, number)
+      const after = applyBody(state, body, number)
       // The checksums match, so this is a bug in the writer rather than corruption.
       if (typeof after === 'string') throw new Error(errorAt(files, number, at, after))
       state = after
@@ -123,9 +123,9 @@ function replay(files: LogFiles, { number }: Segment, { batches }: Scan): Ledger
  */
 export async function readEntries(
   files: LogFiles,
-  { ledger: state, current }: Pick<Recovered, 'ledger' | 'current'>,
+  { state, current }: Pick<Recovered, 'state' | 'current'>,
   from: Index,
-  seal: Seal | undefined,
+  seal: RecordCipher | undefined,
 ): Promise<{ entries: Entry[]; lost: LostLog | undefined }> {
   const first = Math.max(from, state.first)
   const entries: Entry[] = []
@@ -146,8 +146,8 @@ export async function readEntries(
     for (let n = 0; n <= run.to - start; n++) {
       const entry = found[n]
       if (entry === undefined) {
-        const why = problem ?? errorAt(files, run.segment, 0, `entry ${start + n} is missing`)
-        return { entries, lost: { why, known } }
+        const reason = problem ?? errorAt(files, run.segment, 0, `entry ${start + n} is missing`)
+        return { entries, lost: { reason, known } }
       }
       entries.push(entry)
     }

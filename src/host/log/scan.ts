@@ -10,13 +10,13 @@ import type { LogEnd } from '../../core/raft/messages.ts'
 import { type Body, decodeBody } from './body.ts'
 import {
   ALIGNMENT,
+  associatedData,
   type FoundRecord,
   hasGap,
-  placeOf,
   RECORD_HEADER_BYTES,
+  type RecordCipher,
   readRecord,
   SEGMENT_HEADER_BYTES,
-  type Seal,
   type Segment,
   writtenUntil,
 } from './format.ts'
@@ -48,7 +48,7 @@ export interface Scan {
 export interface ScanOptions {
   /** The last valid batch. Later ones failed and were rewritten in another segment. */
   until?: number
-  seal?: Seal | undefined
+  seal?: RecordCipher | undefined
 }
 
 /** @throws Error if an intact record cannot be decrypted or decoded */
@@ -107,9 +107,9 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
 }
 
 /** @throws Error if it cannot be decrypted. Its checksum matched, so that is not damage. */
-function bodyOf(found: FoundRecord, segment: Segment, seal: Seal | undefined): Body {
+function bodyOf(found: FoundRecord, segment: Segment, seal: RecordCipher | undefined): Body {
   const body = found.body!
   if (!segment.sealed) return decodeBody(body)
   if (seal === undefined) throw new Error('it is encrypted, and no key is configured')
-  return decodeBody(seal.open(body, placeOf(found.at, body.length, found, segment)))
+  return decodeBody(seal.open(body, associatedData(found.at, body.length, found, segment)))
 }

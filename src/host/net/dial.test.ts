@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { type AddressInfo, createServer } from 'node:net'
 import { after, before, test } from 'node:test'
-import { addressesOf, dialTcp } from './dial.ts'
+import { dialTcp, resolveHost } from './dial.ts'
 
 const LONG_TIMEOUT_MS = 60_000
 const NEVER = new AbortController().signal
@@ -51,6 +51,6 @@ test('rejects with the abort reason', async () => {
 
 test('ambiguous numeric hosts do not resolve', async () => {
   for (const name of ['127.0.022.50', '010.0.0.1', '127.1']) {
-    await assert.rejects(addressesOf(name), { code: 'ENOTFOUND', syscall: 'getaddrinfo', hostname: name }, name)
+    await assert.rejects(resolveHost(name), { code: 'ENOTFOUND', syscall: 'getaddrinfo', hostname: name }, name)
   }
 })

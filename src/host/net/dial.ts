@@ -31,7 +31,7 @@ export async function dialTcp(
   { host, port }: DialTarget,
   timeoutMs: Millis,
   signal: AbortSignal,
-  resolve: (name: string) => Promise<string[]> = addressesOf,
+  resolve: (name: string) => Promise<string[]> = resolveHost,
 ): Promise<Socket> {
   if (port > PORT_MAX) throw new Error(`dial tcp: address ${port}: invalid port`)
   if (host === '') {
@@ -55,7 +55,7 @@ export async function dialTcp(
 }
 
 /** @throws ENOTFOUND and other resolver errors, with `syscall` "getaddrinfo" */
-export async function addressesOf(name: string): Promise<string[]> {
+export async function resolveHost(name: string): Promise<string[]> {
   const systemLookup = async (hostname: string) =>
     (await lookup(hostname, { all: true, order: 'verbatim' })).map((one) => one.address)
   try {

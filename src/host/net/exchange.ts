@@ -5,7 +5,7 @@
 import { createSocket } from 'node:dgram'
 import { connect, isIPv6 } from 'node:net'
 import type { Address } from '../host.ts'
-import { makeFrames } from './net.ts'
+import { makeFrameReader } from './net.ts'
 
 const ID_BYTES = 2
 const LENGTH_BYTES = 2
@@ -64,7 +64,7 @@ function overTcp(
   onError: (error: Error) => void,
 ): Close {
   const socket = connect(to.port, to.host)
-  const read = makeFrames((answer) => {
+  const read = makeFrameReader((answer) => {
     onAnswer(answer)
     return true
   })

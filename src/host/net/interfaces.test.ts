@@ -18,9 +18,9 @@ suite('interfaces', () => {
   })
 
   test('local interfaces have valid addresses and prefix lengths', () => {
-    for (const { address, family, bits } of interfaces()) {
+    for (const { address, family, prefixLength } of interfaces()) {
       assert.equal(isIP(address), family)
-      assert.ok(bits >= 0 && bits <= 128)
+      assert.ok(prefixLength >= 0 && prefixLength <= 128)
     }
   })
 })

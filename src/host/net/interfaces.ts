@@ -17,8 +17,8 @@ export function interfaces(): NetworkInterface[] {
       address,
       family: family === 'IPv6' ? (6 as const) : (4 as const),
       internal,
-      bits: Number(cidr?.split('/')[1] ?? 0),
-      outward: name === defaultName,
+      prefixLength: Number(cidr?.split('/')[1] ?? 0),
+      defaultRoute: name === defaultName,
     })),
   )
 }

@@ -6,7 +6,7 @@ import { connect, type Socket } from 'node:net'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { Address, MessageHandler } from '../host.ts'
-import { listenMessages, listenUdp, makeFrames } from './net.ts'
+import { listenMessages, listenUdp, makeFrameReader } from './net.ts'
 
 const LOOPBACK: Address = { host: '127.0.0.1', port: 0 }
 const frame = (bytes: Uint8Array) => Buffer.concat([Buffer.from([bytes.length >>> 8, bytes.length & 0xff]), bytes])
@@ -69,7 +69,7 @@ function messagesOf(socket: Socket): { next(): Promise<string> } {
   const ready: string[] = []
   socket.on(
     'data',
-    makeFrames((message) => {
+    makeFrameReader((message) => {
       const value = Buffer.from(message).toString()
       const take = waiting.shift()
       if (take === undefined) ready.push(value)
@@ -104,7 +104,7 @@ suite('messages over tcp', () => {
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sent, cuts) => {
         const stream = Buffer.concat(sent.map(frame))
         const received: Uint8Array[] = []
-        const push = makeFrames((message) => received.push(Uint8Array.from(message)) > 0)
+        const push = makeFrameReader((message) => received.push(Uint8Array.from(message)) > 0)
         for (let at = 0, i = 0; at < stream.length; i++) {
           const length = cuts[i % cuts.length]!
           push(stream.subarray(at, at + length))
@@ -120,7 +120,7 @@ suite('messages over tcp', () => {
 
   test('stopping returns the rest of the chunk', () => {
     const received: string[] = []
-    const read = makeFrames((message) => received.push(Buffer.from(message).toString()) % 2 === 1)
+    const read = makeFrameReader((message) => received.push(Buffer.from(message).toString()) % 2 === 1)
     const chunk = Buffer.concat(['a', 'b', 'c', 'd'].map((word) => frame(text(word))))
     const rest = read(chunk)
     assert.deepEqual([received, rest?.length], [['a', 'b'], 6])

@@ -112,7 +112,7 @@ export async function listenMessages(
 
 function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
   const from: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
-  const read = makeFrames(onMessage)
+  const read = makeFrameReader(onMessage)
   /** Received bytes that are held back until the client reads its answers. */
   let rest: Uint8Array | undefined
   let inFlight = 0
@@ -185,7 +185,9 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
  * Splits a stream into length-prefixed messages. A fragmented message is assembled in a buffer of its exact length.
  * @param onMessage returns false to stop; the rest of the chunk is then returned and must be passed in again
  */
-export function makeFrames(onMessage: (message: Uint8Array) => boolean): (chunk: Uint8Array) => Uint8Array | undefined {
+export function makeFrameReader(
+  onMessage: (message: Uint8Array) => boolean,
+): (chunk: Uint8Array) => Uint8Array | undefined {
   /** First byte of an incomplete length prefix, or -1. */
   let lengthHigh = -1
   let partial: Uint8Array | undefined

@@ -12,14 +12,14 @@ const BUILTIN_SERVICES: Record<string, number> = {
 let services: Promise<Map<string, number>> | undefined
 
 /** @returns undefined for an unknown name */
-export async function portOf(network: Network, name: string): Promise<number | undefined> {
+export async function lookupPort(network: Network, name: string): Promise<number | undefined> {
   // Read once, on first use.
-  services ??= readFile('/etc/services', 'latin1').then(servicesOf, () => servicesOf(''))
+  services ??= readFile('/etc/services', 'latin1').then(parseServices, () => parseServices(''))
   return (await services).get(`${name.toLowerCase()}/${network}`)
 }
 
 /** Parses the format of services(5). */
-export function servicesOf(text: string): Map<string, number> {
+export function parseServices(text: string): Map<string, number> {
   const ports = new Map(Object.entries(BUILTIN_SERVICES))
   for (const line of text.split('\n')) {
     const [name, portAndNetwork = '', ...aliases] = line.replace(/#.*/, '').trim().split(/\s+/)

@@ -11,7 +11,7 @@ const MSG_DONTWAIT = 0x40
 const PATH_BYTES_MAX = 108
 
 /** The libc functions called through `node:ffi`. */
-export interface SystemLibrary {
+export interface Libc {
   socket(family: number, type: number, protocol: number): number
   sendto(fd: number, bytes: Uint8Array, length: bigint, flags: number, to: Uint8Array, toLength: number): bigint
   bind(fd: number, at: Uint8Array, atLength: number): number
@@ -23,7 +23,7 @@ export interface SystemLibrary {
 }
 
 interface Ffi {
-  dlopen(path: null, functions: Record<string, { arguments: string[]; return: string }>): { functions: SystemLibrary }
+  dlopen(path: null, functions: Record<string, { arguments: string[]; return: string }>): { functions: Libc }
 }
 
 export interface DatagramSocket {
@@ -33,7 +33,7 @@ export interface DatagramSocket {
 }
 
 /** @throws Error if the socket cannot be created */
-export function openDatagrams(libc: SystemLibrary): DatagramSocket {
+export function openDatagrams(libc: Libc): DatagramSocket {
   const fd = libc.socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)
   if (fd < 0) throw new Error('failed to create a Unix datagram socket')
   return {
@@ -55,7 +55,7 @@ export function unixAddress(path: string): Uint8Array {
 }
 
 /** Returns undefined if `node:ffi` is unavailable or the platform is not Linux. */
-export function systemLibrary(): SystemLibrary | undefined {
+export function loadLibc(): Libc | undefined {
   if (process.platform !== 'linux') return undefined
   const ffi = withoutWarnings(() => process.getBuiltinModule('node:ffi') as unknown as Ffi | undefined)
   return ffi?.dlopen(null, {

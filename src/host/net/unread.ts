@@ -2,7 +2,7 @@
 
 const EMPTY = Buffer.alloc(0)
 
-export class Unread {
+export class ReadBuffer {
   /** Views handed out earlier stay valid, because new bytes are only appended after them. */
   bytes: Buffer = EMPTY
   /** The backing buffer of `bytes`, if it was assembled here. It may have spare capacity. */
@@ -30,7 +30,7 @@ export class Unread {
   }
 
   /** Removes `length` bytes from the front. */
-  take(length: number): void {
+  consume(length: number): void {
     if (length === this.bytes.length) this.clear()
     else if (length > 0) this.bytes = this.bytes.subarray(length)
   }

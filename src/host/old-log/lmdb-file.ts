@@ -11,7 +11,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { closeSync, openSync, readSync } from 'node:fs'
-import { openPageFile, wholeAt } from '../disk/page-file.ts'
+import { openPageFile, readUint64 } from '../disk/page-file.ts'
 
 const PAGE_HEADER_BYTES = 24
 const TXN_AT = 8
@@ -36,7 +36,7 @@ const NODE_HEADER_BYTES = 8
 const NODE_BIGDATA = 1
 const OVERFLOW_REF_BYTES = 24
 
-export class LmdbFault extends Error {
+export class LmdbError extends Error {
   override name = 'LmdbFault'
 }
 
@@ -76,7 +76,7 @@ function readHeader(fd: number): Header {
   // Transactions alternate between the two meta pages, so their IDs differ by one. Without this check, a corrupt ID
   // could select the older page and silently lose the last write.
   const apart = Math.abs(first.txn - second.txn)
-  if (apart !== 1 && !(apart === 0 && first.txn === 0)) throw new LmdbFault('the meta pages are inconsistent')
+  if (apart !== 1 && !(apart === 0 && first.txn === 0)) throw new LmdbError('the meta pages are inconsistent')
   return second.txn > first.txn ? second : first
 }
 
@@ -84,21 +84,21 @@ function headerAt(fd: number, at: number): Header {
   const page = Buffer.alloc(META_BYTES)
   const isComplete = readSync(fd, page, 0, META_BYTES, at) === META_BYTES
   if (!isComplete || page.readUInt32LE(META.magic) !== MAGIC || (page.readUInt16LE(FLAGS_AT) & PAGE.meta) === 0) {
-    throw new LmdbFault('invalid LMDB meta page')
+    throw new LmdbError('invalid LMDB meta page')
   }
   const version = page.readUInt16LE(META.version)
   if (version !== DATA_VERSION)
-    throw new LmdbFault(`unsupported LMDB data version ${version}, expected ${DATA_VERSION}`)
+    throw new LmdbError(`unsupported LMDB data version ${version}, expected ${DATA_VERSION}`)
   const pageSize = page.readUInt32LE(META.pageSize)
   const header = {
     pageSize,
     depth: page.readUInt16LE(META.depth),
-    records: wholeAt(page, META.records),
-    root: wholeAt(page, META.root),
-    lastPage: wholeAt(page, META.lastPage),
-    txn: wholeAt(page, META.txn),
+    records: readUint64(page, META.records),
+    root: readUint64(page, META.root),
+    lastPage: readUint64(page, META.lastPage),
+    txn: readUint64(page, META.txn),
   }
-  if (!PAGE_SIZES.has(pageSize)) throw new LmdbFault(`invalid page size ${pageSize}`)
+  if (!PAGE_SIZES.has(pageSize)) throw new LmdbError(`invalid page size ${pageSize}`)
   return header
 }
 
@@ -109,17 +109,17 @@ interface Pages {
 }
 
 function makePages(fd: number, { pageSize, lastPage }: Header): Pages {
-  const file = openPageFile(fd, pageSize, () => new LmdbFault('the file is truncated'))
+  const file = openPageFile(fd, pageSize, () => new LmdbError('the file is truncated'))
 
   function offsetOf(number: number, count: number): number {
     if (number < 2 || count < 1 || number + count - 1 > lastPage)
-      throw new LmdbFault(`invalid reference to page ${number}`)
-    if ((number + count) * pageSize > file.size) throw new LmdbFault('the file is truncated')
+      throw new LmdbError(`invalid reference to page ${number}`)
+    if ((number + count) * pageSize > file.size) throw new LmdbError('the file is truncated')
     return number * pageSize
   }
 
   function checked(page: Buffer, number: number): Buffer {
-    if (wholeAt(page, 0) !== number) throw new LmdbFault(`page ${number} has a wrong page number`)
+    if (readUint64(page, 0) !== number) throw new LmdbError(`page ${number} has a wrong page number`)
     return page
   }
 
@@ -142,7 +142,8 @@ function* walk(pages: Pages, header: Header, from: number): Generator<{ key: num
   if (root === NO_PAGE && records === 0) return
   const path: PathEntry[] = [enter(pages, root, depth === 1)]
   // Every transaction writes the state record, and therefore the root page.
-  if (wholeAt(path[0]!.page, TXN_AT) !== header.txn) throw new LmdbFault('the meta page does not match the root page')
+  if (readUint64(path[0]!.page, TXN_AT) !== header.txn)
+    throw new LmdbError('the meta page does not match the root page')
   let previousKey = -1
   let skipped = false
   let count = 0
@@ -164,12 +165,12 @@ function* walk(pages: Pages, header: Header, from: number): Generator<{ key: num
       continue
     }
     const key = keyAt(page, at, number)
-    if (key <= previousKey) throw new LmdbFault(`page ${number} is out of order`)
+    if (key <= previousKey) throw new LmdbError(`page ${number} is out of order`)
     previousKey = key
-    if (++count > records) throw new LmdbFault('more records than the meta page declares')
+    if (++count > records) throw new LmdbError('more records than the meta page declares')
     if (key >= from) yield { key, value: valueAt(pages, step, at) }
   }
-  if (!skipped && count < records) throw new LmdbFault('fewer records than the meta page declares')
+  if (!skipped && count < records) throw new LmdbError('fewer records than the meta page declares')
 }
 
 function enter(pages: Pages, number: number, isLeaf: boolean): PathEntry {
@@ -178,7 +179,7 @@ function enter(pages: Pages, number: number, isLeaf: boolean): PathEntry {
   const capacity = page.length - PAGE_HEADER_BYTES
   const kind = page.readUInt16LE(FLAGS_AT) & (PAGE.branch | PAGE.leaf | PAGE.overflow | PAGE.meta)
   const fits = end > 0 && end % 2 === 0 && end <= page.readUInt16LE(NODES_AT) && page.readUInt16LE(NODES_AT) <= capacity
-  if (kind !== (isLeaf ? PAGE.leaf : PAGE.branch) || !fits) throw new LmdbFault(`page ${number} is corrupt`)
+  if (kind !== (isLeaf ? PAGE.leaf : PAGE.branch) || !fits) throw new LmdbError(`page ${number} is corrupt`)
   return { number, page, next: 0, nodes: end / 2 }
 }
 
@@ -187,7 +188,7 @@ function nodeAt({ number, page }: PathEntry, n: number): number {
   const at = PAGE_HEADER_BYTES + page.readUInt16LE(PAGE_HEADER_BYTES + 2 * n)
   const fits = at + NODE_HEADER_BYTES <= page.length
   if (!fits || at + NODE_HEADER_BYTES + page.readUInt16LE(at + 6) > page.length) {
-    throw new LmdbFault(`page ${number} is corrupt`)
+    throw new LmdbError(`page ${number} is corrupt`)
   }
   return at
 }
@@ -197,12 +198,12 @@ function valueAt(pages: Pages, { number, page }: PathEntry, node: number): Uint8
   const flags = page.readUInt16LE(node + 4)
   const at = node + NODE_HEADER_BYTES + page.readUInt16LE(node + 6)
   if (at + (flags === NODE_BIGDATA ? OVERFLOW_REF_BYTES : length) > page.length || flags > NODE_BIGDATA) {
-    throw new LmdbFault(`page ${number} is corrupt`)
+    throw new LmdbError(`page ${number} is corrupt`)
   }
   if (flags === 0) return page.subarray(at, at + length)
-  const run = pages.run(wholeAt(page, at), wholeAt(page, at + 16))
+  const run = pages.run(readUint64(page, at), readUint64(page, at + 16))
   const isValid = (run.readUInt16LE(FLAGS_AT) & PAGE.overflow) !== 0 && PAGE_HEADER_BYTES + length <= run.length
-  if (!isValid) throw new LmdbFault(`page ${wholeAt(page, at)} is corrupt`)
+  if (!isValid) throw new LmdbError(`page ${readUint64(page, at)} is corrupt`)
   return run.subarray(PAGE_HEADER_BYTES, PAGE_HEADER_BYTES + length)
 }
 
@@ -217,7 +218,7 @@ function keyAt(page: Buffer, node: number, number: number): number {
   const length = page.readUInt16LE(node + 6)
   const at = node + NODE_HEADER_BYTES
   if (length > KEY_BYTES_MAX || length === 0 || page[at]! >>> 4 !== 1) {
-    throw new LmdbFault(`page ${number} has a non-numeric key`)
+    throw new LmdbError(`page ${number} has a non-numeric key`)
   }
   padded.fill(0)
   page.copy(padded, 0, at, at + length)

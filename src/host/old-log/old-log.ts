@@ -6,7 +6,7 @@ import { existsSync, statSync } from 'node:fs'
 import { type Entry, type HardState, NO_HARD_STATE } from '../../core/raft/messages.ts'
 import { CorruptEntry, decodeEntry, decodeLogState, type LogState } from '../../wire/raft/log.ts'
 import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
-import { LmdbFault, type LmdbFile, openLmdbFile } from './lmdb-file.ts'
+import { LmdbError, type LmdbFile, openLmdbFile } from './lmdb-file.ts'
 
 const STATE_KEY = 0
 /**
@@ -70,7 +70,7 @@ function withDiskErrors<T>(path: string, read: () => T): T {
   try {
     return read()
   } catch (error) {
-    if (error instanceof LmdbFault) throw corrupt(path, error.message, error)
+    if (error instanceof LmdbError) throw corrupt(path, error.message, error)
     throw diskError(`raft log "${path}"`, error)
   }
 }

@@ -8,7 +8,7 @@ import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
 import { dialTcp } from '../net/dial.ts'
 import { Tail } from './tail.ts'
-import { dialFault } from './words.ts'
+import { dialErrorText } from './words.ts'
 
 /** Total dial time to split among the addresses of the engine's host name. */
 const DIAL_MS = 10_000
@@ -25,7 +25,7 @@ interface Engine {
   signal: AbortSignal
 }
 
-export async function tryDocker(probe: DockerProbe, cancel: AbortSignal): Promise<ProbeResult> {
+export async function probeDocker(probe: DockerProbe, cancel: AbortSignal): Promise<ProbeResult> {
   const { container, args: Cmd, outputMax, timeout } = probe
   try {
     const signal = AbortSignal.any([cancel, AbortSignal.timeout(timeout)])
@@ -41,7 +41,7 @@ export async function tryDocker(probe: DockerProbe, cancel: AbortSignal): Promis
     )
     return {
       status: code === 0 ? 'passing' : code === 1 ? 'warning' : 'critical',
-      output: started.body.noted(),
+      output: started.body.textWithNote(),
     }
   } catch (error) {
     return { status: 'critical', output: messageOf(error) }
@@ -73,7 +73,7 @@ async function callEngine(
   const toError = (error: unknown) => {
     const where = 'socketPath' in at ? at.socketPath : `${at.host}:${at.port}`
     const network = 'socketPath' in at ? 'unix' : 'tcp'
-    const reason = signal.aborted ? 'timed out' : dialFault(network, where, error)
+    const reason = signal.aborted ? 'timed out' : dialErrorText(network, where, error)
     return new Error(`docker engine: ${method} ${path}: ${reason}`)
   }
   const connectOptions =

@@ -4,13 +4,13 @@
  * followed as in Go's net/http (client.go).
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { systemWords } from '../../base/system-words.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { type Answer, AnswerReader } from '../http-client/answer.ts'
-import { converse } from '../http-client/converse.ts'
-import { faultOf } from '../http-client/fault.ts'
-import { openFor } from '../http-client/open.ts'
-import { headersFault, methodFault, requestBytes, writeFields } from '../http-client/request.ts'
+import { type ResponseHead, ResponseReader } from '../http-client/answer.ts'
+import { roundTrip } from '../http-client/converse.ts'
+import { describeRequestError } from '../http-client/fault.ts'
+import { openConnection } from '../http-client/open.ts'
+import { prepareRequest, requestBytes, validateHeaders, validateMethod } from '../http-client/request.ts'
 import { type HttpUrl, hostAndPort, parseUrl, resolveUrl, urlText } from '../http-client/url.ts'
 import { HttpOutput } from './http-output.ts'
 
@@ -21,7 +21,7 @@ const TIMEOUT_MESSAGE = 'context deadline exceeded (Client.Timeout exceeded whil
 
 type HttpProbe = Probe & { kind: 'http' }
 
-export async function tryHttp(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeHttp(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const controller = new AbortController()
   const timer = setTimeout(() => controller.abort(new Error(TIMEOUT_MESSAGE)), probe.timeout)
   const stop = () => controller.abort(new Error('abandoned'))
@@ -46,18 +46,18 @@ interface Hop {
 async function follow(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   const { method, body } = probe
-  const invalid = methodFault(method)
+  const invalid = validateMethod(method)
   if (invalid !== undefined) return critical(invalid)
   let hop: Hop
   try {
     hop = { url: parseUrl(probe.url), method, headers: headersOf(probe.headers), body }
   } catch (error) {
-    return critical(systemWords(error))
+    return critical(systemErrorMessage(error))
   }
   const failed = (url: string, reason: string) => critical(`${verb(method)} ${quoteGo(url)}: ${reason}`)
   for (let count = 1; ; count++) {
     try {
-      const { answer: response, output } = await sendRequest(hop, probe, signal)
+      const { response, output } = await sendRequest(hop, probe, signal)
       const location = probe.redirects ? locationOf(response) : undefined
       if (location === undefined) {
         const { status, reason } = response
@@ -67,7 +67,7 @@ async function follow(probe: HttpProbe, signal: AbortSignal): Promise<ProbeResul
       if (count >= REDIRECTS_MAX) return failed(location, `stopped after ${REDIRECTS_MAX} redirects`)
       hop = redirected(hop, probe, response.status, location)
     } catch (error) {
-      return failed(urlText(hop.url), faultOf(hop.url, error))
+      return failed(urlText(hop.url), describeRequestError(hop.url, error))
     }
   }
 }
@@ -76,30 +76,30 @@ async function sendRequest(
   hop: Hop,
   probe: HttpProbe,
   signal: AbortSignal,
-): Promise<{ answer: Answer; output: HttpOutput }> {
+): Promise<{ response: ResponseHead; output: HttpOutput }> {
   const { tls, timeout, outputMax, redirects } = probe
   const { url } = hop
-  const invalid = headersFault(hop.headers) ?? validateTarget(url)
+  const invalid = validateHeaders(hop.headers) ?? validateTarget(url)
   if (invalid !== undefined) throw new Error(invalid)
-  const options = { tls, patience: timeout, signal }
+  const options = { tls, timeoutMs: timeout, signal }
   // Try HTTP/1.1 first: most servers support both versions, and it is much cheaper.
-  const http1 = await openFor(url, { ...options, protocol: 'http/1.1' }).catch((error: unknown) => {
+  const http1 = await openConnection(url, { ...options, protocol: 'http/1.1' }).catch((error: unknown) => {
     if (!isAlpnError(error)) throw error
   })
-  const { socket, proxy } = http1 ?? (await openFor(url, { ...options, protocol: 'h2' }))
+  const { socket, proxy } = http1 ?? (await openConnection(url, { ...options, protocol: 'h2' }))
   try {
-    const prepared = writeFields(hop)
+    const prepared = prepareRequest(hop)
     const output = new HttpOutput(outputMax, socket)
-    const onChunk = (chunk: Uint8Array, response: Answer) =>
-      output.add(chunk, prepared.takesGzip && response.header('content-encoding')?.toLowerCase() === 'gzip')
-    const enough = (response: Answer) => redirects && locationOf(response) !== undefined
+    const onChunk = (chunk: Uint8Array, response: ResponseHead) =>
+      output.add(chunk, prepared.acceptsGzip && response.header('content-encoding')?.toLowerCase() === 'gzip')
+    const skipBody = (response: ResponseHead) => redirects && locationOf(response) !== undefined
     if (http1 === undefined) {
-      const { converseHttp2 } = await import('../http-client/converse-http2.ts')
-      return { answer: await converseHttp2(socket, hop, prepared, onChunk, { signal, enough }), output }
+      const { roundTripHttp2 } = await import('../http-client/converse-http2.ts')
+      return { response: await roundTripHttp2(socket, hop, prepared, onChunk, { signal, skipBody }), output }
     }
-    const reader = new AnswerReader(hop.method, (chunk) => onChunk(chunk, reader))
-    await converse(socket, requestBytes(hop, prepared, proxy), reader, { signal, enough })
-    return { answer: reader, output }
+    const reader = new ResponseReader(hop.method, (chunk) => onChunk(chunk, reader))
+    await roundTrip(socket, requestBytes(hop, prepared, proxy), reader, { signal, skipBody })
+    return { response: reader, output }
   } finally {
     socket.destroy()
   }
@@ -125,7 +125,7 @@ function headersOf(headers: HttpProbe['headers']): Hop['headers'] {
 }
 
 /** @returns undefined if the response is not a redirect */
-function locationOf(response: Answer): string | undefined {
+function locationOf(response: ResponseHead): string | undefined {
   return [301, 302, 303, 307, 308].includes(response.status) ? response.header('location') || undefined : undefined
 }
 
@@ -138,7 +138,9 @@ function redirected(hop: Hop, probe: HttpProbe, status: number, location: string
   try {
     url = resolveUrl(hop.url, location)
   } catch (error) {
-    throw new Error(`failed to parse Location header ${quoteGo(location)}: ${systemWords(error)}`, { cause: error })
+    throw new Error(`failed to parse Location header ${quoteGo(location)}: ${systemErrorMessage(error)}`, {
+      cause: error,
+    })
   }
   const keepsMethod = status >= 307
   const first = hostAndPort(parseUrl(probe.url)).name

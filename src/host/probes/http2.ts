@@ -15,8 +15,8 @@ import type { Probe, ProbeResult, ProbeTls } from '../../model/check-run.ts'
 import { openTunnel } from '../http-client/open.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
-import { secured } from '../tls/tls.ts'
-import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
+import { upgradeToTls } from '../tls/tls.ts'
+import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './words.ts'
 
 const METHOD = '/grpc.health.v1.Health/Check'
 /** Maximum size of a response. A valid health response has two bytes. */
@@ -34,7 +34,10 @@ const CODES = [
   ...['Internal', 'Unavailable', 'DataLoss', 'Unauthenticated'],
 ]
 
-export function tryGrpc({ target, tls, timeout }: Probe & { kind: 'grpc' }, cancel: AbortSignal): Promise<ProbeResult> {
+export function probeGrpc(
+  { target, tls, timeout }: Probe & { kind: 'grpc' },
+  cancel: AbortSignal,
+): Promise<ProbeResult> {
   const slash = target.indexOf('/')
   const address = slash < 0 ? target : target.slice(0, slash)
   const service = slash < 0 ? '' : target.slice(slash + 1)
@@ -116,7 +119,7 @@ function checkGrpcHeaders(status: number, type: string | undefined): string | un
   return `rpc error: code = ${CODES_BY_HTTP_STATUS[status] ?? 'Unknown'} desc = ${problems.join('; ')}`
 }
 
-export function tryH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' }, cancel: AbortSignal) {
+export function probeH2Ping({ address, tls, timeout }: Probe & { kind: 'h2ping' }, cancel: AbortSignal) {
   const messages = {
     timedOut: 'HTTP2 ping failed: context deadline exceeded',
     broken: 'HTTP2 ping failed: unexpected EOF',
@@ -182,9 +185,9 @@ async function withSession(
 
     async function dial(): Promise<Socket> {
       const url = { scheme: 'https', host, path: '', opaque: '' }
-      const options = { tls: tls ?? NO_TLS, protocol: 'h2', patience: timeout, signal }
+      const options = { tls: tls ?? NO_TLS, protocol: 'h2', timeoutMs: timeout, signal }
       const socket = await (useProxy ? openTunnel(url, options) : dialTcp(target, timeout, signal))
-      return tls === null ? socket : secured(socket, { host: target.host, ...tls, protocol: 'h2' }, signal)
+      return tls === null ? socket : upgradeToTls(socket, { host: target.host, ...tls, protocol: 'h2' }, signal)
     }
 
     function open(socket: Socket): void {
@@ -201,7 +204,7 @@ async function withSession(
       })
       opened.on('error', (error) => {
         if (connected) end(messages.broken)
-        else if (fieldsOf(error).code?.startsWith('ERR_HTTP2')) end(messages.noPreface('http2: frame too large'))
+        else if (errorFields(error).code?.startsWith('ERR_HTTP2')) end(messages.noPreface('http2: frame too large'))
         else end(describeDialError(address, messages, error))
       })
       opened.on('close', () => end(connected ? messages.broken : messages.noPreface('EOF')))
@@ -215,8 +218,8 @@ async function withSession(
 const NO_TLS: ProbeTls = { skipVerify: false, serverName: '' }
 
 function describeDialError(address: string, { failed, handshakeFailed }: ErrorMessages, error: unknown): string {
-  const isSystemError = fieldsOf(error).syscall !== undefined
-  return isSystemError ? failed(dialFault('tcp', address, error)) : handshakeFailed(handshakeWords(error))
+  const isSystemError = errorFields(error).syscall !== undefined
+  return isSystemError ? failed(dialErrorText('tcp', address, error)) : handshakeFailed(handshakeErrorText(error))
 }
 
 /** Encodes an uncompressed, length-prefixed HealthCheckRequest; field 1 is the service name. */

@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { judged, tryOsService } from './os-service.ts'
+import { parseUnitState, probeOsService } from './os-service.ts'
 
 test('running is passing, stopped is critical, and other states are a warning', () => {
   for (const [load, state, status, output] of [
@@ -15,9 +15,9 @@ test('running is passing, stopped is critical, and other states are a warning', 
     ['not-found', 'inactive', 'critical', 'systemd has no service named "nginx"'],
     ['loaded', 'activating', 'warning', 'service status: activating'],
   ] as const) {
-    assert.deepEqual(judged('nginx', `LoadState=${load}\nActiveState=${state}\n`), { status, output })
+    assert.deepEqual(parseUnitState('nginx', `LoadState=${load}\nActiveState=${state}\n`), { status, output })
   }
-  assert.deepEqual(judged('nginx', 'hm'), { status: 'warning', output: 'service status: unknown' })
+  assert.deepEqual(parseUnitState('nginx', 'hm'), { status: 'warning', output: 'service status: unknown' })
 })
 
 test('the service name is passed as an operand, even if it looks like a flag', {
@@ -32,7 +32,7 @@ test('the service name is passed as an operand, even if it looks like a flag', {
   )
   chmodSync(systemctl, 0o755)
   const check = (name: string, program = systemctl) =>
-    tryOsService({ kind: 'os_service', name, timeout: 60_000 }, new AbortController().signal, program)
+    probeOsService({ kind: 'os_service', name, timeout: 60_000 }, new AbortController().signal, program)
   assert.equal((await check('--help')).status, 'passing')
   assert.deepEqual(await check('nginx'), { status: 'warning', output: 'error querying service status: no bus\n' })
   assert.equal((await check('nginx', 'no-such-systemctl')).status, 'critical')

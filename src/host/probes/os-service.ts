@@ -8,7 +8,7 @@ import { runScript } from './script.ts'
 /** Maximum output of systemctl, which is normally about fifty bytes. */
 const OUTPUT_BYTES_MAX = 4096
 
-export async function tryOsService(
+export async function probeOsService(
   { name, timeout }: Probe & { kind: 'os_service' },
   signal: AbortSignal,
   systemctl = 'systemctl',
@@ -24,13 +24,13 @@ export async function tryOsService(
   if (result.final) return result
   if (result.status !== 'passing')
     return { status: 'warning', output: `error querying service status: ${result.output}` }
-  return judged(name, result.output)
+  return parseUnitState(name, result.output)
 }
 
 /**
  * Maps the output of `systemctl show` to a check result. Source: systemd's org.freedesktop.systemd1(5), "Unit Objects".
  */
-export function judged(name: string, output: string): ProbeResult {
+export function parseUnitState(name: string, output: string): ProbeResult {
   const state = /^ActiveState=(.+)$/m.exec(output)?.[1]
   if (/^LoadState=not-found$/m.test(output) && state === 'inactive') {
     return { status: 'critical', output: `systemd has no service named "${name}"` }

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { tryProbe } from './probes.ts'
+import { runProbe } from './probes.ts'
 
 const NEVER = new AbortController().signal
 const TLS = { skipVerify: false, serverName: '' }
@@ -21,7 +21,7 @@ type HttpProbe = Probe & { kind: 'http' }
 type ScriptProbe = Probe & { kind: 'script' }
 
 function run(probe: Probe, signal = NEVER): Promise<ProbeResult> {
-  return tryProbe(probe, signal)
+  return runProbe(probe, signal)
 }
 
 async function listening(server: Server | TcpServer | Http2Server): Promise<string> {

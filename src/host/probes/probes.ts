@@ -1,15 +1,15 @@
 /** Runs one probe of any kind. Loaded lazily, by agents that have checks to run. */
 import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { tryDocker } from './docker.ts'
-import { tryHttp } from './http.ts'
-import { tryGrpc, tryH2Ping } from './http2.ts'
-import { tryOsService } from './os-service.ts'
+import { probeDocker } from './docker.ts'
+import { probeHttp } from './http.ts'
+import { probeGrpc, probeH2Ping } from './http2.ts'
+import { probeOsService } from './os-service.ts'
 import { runScript } from './script.ts'
-import { tryTcp, tryUdp } from './socket.ts'
+import { probeTcp, probeUdp } from './socket.ts'
 
 /** Never rejects. If `signal` is aborted, it resolves promptly with a meaningless result. */
-export async function tryProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
+export async function runProbe(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
   try {
     return await attempt(probe, signal)
   } catch (error) {
@@ -23,18 +23,18 @@ function attempt(probe: Probe, signal: AbortSignal): Promise<ProbeResult> {
     case 'script':
       return runScript(probe, signal)
     case 'docker':
-      return tryDocker(probe, signal)
+      return probeDocker(probe, signal)
     case 'http':
-      return tryHttp(probe, signal)
+      return probeHttp(probe, signal)
     case 'tcp':
-      return tryTcp(probe, signal)
+      return probeTcp(probe, signal)
     case 'udp':
-      return tryUdp(probe, signal)
+      return probeUdp(probe, signal)
     case 'os_service':
-      return tryOsService(probe, signal)
+      return probeOsService(probe, signal)
     case 'grpc':
-      return tryGrpc(probe, signal)
+      return probeGrpc(probe, signal)
     case 'h2ping':
-      return tryH2Ping(probe, signal)
+      return probeH2Ping(probe, signal)
   }
 }

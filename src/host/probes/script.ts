@@ -7,12 +7,12 @@
 import type { ChildProcess } from 'node:child_process'
 import { stat } from 'node:fs/promises'
 import { formatGoDuration } from '../../base/go-duration.ts'
-import { isNotOnPath, systemWords } from '../../base/system-words.ts'
+import { isNotOnPath, systemErrorMessage } from '../../base/system-words.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { type RunningChild, runChild } from '../process/run-child.ts'
 import { Tail } from './tail.ts'
-import { fieldsOf } from './words.ts'
+import { errorFields } from './words.ts'
 
 export async function runScript(
   { args, timeout, outputMax }: Probe & { kind: 'script' },
@@ -25,20 +25,20 @@ export async function runScript(
   } catch (error) {
     return notStarted(args[0]!, error)
   }
-  const { child, ended, silence } = running
+  const { child, ended, closeOutput } = running
   let timedOut = false
   const timer = setTimeout(() => {
     timedOut = true
     killTree(child)
     // A child that left the group would keep the pipe open and block the check.
-    silence()
+    closeOutput()
   }, timeout)
   const stop = () => killTree(child)
   signal.addEventListener('abort', stop, { once: true })
   if (signal.aborted) stop()
   try {
     const { code } = await ended
-    const text = output.noted()
+    const text = output.textWithNote()
     if (timedOut) {
       const message = `Timed out (${formatGoDuration(timeout * NANOS_PER_MS)}) running check`
       return { status: 'critical', output: text === '' ? message : `${message}\n\n${text}`, final: true }
@@ -74,9 +74,9 @@ function killTree({ pid }: ChildProcess): void {
 }
 
 function notStarted(program: string, error: unknown): ProbeResult {
-  const { code } = fieldsOf(error)
+  const { code } = errorFields(error)
   const output = isNotOnPath(program, code)
     ? `exec: "${program}": executable file not found in $PATH`
-    : `fork/exec ${program}: ${systemWords(error)}`
+    : `fork/exec ${program}: ${systemErrorMessage(error)}`
   return { status: 'critical', output, final: true }
 }

@@ -6,16 +6,16 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP, type Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
-import { systemWords } from '../../base/system-words.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { addressesOf, type DialTarget, dialTcp } from '../net/dial.ts'
+import { type DialTarget, dialTcp, resolveHost } from '../net/dial.ts'
 import { dialTls } from '../tls/tls.ts'
-import { dialFault, dialTarget, fieldsOf, handshakeWords } from './words.ts'
+import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './words.ts'
 
 type TcpProbe = Probe & { kind: 'tcp' }
 type UdpProbe = Probe & { kind: 'udp' }
 
-export async function tryTcp({ address, tls, timeout }: TcpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeTcp({ address, tls, timeout }: TcpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let target: DialTarget
   try {
@@ -37,9 +37,9 @@ export async function tryTcp({ address, tls, timeout }: TcpProbe, signal: AbortS
     socket.destroy()
     return { status: 'passing', output: `${tls === null ? 'TCP' : 'TCP+TLS'} connect ${address}: Success` }
   } catch (error) {
-    const { syscall } = fieldsOf(error)
+    const { syscall } = errorFields(error)
     const isDial = syscall === 'connect' || syscall === 'getaddrinfo'
-    return critical(isDial ? dialFault('tcp', address, error) : handshakeWords(error))
+    return critical(isDial ? dialErrorText('tcp', address, error) : handshakeErrorText(error))
   } finally {
     clearTimeout(timer)
     signal.removeEventListener('abort', stop)
@@ -47,16 +47,16 @@ export async function tryTcp({ address, tls, timeout }: TcpProbe, signal: AbortS
 }
 
 /** A timeout counts as passing: a closed port is reported by an ICMP error. */
-export async function tryUdp({ address, timeout }: UdpProbe, signal: AbortSignal): Promise<ProbeResult> {
+export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let socket: UdpSocket
   try {
     const { host, port } = await dialTarget('udp', address)
     // The kernel would report this error, but Node rejects port 0 before trying.
     if (port === 0) return critical(`read udp ${address}: read: connection refused`)
-    socket = await connectUdp(host === '' ? ['127.0.0.1'] : isIP(host) ? [host] : await addressesOf(host), port)
+    socket = await connectUdp(host === '' ? ['127.0.0.1'] : isIP(host) ? [host] : await resolveHost(host), port)
   } catch (error) {
-    return critical(fieldsOf(error).syscall === undefined ? messageOf(error) : dialFault('udp', address, error))
+    return critical(errorFields(error).syscall === undefined ? messageOf(error) : dialErrorText('udp', address, error))
   }
   return new Promise((resolve) => {
     const end = (result: ProbeResult) => {
@@ -68,7 +68,7 @@ export async function tryUdp({ address, timeout }: UdpProbe, signal: AbortSignal
     }
     const stop = () => end(critical('abandoned'))
     const passed = () => end({ status: 'passing', output: `UDP connect ${address}: Success` })
-    const failed = (error: Error) => end(critical(`read udp ${address}: read: ${systemWords(error)}`))
+    const failed = (error: Error) => end(critical(`read udp ${address}: read: ${systemErrorMessage(error)}`))
     const timer = setTimeout(passed, timeout)
     signal.addEventListener('abort', stop, { once: true })
     socket.on('error', failed).on('message', passed)

@@ -26,7 +26,7 @@ export class Tail {
   }
 
   /** The text, prefixed with a note if it was truncated, as Consul shows script output. */
-  noted(): string {
+  textWithNote(): string {
     const text = this.text()
     return this.total > this.#max ? `Captured ${this.#max} of ${this.total} bytes\n...\n${text}` : text
   }

@@ -1,27 +1,28 @@
 /** Probe errors, worded as in Go's `net` package and its syscall errors, which Consul users search for. */
 import { joinHostPort } from '../../base/host-port.ts'
-import { systemWords } from '../../base/system-words.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
 import type { DialTarget } from '../net/dial.ts'
-import { portOf } from '../net/ports.ts'
+import { lookupPort } from '../net/ports.ts'
 
 /** Describes a dial or lookup error. */
-export function dialFault(network: string, target: string, error: unknown): string {
-  const { syscall, address, port, hostname } = fieldsOf(error)
-  if (syscall === 'getaddrinfo') return `dial ${network}: lookup ${hostname ?? hostOf(target)}: ${systemWords(error)}`
+export function dialErrorText(network: string, target: string, error: unknown): string {
+  const { syscall, address, port, hostname } = errorFields(error)
+  if (syscall === 'getaddrinfo')
+    return `dial ${network}: lookup ${hostname ?? hostOf(target)}: ${systemErrorMessage(error)}`
   const peer = address === undefined ? target : port === undefined ? address : joinHostPort(address, port)
-  return `dial ${network} ${peer}: ${syscall === undefined ? '' : `${syscall}: `}${systemWords(error)}`
+  return `dial ${network} ${peer}: ${syscall === undefined ? '' : `${syscall}: `}${systemErrorMessage(error)}`
 }
 
 /** Describes a failed TLS handshake. */
-export function handshakeWords(error: unknown): string {
-  const { code, syscall } = fieldsOf(error)
-  if (isPlain(error)) return 'tls: first record does not look like a TLS handshake'
-  return code === 'ECONNRESET' && syscall === undefined ? 'EOF' : systemWords(error)
+export function handshakeErrorText(error: unknown): string {
+  const { code, syscall } = errorFields(error)
+  if (isNotTls(error)) return 'tls: first record does not look like a TLS handshake'
+  return code === 'ECONNRESET' && syscall === undefined ? 'EOF' : systemErrorMessage(error)
 }
 
 /** Whether the peer responded to the handshake with something other than TLS. */
-export function isPlain(error: unknown): boolean {
-  const { code } = fieldsOf(error)
+export function isNotTls(error: unknown): boolean {
+  const { code } = errorFields(error)
   return code === 'ERR_SSL_WRONG_VERSION_NUMBER' || code === 'EPROTO'
 }
 
@@ -34,7 +35,7 @@ interface SystemFields {
   hostname?: string
 }
 
-export function fieldsOf(error: unknown): SystemFields {
+export function errorFields(error: unknown): SystemFields {
   return typeof error === 'object' && error !== null ? (error as SystemFields) : {}
 }
 
@@ -52,7 +53,7 @@ export async function dialTarget(network: 'tcp' | 'udp', address: string): Promi
   const fail = (reason: string) => new Error(`dial ${network}: ${reason}`)
   if (match === null) throw fail(`address ${address}: ${splitHostPortError(address)}`)
   const [, bracketed, plain = '', name = ''] = match
-  const port = /^\d*$/.test(name) ? Number(name) : await portOf(network, name)
+  const port = /^\d*$/.test(name) ? Number(name) : await lookupPort(network, name)
   if (port === undefined) throw fail(`lookup ${network}/${name}: unknown port`)
   if (port > PORT_MAX) throw fail(`address ${name}: invalid port`)
   return { host: bracketed ?? plain, port }

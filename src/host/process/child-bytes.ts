@@ -16,7 +16,10 @@ const NAME = /^[A-Za-z_]\w*$/
  * @param env the child's environment; values inherited from this process keep their original bytes
  * @returns a command line that starts the same program with those bytes
  */
-export async function inBytes(args: readonly string[], env: Environment = process.env): Promise<readonly string[]> {
+export async function withRawBytes(
+  args: readonly string[],
+  env: Environment = process.env,
+): Promise<readonly string[]> {
   const variables = nonUtf8Variables(env)
   if (variables.length === 0 && args.every((text) => text.isWellFormed())) return args
   // Spawning a missing program directly gives a better error.

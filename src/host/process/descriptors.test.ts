@@ -11,7 +11,7 @@ import { silentLog } from '../../base/log.ts'
 import { openLogger } from '../../cli/agent/syslog-program.ts'
 import { nodeHost } from '../node.ts'
 import { systemCertificates } from '../tls/system-certificates.ts'
-import { makeCertifier } from '../x509/certifier.ts'
+import { makeCertSigner } from '../x509/certifier.ts'
 import { isProgram } from './open-files.ts'
 
 const CHILD = 'exhaust-descriptors'
@@ -19,7 +19,7 @@ const CHILD = 'exhaust-descriptors'
 async function exhaust(): Promise<void> {
   const host = nodeHost(silentLog)
   const never = new AbortController().signal
-  const signer = makeCertifier()
+  const signer = makeCertSigner()
   const echo = await host.udp({ host: '127.0.0.1', port: 0 }, (bytes, from, port) => port.send(bytes, from))
   const roots = (await systemCertificates()).length
   const script = { kind: 'script', bytes: Buffer.from('#!/bin/sh\n') } as const
@@ -43,7 +43,7 @@ async function exhaust(): Promise<void> {
     for (;;) held.push(openSync('/dev/null', 'r'))
   }, /EMFILE/)
   for (const [name, attempt] of Object.entries(attempts)) assert.equal(await attempt(), false, name)
-  await assert.rejects(signer.make('factsOf', 'no certificate'), /EMFILE/)
+  await assert.rejects(signer.run('factsOf', 'no certificate'), /EMFILE/)
   assert.match(await new Promise<string>((failed) => openLogger('local0', 'test', failed)), /EMFILE/)
   for (let free = 1; free <= 24; free++) {
     closeSync(held.pop()!)

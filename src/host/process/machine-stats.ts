@@ -39,7 +39,7 @@ export function measureMachine(metrics: Metrics, host: Pick<Host, 'now' | 'wake'
     if (stopped) return
     for (const [name, value] of Object.entries(memory)) setGauge(`memory.${name}`, value)
     for (const now of processors) {
-      for (const [name, share] of Object.entries(shares(now, before.get(now.name)))) {
+      for (const [name, share] of Object.entries(cpuPercentages(now, before.get(now.name)))) {
         setGauge(`cpu.${name}`, share, { cpu: now.name })
       }
     }
@@ -68,7 +68,7 @@ export function measureMachine(metrics: Metrics, host: Pick<Host, 'now' | 'wake'
 const percent = (part: number, total: number) => (total > 0 ? (part / total) * 100 : 0)
 
 /** CPU usage in percent since the previous sample. The first sample counts as idle. */
-export function shares(now: CpuTimes, before: CpuTimes | undefined) {
+export function cpuPercentages(now: CpuTimes, before: CpuTimes | undefined) {
   const all = before === undefined ? 0 : now.busy + now.idle - before.busy - before.idle
   if (before === undefined || all <= 0) return { total: 0, user: 0, idle: 100, iowait: 0, system: 0 }
   return {
@@ -93,14 +93,14 @@ async function readMemory() {
 
 async function readCpus(): Promise<CpuTimes[]> {
   const lines = (await readProc('/proc/stat')).split('\n').filter((line) => /^cpu\d/.test(line))
-  if (lines.length > 0) return lines.map(cpuOf)
+  if (lines.length > 0) return lines.map(parseCpuLine)
   return cpus().map(({ times: { user, nice, sys, idle, irq } }, i) => {
     return { name: `cpu${i}`, user, system: sys, idle, iowait: 0, busy: user + nice + sys + irq }
   })
 }
 
 /** Parses a line of /proc/stat: name, user, nice, system, idle, iowait and more (man 5 proc_stat). */
-export function cpuOf(line: string): CpuTimes {
+export function parseCpuLine(line: string): CpuTimes {
   const [name = '', ...times] = line.trim().split(/\s+/)
   const [user = 0, , system = 0, idle = 0, iowait = 0] = times.map(Number)
   return { name, user, system, idle, iowait, busy: times.reduce((sum, time) => sum + Number(time), 0) - idle }

@@ -15,7 +15,7 @@ const DEFAULT_LIMIT = 1024
 let prefix: Promise<readonly string[]> | undefined
 
 /** @returns a command line that starts the same program with that limit */
-export async function withUsualOpenFiles(args: readonly string[]): Promise<readonly string[]> {
+export async function withOriginalFileLimit(args: readonly string[]): Promise<readonly string[]> {
   prefix ??= makePrefix()
   const wrapper = await prefix.catch(() => {
     prefix = undefined

@@ -19,7 +19,7 @@ export function measureProcess(metrics: Metrics): () => void {
     }
   })
   observer.observe({ entryTypes: ['gc'] })
-  const busy = busyShare(() => performance.eventLoopUtilization())
+  const busy = recentUtilization(() => performance.eventLoopUtilization())
   metrics.gauge('runtime.alloc_bytes', () => getHeapStatistics().used_heap_size)
   metrics.gauge('runtime.sys_bytes', residentBytes)
   metrics.gauge('runtime.total_gc_runs', () => runs)
@@ -45,7 +45,7 @@ const WINDOW_MS = INTERVAL_MS
  * are.
  * @param sample returns the event loop's cumulative times
  */
-export function busyShare(sample: () => EventLoopUtilization): (now: Instant) => number {
+export function recentUtilization(sample: () => EventLoopUtilization): (now: Instant) => number {
   let [old, recent] = [
     { at: 0, active: 0, idle: 0 },
     { at: 0, active: 0, idle: 0 },

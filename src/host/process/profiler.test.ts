@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { readPprof } from '../../../test/support/pprof.ts'
-import type { ProfileWish } from '../host.ts'
+import type { ProfileRequest } from '../host.ts'
 import { openProfiler } from './profiler.ts'
 
 const TRIES = 60
 const profiler = openProfiler()
 const never = new AbortController()
-const take = async (request: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>): Promise<Uint8Array> =>
-  profiler.take({ ms: 0, gone: never.signal, ...request })
-const read = async (request: Partial<ProfileWish> & Pick<ProfileWish, 'kind'>) =>
+const take = async (request: Partial<ProfileRequest> & Pick<ProfileRequest, 'kind'>): Promise<Uint8Array> =>
+  profiler.take({ ms: 0, signal: never.signal, ...request })
+const read = async (request: Partial<ProfileRequest> & Pick<ProfileRequest, 'kind'>) =>
   readPprof(gunzipSync(await take(request)))
 
 /** Burns CPU in a function whose name the test can find in the profile. */
@@ -63,7 +63,7 @@ suite('profiles of this process', () => {
 
   test('only one CPU profile runs at a time, and aborting ends it', async () => {
     const controller = new AbortController()
-    const first = take({ kind: 'profile', ms: 3_600_000, gone: controller.signal })
+    const first = take({ kind: 'profile', ms: 3_600_000, signal: controller.signal })
     await assert.rejects(take({ kind: 'profile', ms: 1 }), /^Error: cpu profiling already in use$/)
     controller.abort()
     assert.ok(readPprof(gunzipSync(await first)).durationNanos > 0n)

@@ -10,7 +10,7 @@ import type { Session } from 'node:inspector/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { encodePprof, type Frame, type Profile, type ProfileSample } from '../../wire/pprof.ts'
-import type { Profiler, ProfileWish } from '../host.ts'
+import type { ProfileRequest, Profiler } from '../host.ts'
 
 /** Go's sampling rates: 100 CPU samples per second, and one heap sample per 512 KiB allocated. */
 const CPU_INTERVAL_MICROS = 10_000
@@ -40,7 +40,7 @@ export function openProfiler(): Profiler {
     return opened
   }
 
-  async function cpu({ ms, gone }: ProfileWish): Promise<Profile> {
+  async function cpu({ ms, signal }: ProfileRequest): Promise<Profile> {
     if (cpuBusy) throw new Error('cpu profiling already in use')
     cpuBusy = true
     try {
@@ -49,7 +49,7 @@ export function openProfiler(): Profiler {
       await v8.post('Profiler.setSamplingInterval', { interval: CPU_INTERVAL_MICROS })
       const unixMs = Date.now()
       await v8.post('Profiler.start')
-      await pause(ms, gone)
+      await pause(ms, signal)
       const { profile } = await v8.post('Profiler.stop')
       await v8.post('Profiler.disable')
       return { ...cpuProfile(profile), unixMs }
@@ -58,7 +58,7 @@ export function openProfiler(): Profiler {
     }
   }
 
-  async function heap(request: ProfileWish): Promise<Profile> {
+  async function heap(request: ProfileRequest): Promise<Profile> {
     if (heapBusy) throw new Error('heap profiling already in use')
     heapBusy = true
     try {
@@ -70,11 +70,11 @@ export function openProfiler(): Profiler {
   }
 
   /** Profiles the live objects that were allocated since sampling began. */
-  async function inUse(v8: Session, { ms, gone, collect }: ProfileWish): Promise<Profile> {
+  async function inUse(v8: Session, { ms, signal, collect }: ProfileRequest): Promise<Profile> {
     if (ms > 0) await stopSampling(v8)
     if (sampling === undefined) {
       await startSampling(v8)
-      await pause(ms > 0 ? ms : FIRST_HEAP_MS, gone)
+      await pause(ms > 0 ? ms : FIRST_HEAP_MS, signal)
     }
     if (collect) await v8.post('HeapProfiler.collectGarbage')
     const { profile } = await v8.post('HeapProfiler.getSamplingProfile')
@@ -85,7 +85,7 @@ export function openProfiler(): Profiler {
   /**
    * Profiles all allocations during an interval. V8 has only one heap sampler, so this resets the samples of `inUse`.
    */
-  async function allocated(v8: Session, { ms, gone }: ProfileWish): Promise<Profile> {
+  async function allocated(v8: Session, { ms, signal }: ProfileRequest): Promise<Profile> {
     const wasOn = sampling !== undefined
     await stopSampling(v8)
     const since = Date.now()
@@ -94,7 +94,7 @@ export function openProfiler(): Profiler {
       includeObjectsCollectedByMajorGC: true,
       includeObjectsCollectedByMinorGC: true,
     })
-    await pause(ms > 0 ? ms : FIRST_HEAP_MS, gone)
+    await pause(ms > 0 ? ms : FIRST_HEAP_MS, signal)
     const { profile } = await v8.post('HeapProfiler.stopSampling')
     if (wasOn) await startSampling(v8)
     return heapProfile(profile, ['alloc_objects', 'alloc_space'], since)

@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
-import { AF_UNIX, SOCK_DGRAM, systemLibrary, unixAddress } from '../net/unix-datagram.ts'
-import { tellReady } from './ready.ts'
+import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../net/unix-datagram.ts'
+import { notifyReady } from './ready.ts'
 
 const MSG_DONTWAIT = 0x40
 
-const libc = systemLibrary()
+const libc = loadLibc()
 
 suite('readiness notification', { skip: libc === undefined && 'needs node:ffi' }, () => {
   /** Returns the datagram that `run` sends to the socket. It is readable as soon as it is sent. */
@@ -30,7 +30,7 @@ suite('readiness notification', { skip: libc === undefined && 'needs node:ffi' }
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-ready-'))
     for (const path of [join(folder, 'notify'), `@proconsul-ready-${process.pid}`]) {
       assert.equal(
-        receiveAt(path, (failed) => tellReady(path, failed)),
+        receiveAt(path, (failed) => notifyReady(path, failed)),
         'READY=1',
       )
     }
@@ -39,10 +39,10 @@ suite('readiness notification', { skip: libc === undefined && 'needs node:ffi' }
 
   test('reports a failed send, and does nothing without a socket', () => {
     const errors: string[] = []
-    tellReady('/nowhere/at/all', (reason) => errors.push(reason))
-    tellReady(`/${'x'.repeat(200)}`, (reason) => errors.push(reason.slice(0, 28)))
-    tellReady(undefined, (reason) => errors.push(reason))
-    tellReady('', (reason) => errors.push(reason))
+    notifyReady('/nowhere/at/all', (reason) => errors.push(reason))
+    notifyReady(`/${'x'.repeat(200)}`, (reason) => errors.push(reason.slice(0, 28)))
+    notifyReady(undefined, (reason) => errors.push(reason))
+    notifyReady('', (reason) => errors.push(reason))
     assert.deepEqual(errors, ['failed to send to /nowhere/at/all', 'Unix socket path is too long'])
   })
 })

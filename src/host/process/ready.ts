@@ -5,8 +5,8 @@
  */
 import { execFile } from 'node:child_process'
 import { messageOf } from '../../base/message-of.ts'
-import { systemWords } from '../../base/system-words.ts'
-import { openDatagrams, type SystemLibrary, systemLibrary } from '../net/unix-datagram.ts'
+import { systemErrorMessage } from '../../base/system-words.ts'
+import { type Libc, loadLibc, openDatagrams } from '../net/unix-datagram.ts'
 
 const READY = 'READY=1'
 
@@ -15,18 +15,19 @@ const READY = 'READY=1'
  * @param path the socket, with `@` for the leading NUL of an abstract one; undefined or "" does nothing
  * @param onError called with the reason if the notification fails
  */
-export function tellReady(path: string | undefined, onError: (reason: string) => void): void {
+export function notifyReady(path: string | undefined, onError: (reason: string) => void): void {
   if (path === undefined || path === '') return
   try {
-    const libc = systemLibrary()
-    if (libc === undefined) execFile('systemd-notify', ['--ready'], (error) => error && onError(systemWords(error)))
+    const libc = loadLibc()
+    if (libc === undefined)
+      execFile('systemd-notify', ['--ready'], (error) => error && onError(systemErrorMessage(error)))
     else send(libc, path, READY)
   } catch (error) {
     onError(messageOf(error))
   }
 }
 
-function send(libc: SystemLibrary, path: string, text: string): void {
+function send(libc: Libc, path: string, text: string): void {
   const socket = openDatagrams(libc)
   try {
     if (!socket.send(path, Buffer.from(text))) throw new Error(`failed to send to ${path}`)

@@ -4,19 +4,19 @@
  * left to do so, so only zombies that are still present in the next scan are reaped.
  */
 import { readdir, readFile } from 'node:fs/promises'
-import { systemLibrary } from '../net/unix-datagram.ts'
+import { loadLibc } from '../net/unix-datagram.ts'
 
 const SCAN_INTERVAL_MS = 10_000
 const WNOHANG = 1
 
-export interface ReapParts {
+export interface ReapDeps {
   /** Zombie children of this process: PIDs by a key that is unique until reboot. */
   ended(): Promise<Map<string, number>>
   reap(pid: number): void
   after(ms: number, run: () => void): void
 }
 
-export function reapOrphans({ ended, reap, after }: ReapParts): void {
+export function reapOrphans({ ended, reap, after }: ReapDeps): void {
   let before = new Map<string, number>()
   const scan = async () => {
     const now = await ended()
@@ -32,9 +32,9 @@ export function reapOrphans({ ended, reap, after }: ReapParts): void {
 }
 
 /** Starts reaping if this process is PID 1 and `node:ffi` is available. */
-export function reapAsFirst(): void {
+export function reapIfPid1(): void {
   if (process.pid !== 1) return
-  const libc = systemLibrary()
+  const libc = loadLibc()
   if (libc === undefined) return
   reapOrphans({
     ended: () => endedChildren(process.pid),

@@ -4,17 +4,17 @@
  */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
 import type { Readable } from 'node:stream'
-import { inBytes } from './child-bytes.ts'
+import { withRawBytes } from './child-bytes.ts'
 import { childInput, writeInput } from './child-input.ts'
 import { type ChildPipe, outputPipe } from './child-pipes.ts'
-import { withUsualOpenFiles } from './open-files.ts'
+import { withOriginalFileLimit } from './open-files.ts'
 
 export interface RunningChild {
   child: ChildProcess
   /** Resolves when the child has exited and all its output was read. Rejects if it could not be started. */
   ended: Promise<{ code: number | null; signal: NodeJS.Signals | null }>
   /** Stops reading output, so that a process that inherited the pipe cannot delay `ended`. */
-  silence(): void
+  closeOutput(): void
 }
 
 export interface ChildOptions extends Pick<SpawnOptions, 'env' | 'detached' | 'signal'> {
@@ -28,7 +28,7 @@ export async function runChild(
   { input, ...options }: ChildOptions,
   onOutput: (bytes: Uint8Array) => void,
 ): Promise<RunningChild> {
-  const [program = '', ...rest] = await withUsualOpenFiles(await inBytes(args, options.env))
+  const [program = '', ...rest] = await withOriginalFileLimit(await withRawBytes(args, options.env))
   const stdin = input === undefined ? undefined : await childInput(input)
   const output = await outputPipe()
   const outputFd = output?.fd ?? 'pipe'
@@ -58,7 +58,7 @@ export async function runChild(
   return {
     child,
     ended,
-    silence() {
+    closeOutput() {
       for (const stream of streams) stream.destroy()
     },
   }

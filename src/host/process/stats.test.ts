@@ -1,13 +1,13 @@
 /** Process and host metrics. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cpuOf, shares } from './machine-stats.ts'
-import { busyShare } from './process-stats.ts'
+import { cpuPercentages, parseCpuLine } from './machine-stats.ts'
+import { recentUtilization } from './process-stats.ts'
 import { processText } from './process-text.ts'
 
 test('event loop utilization does not depend on the number of readers', () => {
   let [active, idle] = [0, 0]
-  const busy = busyShare(() => ({ active, idle, utilization: 0 }))
+  const busy = recentUtilization(() => ({ active, idle, utilization: 0 }))
   const seen: number[] = []
   for (let second = 1; second <= 60; second++) {
     active += 250
@@ -24,11 +24,11 @@ test('event loop utilization does not depend on the number of readers', () => {
 })
 
 test('CPU usage is a percentage of the time since the previous sample', () => {
-  const first = cpuOf('cpu3 100 0 50 800 50 0 0 0 0 0')
+  const first = parseCpuLine('cpu3 100 0 50 800 50 0 0 0 0 0')
   assert.deepEqual(first, { name: 'cpu3', user: 100, system: 50, idle: 800, iowait: 50, busy: 200 })
-  assert.deepEqual(shares(first, undefined), { total: 0, user: 0, idle: 100, iowait: 0, system: 0 })
-  const next = cpuOf('cpu3 130 0 60 850 60 0 0 0 0 0')
-  assert.deepEqual(shares(next, first), { total: 50, user: 30, idle: 50, iowait: 10, system: 10 })
+  assert.deepEqual(cpuPercentages(first, undefined), { total: 0, user: 0, idle: 100, iowait: 0, system: 0 })
+  const next = parseCpuLine('cpu3 130 0 60 850 60 0 0 0 0 0')
+  assert.deepEqual(cpuPercentages(next, first), { total: 50, user: 30, idle: 50, iowait: 10, system: 10 })
 })
 
 test('exports the standard Prometheus process metrics', () => {

@@ -4,10 +4,10 @@
  */
 import { constants } from 'node:crypto'
 import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
-import type { TlsTerms } from './tls-terms.ts'
+import type { TlsOptions } from './tls-terms.ts'
 
 /** PEM; `cert` and `key` are "" for none. */
-export type Credentials = Pick<TlsTerms, 'ca' | 'cert' | 'key'>
+export type Credentials = Pick<TlsOptions, 'ca' | 'cert' | 'key'>
 
 /** Not configurable, as in Go. AES-128 comes first: it is the fastest on common processors. */
 const TLS13_CIPHERS = 'TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256'
@@ -17,7 +17,7 @@ const GO_SIGNATURES =
   'RSA-PSS+SHA256:ECDSA+SHA256:ed25519:RSA-PSS+SHA384:RSA-PSS+SHA512:RSA+SHA256:RSA+SHA384:RSA+SHA512:ECDSA+SHA384:ECDSA+SHA512:RSA+SHA1:ECDSA+SHA1'
 
 /** For the agent's listeners and its connections to servers. */
-export function agentContext(options: TlsTerms): SecureContext {
+export function agentContext(options: TlsOptions): SecureContext {
   const { minVersion, ciphers } = options
   const tls12Ciphers = ciphers.length === 0 ? DEFAULT_CIPHERS : ciphers.map(opensslName).join(':')
   // TLS 1.0 and 1.1 need SHA-1 in the handshake.

@@ -5,7 +5,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 const RSA_BITS_MIN = 2048
 
 /** @param certificate PEM, as is `key`. @returns an error message, or undefined if the pair is valid */
-export function keyPairFault(certificate: string, key: string): string | undefined {
+export function validateKeyPair(certificate: string, key: string): string | undefined {
   let privateKey: KeyObject
   try {
     privateKey = createPrivateKey(key)

@@ -7,7 +7,7 @@ import { alertOf } from './alerts.ts'
 import { agentContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
 import { clientChainOf, makeTlsServer, type ServerOptions } from './server.ts'
-import type { FailureHandler, TlsTerms } from './tls-terms.ts'
+import type { FailureHandler, TlsOptions } from './tls-terms.ts'
 
 export interface SecureConn extends Conn {
   /** As negotiated by ALPN; "" for none. */
@@ -19,7 +19,7 @@ export interface SecureConn extends Conn {
   isCertified(cas: readonly string[], name: string): boolean
 }
 
-export interface SecureDoor {
+export interface SecureAcceptor {
   /**
    * @param first bytes of the handshake that were already read
    * @returns the connection after the handshake. On failure it closes the connection and rejects.
@@ -32,13 +32,13 @@ export interface SecureDialer {
   connect(conn: Conn, name: string | undefined): Promise<Conn>
 }
 
-export function secureDoor(tlsOptions: TlsTerms, options: ServerOptions): SecureDoor {
+export function secureAcceptor(tlsOptions: TlsOptions, options: ServerOptions): SecureAcceptor {
   const server = makeTlsServer(tlsOptions, options)
   return { accept: (conn, first) => server.accept(takeSocket(conn, first)).then(secureConn) }
 }
 
 /** @param verify false accepts any server */
-export function secureDialer(tlsOptions: TlsTerms, verify = true, onFailure?: FailureHandler): SecureDialer {
+export function secureDialer(tlsOptions: TlsOptions, verify = true, onFailure?: FailureHandler): SecureDialer {
   const context = agentContext(tlsOptions)
   return {
     async connect(conn, name) {

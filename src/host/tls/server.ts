@@ -5,7 +5,7 @@ import { trustStoreOf } from '../x509/trust-store.ts'
 import { alertOf } from './alerts.ts'
 import { agentContext } from './contexts.ts'
 import { peerChain, verifyPeer } from './handshake.ts'
-import type { FailureHandler, TlsServer, TlsTerms } from './tls-terms.ts'
+import type { FailureHandler, TlsOptions, TlsServer } from './tls-terms.ts'
 
 export interface ServerOptions {
   /** Clients must present a certificate that chains to one of the CAs. */
@@ -26,7 +26,7 @@ export function clientChainOf(socket: TLSSocket): readonly Buffer[] {
 }
 
 /** The socket's owner enforces the handshake timeout by closing it. */
-export function makeTlsServer(tlsOptions: TlsTerms, { verify, protocols, failed }: ServerOptions): TlsServer {
+export function makeTlsServer(tlsOptions: TlsOptions, { verify, protocols, failed }: ServerOptions): TlsServer {
   /**
    * A session ticket holds only the client's leaf. To verify resumed sessions like new ones, the intermediates of verified
    * clients are kept for as long as the context, which owns the ticket keys.

@@ -4,7 +4,7 @@ import type { TLSSocket } from 'node:tls'
 
 export type TlsVersion = 'TLSv1' | 'TLSv1.1' | 'TLSv1.2' | 'TLSv1.3'
 
-export interface TlsTerms {
+export interface TlsOptions {
   /** The only trusted CA certificates, as PEM. */
   ca: readonly string[]
   /** The agent's certificate followed by its intermediates, as PEM like `key`; "" for none. */

@@ -15,7 +15,7 @@ import { join, resolve } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { promisify } from 'node:util'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { tryProbe } from '../probes/probes.ts'
+import { runProbe } from '../probes/probes.ts'
 import { systemCertificates } from './system-certificates.ts'
 
 const FOLDER = resolve(import.meta.dirname, '../testdata/tls')
@@ -27,7 +27,7 @@ const LONG_TIMEOUT_MS = 120_000
 
 /** Runs the probes given as its argument and prints their results. */
 const PROGRAM = `
-  const { ${tryProbe.name}: runProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
+  const { ${runProbe.name}: runProbe } = await import(${JSON.stringify(new URL('../probes/probes.ts', import.meta.url).href)})
   const never = new AbortController().signal
   const results = await Promise.all(JSON.parse(process.argv[1]).map((probe) => runProbe(probe, never)))
   console.log(JSON.stringify(results))`

@@ -5,14 +5,14 @@
 import type { Socket } from 'node:net'
 import tls, { type SecureContext, type TLSSocket } from 'node:tls'
 import type { Millis } from '../../base/units.ts'
-import type { ProbePapers } from '../../model/check-run.ts'
+import type { ProbeCredentials } from '../../model/check-run.ts'
 import { dialTcp } from '../net/dial.ts'
 import { makeTrustStore, type TrustStore, trustStoreOf } from '../x509/trust-store.ts'
 import { outboundContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
 import { systemCertificates } from './system-certificates.ts'
 
-export interface TlsWish {
+export interface TlsClientOptions {
   host: string
   /** The name to verify the certificate against; "" for the host. */
   serverName: string
@@ -20,22 +20,22 @@ export interface TlsWish {
   /** Trust anchors (PEM) to use instead of the system's. */
   ca?: string
   /** A client certificate, and trust anchors that take precedence over `ca`. Parsed once per object. */
-  papers?: ProbePapers
+  credentials?: ProbeCredentials
   /** For ALPN: "h2", "http/1.1"; "" for none. */
   protocol: string
 }
 
 /** @throws the dial error, or the errors of `connectTls` */
 export async function dialTls(
-  target: TlsWish & { port: number },
+  target: TlsClientOptions & { port: number },
   timeoutMs: Millis,
   signal: AbortSignal,
 ): Promise<TLSSocket> {
-  return secured(await dialTcp(target, timeoutMs, signal), target, signal)
+  return upgradeToTls(await dialTcp(target, timeoutMs, signal), target, signal)
 }
 
 /** Performs the handshake on an open connection, which is closed on failure. */
-export async function secured(plain: Socket, options: TlsWish, signal: AbortSignal): Promise<TLSSocket> {
+export async function upgradeToTls(plain: Socket, options: TlsClientOptions, signal: AbortSignal): Promise<TLSSocket> {
   try {
     const trust = options.skipVerify ? undefined : await trustOf(options)
     const name = options.serverName || options.host
@@ -53,9 +53,9 @@ let system: { source: string; store: Promise<TrustStore> } | undefined
 const stores = new Map<string, TrustStore>()
 const STORES_MAX = 64
 
-function trustOf({ ca, papers }: TlsWish): TrustStore | Promise<TrustStore> {
-  if (papers !== undefined && papers.ca.length > 0) return trustStoreOf(papers.ca)
-  if (papers === undefined && ca !== undefined) {
+function trustOf({ ca, credentials }: TlsClientOptions): TrustStore | Promise<TrustStore> {
+  if (credentials !== undefined && credentials.ca.length > 0) return trustStoreOf(credentials.ca)
+  if (credentials === undefined && ca !== undefined) {
     if (!stores.has(ca)) stores.set(ca, makeTrustStore([ca]))
     if (stores.size > STORES_MAX) stores.delete(stores.keys().next().value!)
     return stores.get(ca)!
@@ -80,15 +80,15 @@ function nodeCertificates(): readonly string[] {
   return tls.getCACertificates?.('default') ?? tls.rootCertificates
 }
 
-const ANONYMOUS: ProbePapers = { ca: [], cert: '', key: '' }
+const ANONYMOUS: ProbeCredentials = { ca: [], cert: '', key: '' }
 const contexts = {
-  verifying: new WeakMap<ProbePapers, SecureContext>(),
-  lax: new WeakMap<ProbePapers, SecureContext>(),
+  verifying: new WeakMap<ProbeCredentials, SecureContext>(),
+  lax: new WeakMap<ProbeCredentials, SecureContext>(),
 }
 
-function contextOf({ papers = ANONYMOUS, skipVerify }: TlsWish): SecureContext {
+function contextOf({ credentials = ANONYMOUS, skipVerify }: TlsClientOptions): SecureContext {
   const cache = skipVerify ? contexts.lax : contexts.verifying
-  const context = cache.get(papers) ?? outboundContext(papers, skipVerify)
-  cache.set(papers, context)
+  const context = cache.get(credentials) ?? outboundContext(credentials, skipVerify)
+  cache.set(credentials, context)
   return context
 }

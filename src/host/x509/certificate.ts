@@ -32,7 +32,7 @@ import {
  * The role of a certificate, which determines its key usage. A `last-authority` is a CA that can sign only leaf
  * certificates.
  */
-export type Use = 'agent' | 'service' | 'authority' | 'last-authority'
+export type CertificateRole = 'agent' | 'service' | 'authority' | 'last-authority'
 
 export interface AlternativeName {
   type: 'dns' | 'ip' | 'url' | 'email'
@@ -45,7 +45,7 @@ export interface Signer {
   certificate?: string
 }
 
-export interface CertificateWish {
+export interface CertificateOptions {
   /** A common name, or the subject of another certificate or a CSR. Absent if the SANs are the only names. */
   subject?: string | Name
   serial: bigint
@@ -54,7 +54,7 @@ export interface CertificateWish {
   /** The subject's public key. */
   publicKey: KeyObject
   signer: Signer
-  use: Use
+  use: CertificateRole
   purposes?: readonly ('server' | 'client')[]
   names?: readonly AlternativeName[]
   /** Name constraints of a CA: it may sign only for these domains and their subdomains. */
@@ -62,7 +62,7 @@ export interface CertificateWish {
 }
 
 const { digitalSignature, keyEncipherment, dataEncipherment, keyAgreement, keyCertSign, cRLSign } = KeyUsageFlags
-const KEY_USAGES: Record<Use, number> = {
+const KEY_USAGES: Record<CertificateRole, number> = {
   agent: digitalSignature | keyEncipherment,
   service: digitalSignature | keyEncipherment | dataEncipherment | keyAgreement,
   authority: digitalSignature | keyCertSign | cRLSign,
@@ -76,7 +76,7 @@ export function newSerial(): bigint {
 }
 
 /** @returns PEM */
-export async function makeCertificate(options: CertificateWish): Promise<string> {
+export async function makeCertificate(options: CertificateOptions): Promise<string> {
   const { signer } = options
   const subject = typeof options.subject === 'string' ? subjectOf(options.subject) : options.subject
   const publicKey = derOf(options.publicKey)
@@ -102,7 +102,7 @@ export async function makeCertificate(options: CertificateWish): Promise<string>
  */
 export async function reissue(
   certificate: string,
-  { serial, notBefore, notAfter, signer }: Pick<CertificateWish, 'serial' | 'notBefore' | 'notAfter' | 'signer'>,
+  { serial, notBefore, notAfter, signer }: Pick<CertificateOptions, 'serial' | 'notBefore' | 'notAfter' | 'signer'>,
 ): Promise<string> {
   const original = new X509Certificate(certificate)
   const parent = new X509Certificate(signer.certificate ?? certificate)
@@ -127,7 +127,7 @@ export async function reissue(
 }
 
 function extensionsOf(
-  options: CertificateWish,
+  options: CertificateOptions,
   subjectKeyId: string,
   parent: X509Certificate | undefined,
 ): Extension[] {

@@ -13,18 +13,18 @@ import type * as mesh from './mesh.ts'
 import { PROGRAM } from './program.ts'
 import * as quick from './quick.ts'
 
-type Tasks = Omit<typeof mesh, 'factsOf'> & { factsOf(pem: string): mesh.CertificateFacts }
+type Tasks = Omit<typeof mesh, 'factsOf'> & { factsOf(pem: string): mesh.CertificateInfo }
 export type Task = keyof Tasks
-export type Wish<T extends Task> = Parameters<Tasks[T]>[0]
-export type Made<T extends Task> = Awaited<ReturnType<Tasks[T]>>
+export type TaskInput<T extends Task> = Parameters<Tasks[T]>[0]
+export type TaskResult<T extends Task> = Awaited<ReturnType<Tasks[T]>>
 
 /** Timeout of a task. Generating a long key takes seconds, and much longer on a busy machine. */
 const TASK_TIMEOUT_MS: Millis = 120_000
 const IDLE_MS: Millis = 30_000
 
-export interface Certifier {
+export interface CertSigner {
   /** Rejects if the input is invalid or unsupported. */
-  make<T extends Task>(task: T, input: Wish<T>): Promise<Made<T>>
+  run<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T>>
   stop(): void
 }
 
@@ -37,7 +37,7 @@ interface PendingTask {
 type TaskRequest = { id: number; task: Task; wish: unknown }
 type TaskResponse = { id: number; made?: unknown; fault?: string }
 
-export function makeCertifier(): Certifier {
+export function makeCertSigner(): CertSigner {
   let child: ChildProcess | undefined
   let idle: NodeJS.Timeout | undefined
   let lastId = 0
@@ -84,8 +84,8 @@ export function makeCertifier(): Certifier {
     clearTimeout(idle)
   }
 
-  function runInChild<T extends Task>(task: T, input: Wish<T>): Promise<Made<T>> {
-    return new Promise<Made<T>>((resolve, reject) => {
+  function runInChild<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T>> {
+    return new Promise<TaskResult<T>>((resolve, reject) => {
       clearTimeout(idle)
       child ??= start()
       child.ref()
@@ -103,10 +103,10 @@ export function makeCertifier(): Certifier {
   }
 
   return {
-    make: <T extends Task>(task: T, input: Wish<T>) =>
+    run: <T extends Task>(task: T, input: TaskInput<T>) =>
       FAST_PATHS[task] === undefined
         ? runInChild(task, input)
-        : runFastPath(task, input).then<Made<T>>((result) => result ?? runInChild(task, input)),
+        : runFastPath(task, input).then<TaskResult<T>>((result) => result ?? runInChild(task, input)),
     stop,
   }
 }
@@ -117,7 +117,7 @@ function ownFile(): string {
   return existsSync(running) ? running : process.execPath
 }
 
-const FAST_PATHS: { [T in Task]?: (input: Wish<T>) => Promise<Made<T> | undefined> } = {
+const FAST_PATHS: { [T in Task]?: (input: TaskInput<T>) => Promise<TaskResult<T> | undefined> } = {
   request: quick.request,
   readNames: quick.readNames,
   signLeaf: quick.signLeaf,
@@ -125,7 +125,7 @@ const FAST_PATHS: { [T in Task]?: (input: Wish<T>) => Promise<Made<T> | undefine
 }
 
 /** @returns undefined if the fast path does not support the task or its input */
-async function runFastPath<T extends Task>(task: T, input: Wish<T>): Promise<Made<T> | undefined> {
+async function runFastPath<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T> | undefined> {
   try {
     return await FAST_PATHS[task]?.(input)
   } catch {

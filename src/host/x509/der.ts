@@ -14,7 +14,7 @@ export interface Value {
   tag: number
   body: Buffer
   /** The full encoding, including tag and length. */
-  whole: Buffer
+  raw: Buffer
 }
 
 export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
@@ -41,7 +41,7 @@ export function valuesOf(bytes: Buffer): Value[] | undefined {
       from += digits
     }
     if (from + length > bytes.length) return undefined
-    found.push({ tag, body: bytes.subarray(from, from + length), whole: bytes.subarray(at, from + length) })
+    found.push({ tag, body: bytes.subarray(from, from + length), raw: bytes.subarray(at, from + length) })
     at = from + length
   }
   return found
@@ -132,7 +132,7 @@ export function integer(value: bigint): Buffer {
 }
 
 /** Encodes a time in whole seconds. RFC 5280 requires UTCTime before 2050 and GeneralizedTime from then on. */
-export function moment(ms: number): Buffer {
+export function encodeTime(ms: number): Buffer {
   const text = `${new Date(ms).toISOString().replace(/\.\d+|[-:T]/g, '')}`
   return text < '2050' ? der(UTC_TIME, Buffer.from(text.slice(2))) : der(GENERALIZED_TIME, Buffer.from(text))
 }

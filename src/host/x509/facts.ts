@@ -2,7 +2,7 @@
 import type { Millis, WallMs } from '../../base/units.ts'
 
 /** Metadata read from a certificate. IDs are colon-separated hex. */
-export interface CertificateFacts {
+export interface CertificateInfo {
   /** PEM. */
   certificate: string
   /** SHA-1 fingerprint. */
@@ -19,15 +19,15 @@ export interface CertificateFacts {
 }
 
 /** A CA's certificate and private key, as PEM. */
-export interface Authority {
+export interface CaKeyPair {
   certificate: string
   privateKey: string
 }
 
-export interface SigningWish {
+export interface SignOptions {
   /** The CSR, as PEM. */
   request: string
-  authority: Authority
+  authority: CaKeyPair
   serial: number
   now: WallMs
   lifeMs: Millis

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import { makeCertifier } from './certifier.ts'
+import { makeCertSigner } from './certifier.ts'
 import * as x509 from './library.ts'
-import { crossSign, factsOf, makeRoot, type RootWish, readNames, request, signAuthority, signLeaf } from './mesh.ts'
+import { crossSign, factsOf, makeRoot, type RootOptions, readNames, request, signAuthority, signLeaf } from './mesh.ts'
 
 const FILE = new URL('../../wire/json/testdata/ca-roots.json', import.meta.url)
 const [recorded] = (JSON.parse(readFileSync(FILE, 'utf8')) as { Roots: Record<string, string | number>[] }).Roots
 const consulRoot = String(recorded!.RootCert)
 
-const OPTIONS: RootWish = {
+const OPTIONS: RootOptions = {
   ...{ privateKey: '', keyType: 'ec', keyBits: 256, certificate: '' },
   clusterId: String(recorded!.ExternalTrustDomain),
   serial: 7,
@@ -100,21 +100,21 @@ suite('a CA', () => {
   })
 
   test('runs in a child process that reports errors', async () => {
-    const signer = makeCertifier()
+    const signer = makeCertSigner()
     try {
-      const root = await signer.make('makeRoot', OPTIONS)
-      assert.equal(signer.make('factsOf', root.certificate).constructor, Promise)
-      await assert.rejects(signer.make('readNames', { request: 'x' }), { message: 'no PEM-encoded data found' })
-      const { request: pem } = await signer.make('request', { ...csrOptions, names: [] })
+      const root = await signer.run('makeRoot', OPTIONS)
+      assert.equal(signer.run('factsOf', root.certificate).constructor, Promise)
+      await assert.rejects(signer.run('readNames', { request: 'x' }), { message: 'no PEM-encoded data found' })
+      const { request: pem } = await signer.run('request', { ...csrOptions, names: [] })
       const forged = pem.replace(
         /(.)(.{3}\n-----END)/s,
         (_, char: string, rest: string) => (char === 'A' ? 'B' : 'A') + rest,
       )
-      await assert.rejects(signer.make('readNames', { request: forged }))
+      await assert.rejects(signer.run('readNames', { request: forged }))
     } finally {
       signer.stop()
     }
-    const inFlight = signer.make('makeRoot', OPTIONS)
+    const inFlight = signer.run('makeRoot', OPTIONS)
     signer.stop()
     await assert.rejects(inFlight, { message: 'stopped' })
   })

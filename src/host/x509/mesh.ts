@@ -9,15 +9,15 @@ import {
 } from 'node:crypto'
 import type { Millis, WallMs } from '../../base/units.ts'
 import { type AlternativeName, makeCertificate, reissue, type Signer } from './certificate.ts'
-import { type Authority, type CertificateFacts, DRIFT_MS, type SigningWish } from './facts.ts'
+import { type CaKeyPair, type CertificateInfo, DRIFT_MS, type SignOptions } from './facts.ts'
 import { bitsOf, newKey, pemOfKey } from './keys.ts'
 import { AuthorityKeyIdentifierExtension, SubjectKeyIdentifierExtension, X509Certificate } from './library.ts'
-import { makeRequest, readRequest } from './request.ts'
+import { makeCsr, readCsr } from './request.ts'
 
-export type { CertificateFacts } from './facts.ts'
+export type { CertificateInfo } from './facts.ts'
 
 /** Parameters of a root certificate, with the parts that already exist. */
-export interface RootWish {
+export interface RootOptions {
   /** PEM; '' generates a key of `keyType` ("ec" or "rsa") and `keyBits`. */
   privateKey: string
   keyType: string
@@ -31,14 +31,14 @@ export interface RootWish {
   now: WallMs
 }
 
-export interface Root extends CertificateFacts {
+export interface Root extends CertificateInfo {
   privateKey: string
 }
 
 /** Lifetime of a cross-signed certificate; longer than that of the leaf certificates signed by the old root. */
 const CROSS_SIGNED_MS: Millis = 7 * 86_400_000
 
-export async function makeRoot(options: RootWish): Promise<Root> {
+export async function makeRoot(options: RootOptions): Promise<Root> {
   const key =
     options.privateKey === '' ? await newKey(options.keyType, options.keyBits) : parsePrivateKey(options.privateKey)
   if (options.certificate !== '') checkRootMatchesKey(options.certificate, key)
@@ -65,7 +65,7 @@ function checkRootMatchesKey(pem: string, key: KeyObject): void {
   if (!root.checkPrivateKey(key)) throw new Error('the private key does not match the root certificate')
 }
 
-function selfSigned(key: KeyObject, { clusterId, serial, lifeMs, now }: RootWish): Promise<string> {
+function selfSigned(key: KeyObject, { clusterId, serial, lifeMs, now }: RootOptions): Promise<string> {
   return makeCertificate({
     subject: commonName(clusterId),
     serial: BigInt(serial),
@@ -84,7 +84,7 @@ function commonName(clusterId: string): string {
   return `pri-${suffix}.consul.ca.${clusterId.slice(0, 8)}.consul`
 }
 
-export function factsOf(pem: string): CertificateFacts {
+export function factsOf(pem: string): CertificateInfo {
   const parsed = new Parsed(pem)
   const certificate = new X509Certificate(pem)
   return {
@@ -102,12 +102,12 @@ export function factsOf(pem: string): CertificateFacts {
 
 /** Returns the SANs of a CSR, so that they can be authorized before signing. */
 export async function readNames({ request }: { request: string }): Promise<AlternativeName[]> {
-  return (await readRequest(request)).names
+  return (await readCsr(request)).names
 }
 
 /** Signs a service or agent certificate. @param names replace the SANs of the CSR */
-export async function signLeaf(options: SigningWish & { names: AlternativeName[] }): Promise<CertificateFacts> {
-  const { publicKey } = await readRequest(options.request)
+export async function signLeaf(options: SignOptions & { names: AlternativeName[] }): Promise<CertificateInfo> {
+  const { publicKey } = await readCsr(options.request)
   const notBefore = options.now - DRIFT_MS
   return factsOf(
     await makeCertificate({
@@ -124,8 +124,8 @@ export async function signLeaf(options: SigningWish & { names: AlternativeName[]
 }
 
 /** Signs the intermediate CA of a secondary datacenter, which can sign only leaf certificates. */
-export async function signAuthority(options: SigningWish): Promise<string> {
-  const { subject, publicKey, names } = await readRequest(options.request)
+export async function signAuthority(options: SignOptions): Promise<string> {
+  const { subject, publicKey, names } = await readCsr(options.request)
   const notBefore = options.now - DRIFT_MS
   return makeCertificate({
     subject: subject.toString() === '' ? undefined : subject,
@@ -145,7 +145,7 @@ export async function signAuthority(options: SigningWish): Promise<string> {
  */
 export async function crossSign(options: {
   certificate: string
-  authority: Authority
+  authority: CaKeyPair
   serial: number
   now: WallMs
 }): Promise<string> {
@@ -166,13 +166,13 @@ export async function request(options: {
   keyBits: number
 }): Promise<{ request: string; privateKey: string }> {
   const key = await newKey(options.keyType, options.keyBits)
-  return { request: await makeRequest({ ...options, key }), privateKey: pemOfKey(key) }
+  return { request: await makeCsr({ ...options, key }), privateKey: pemOfKey(key) }
 }
 
 /** Cached, since one CA signs many certificates. */
 let last: { pem: string; signer: Signer } | undefined
 
-function signerOf({ certificate, privateKey }: Authority): Signer {
+function signerOf({ certificate, privateKey }: CaKeyPair): Signer {
   const pem = certificate + privateKey
   if (last?.pem !== pem) last = { pem, signer: { certificate, key: createPrivateKey(privateKey) } }
   return last.signer

@@ -35,7 +35,7 @@ export function parseDistinguishedName(value: Value | undefined, what: string): 
       if (oidOf(type, what) === COMMON_NAME) commonName = text
     }
   }
-  return { id: value!.whole.toString('latin1'), commonName }
+  return { id: value!.raw.toString('latin1'), commonName }
 }
 
 function textOf({ tag, body }: Value): string | undefined {

@@ -69,13 +69,13 @@ export function parseCertificate(der: Buffer): Certificate {
   if (version > 1) for (const uniqueId of [0x81, 0x82]) if (optional[0]?.tag === uniqueId) optional.shift()
   const extensions = version === 3 && optional[0]?.tag === 0xa3 ? optional.shift() : undefined
   if (version > 3 || extra.length + optional.length > 0) throw new DerError('malformed certificate')
-  if (algorithm === undefined || !outerAlgorithm?.whole.equals(algorithm.whole)) {
+  if (algorithm === undefined || !outerAlgorithm?.raw.equals(algorithm.raw)) {
     throw new DerError("inner and outer signature algorithm identifiers don't match")
   }
   const [notBefore, notAfter] = membersOf(validity, 'validity')
   return {
     der,
-    tbs: tbs!.whole,
+    tbs: tbs!.raw,
     algorithm: parseSignatureAlgorithm(algorithm),
     signature: bitBytesOf(signature, 'signature'),
     version,
@@ -92,7 +92,7 @@ export function parseCertificate(der: Buffer): Certificate {
 /** `subject.id` without the cost of parsing the rest. @throws DerError */
 export function subjectIdOf(der: Buffer): string {
   const fields = membersOf(membersOf(onlyValue(der, 'certificate'), 'certificate')[0], 'certificate')
-  return fields[fields[0]?.tag === 0xa0 ? 5 : 4]?.whole.toString('latin1') ?? ''
+  return fields[fields[0]?.tag === 0xa0 ? 5 : 4]?.raw.toString('latin1') ?? ''
 }
 
 /** Parses the extensions of a certificate or CSR into a map by OID. @throws DerError */
@@ -137,7 +137,7 @@ const READERS: Record<string, (value: Value, into: Extensions) => boolean> = {
   },
   '551d11': function subjectAlternativeName(value, into) {
     into.names = parseAlternativeNames(value)
-    into.namesId = value.whole.toString('latin1')
+    into.namesId = value.raw.toString('latin1')
     const { dns, ip, uri, email } = into.names
     return dns.length + ip.length + uri.length + email.length > 0
   },

@@ -19,7 +19,7 @@ const SERVICE = { authority: false, keyType: 'ec', keyBits: 256 }
 /** The certificate without its signature, which differs each time. */
 function contentOf(pem: string): string {
   const [certificate] = valuesOf(new X509Certificate(pem).raw)!
-  return valuesOf(certificate!.body)![0]!.whole.toString('hex')
+  return valuesOf(certificate!.body)![0]!.raw.toString('hex')
 }
 
 suite('service certificates', () => {

@@ -21,10 +21,10 @@ import {
   countOf,
   DerError,
   der,
+  encodeTime,
   fromPem,
   integer,
   membersOf,
-  moment,
   OBJECT_ID,
   OCTETS,
   oidOf,
@@ -35,7 +35,7 @@ import {
   type Value,
   valuesOf,
 } from './der.ts'
-import { type CertificateFacts, DRIFT_MS, type SigningWish } from './facts.ts'
+import { type CertificateInfo, DRIFT_MS, type SignOptions } from './facts.ts'
 import { bitsOf } from './keys.ts'
 import { parseDistinguishedName } from './names.ts'
 import { parseCertificate, parseExtensions } from './parse.ts'
@@ -98,8 +98,8 @@ export async function readNames(options: { request: string }): Promise<Alternati
 }
 
 export async function signLeaf(
-  options: SigningWish & { names: AlternativeName[] },
-): Promise<CertificateFacts | undefined> {
+  options: SignOptions & { names: AlternativeName[] },
+): Promise<CertificateInfo | undefined> {
   const [csr, signer, names] = [
     await readRequest(options.request),
     signerOf(options.authority),
@@ -115,7 +115,7 @@ export async function signLeaf(
     integer(BigInt(options.serial)),
     signer.algorithm,
     signer.name,
-    der(SEQUENCE, moment(notBefore), moment(notAfter)),
+    der(SEQUENCE, encodeTime(notBefore), encodeTime(notAfter)),
     EMPTY,
     csr.spki,
     der(
@@ -133,7 +133,7 @@ export async function signLeaf(
 }
 
 /** @throws DerError */
-export function factsOf(text: string): CertificateFacts | undefined {
+export function factsOf(text: string): CertificateInfo | undefined {
   const raw = fromPem('CERTIFICATE', text)
   if (raw === undefined) return undefined
   const { serial, subjectKeyId, authorityKeyId, notBefore, notAfter, publicKey } = parseCertificate(raw)
@@ -227,8 +227,8 @@ function parseRequest(bytes: Buffer): ParsedCsr | undefined {
   if (names === undefined || type === undefined) return undefined
   const key = createPublicKey({ key: spki, format: 'der', type: 'spki' })
   const scheme = signatureAlgorithmOf(key)
-  if (!scheme?.algorithm.equals(algorithm!.whole)) return undefined
-  return verify(scheme.hash, info!.whole, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
+  if (!scheme?.algorithm.equals(algorithm!.raw)) return undefined
+  return verify(scheme.hash, info!.raw, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
 }
 
 function exactly(count: number, value: Value | undefined, tag = SEQUENCE): Value[] {
@@ -260,7 +260,7 @@ interface Signer {
 /** Cached, since one CA signs many certificates. */
 let last: { pem: string; signer: Signer | undefined } | undefined
 
-function signerOf({ certificate, privateKey }: SigningWish['authority']): Signer | undefined {
+function signerOf({ certificate, privateKey }: SignOptions['authority']): Signer | undefined {
   const both = certificate + privateKey
   if (last?.pem !== both) last = { pem: both, signer: readSigner(certificate, privateKey) }
   return last.signer

@@ -79,7 +79,7 @@ function mutate(root: Node, random: Random): void {
   ])()
 }
 
-const tbsOf = (certificate: string) => valuesOf(valuesOf(new X509Certificate(certificate).raw)![0]!.body)![0]!.whole
+const tbsOf = (certificate: string) => valuesOf(valuesOf(new X509Certificate(certificate).raw)![0]!.body)![0]!.raw
 
 test('every CSR that the fast path accepts has the same names and yields the same certificate in the library', async (t) => {
   const key = { keyType: 'ec', keyBits: 256 }

@@ -16,7 +16,7 @@ const KINDS = new Set(['dns', 'ip', 'url', 'email'])
 /** Fits a thousand names. The library's PEM parser overflows the stack on a few megabytes. */
 const CSR_CHARS_MAX = 128 << 10
 
-export interface RequestWish {
+export interface CsrOptions {
   key: KeyObject
   names: readonly AlternativeName[]
   /** Request a CA certificate. */
@@ -30,7 +30,7 @@ export interface CertificateRequest {
 }
 
 /** @returns PEM */
-export async function makeRequest({ key, names, authority }: RequestWish): Promise<string> {
+export async function makeCsr({ key, names, authority }: CsrOptions): Promise<string> {
   const publicKey = await webcrypto.subtle.importKey('spki', derOf(key), algorithmOf(key), true, ['verify'])
   const csr = await Pkcs10CertificateRequestGenerator.create({
     keys: { privateKey: await signingKey(key), publicKey },
@@ -44,7 +44,7 @@ export async function makeRequest({ key, names, authority }: RequestWish): Promi
 }
 
 /** @throws Error if the CSR is malformed or its signature is invalid */
-export async function readRequest(pem: string): Promise<CertificateRequest> {
+export async function readCsr(pem: string): Promise<CertificateRequest> {
   if (pem.length > CSR_CHARS_MAX) throw new Error(`the CSR is longer than ${CSR_CHARS_MAX} characters`)
   const type = /-----BEGIN ([^-\r\n]+)-----/.exec(pem)?.[1]
   if (type === undefined) throw new Error('no PEM-encoded data found')

@@ -65,7 +65,7 @@ const PSS_HASH_BITS: Record<string, number> = {
 export function parsePublicKey(value: Value | undefined): PublicKey {
   const [algorithm, bits, ...extra] = membersOf(value, 'public key')
   const type = KEY_TYPES[oidOf(membersOf(algorithm, 'public key algorithm')[0], 'public key algorithm')]
-  const [id, key] = [algorithm!.whole.toString('hex'), bitBytesOf(bits, 'public key')]
+  const [id, key] = [algorithm!.raw.toString('hex'), bitBytesOf(bits, 'public key')]
   if (type === 'ec' && !(id in POINT_BYTES)) throw new DerError('unsupported elliptic curve')
   const isWellFormed = {
     rsa: id === RSA_KEY,
@@ -73,7 +73,7 @@ export function parsePublicKey(value: Value | undefined): PublicKey {
     ed25519: id === ED25519 && key.length === 32,
   }
   if (extra.length > 0 || (type !== undefined && !isWellFormed[type])) throw new DerError('malformed public key')
-  return { spki: value!.whole, type: type === 'rsa' && !isUsableRsa(key) ? undefined : type }
+  return { spki: value!.raw, type: type === 'rsa' && !isUsableRsa(key) ? undefined : type }
 }
 
 function isUsableRsa(key: Buffer): boolean {
@@ -89,7 +89,7 @@ function isUsableRsa(key: Buffer): boolean {
 export function parseSignatureAlgorithm(value: Value | undefined): SignatureAlgorithm | undefined {
   const [id, parameters] = membersOf(value, 'signature algorithm')
   const oid = oidOf(id, 'signature algorithm')
-  if (value!.whole.toString('hex') === ED25519) return { name: 'Ed25519', keyType: 'ed25519', hash: null }
+  if (value!.raw.toString('hex') === ED25519) return { name: 'Ed25519', keyType: 'ed25519', hash: null }
   if (oid !== RSA_PSS) return ALGORITHMS[oid]
   try {
     return parsePss(parameters)
@@ -106,7 +106,7 @@ function parsePss(parameters: Value | undefined): SignatureAlgorithm | undefined
   const [maskId, maskHash] = membersOf(mask, what)
   const [bits, maskBits] = [hash, maskHash].map((each) => {
     const [id, none] = membersOf(each, what)
-    return none === undefined || none.whole.toString('hex') === '0500' ? PSS_HASH_BITS[oidOf(id, what)] : undefined
+    return none === undefined || none.raw.toString('hex') === '0500' ? PSS_HASH_BITS[oidOf(id, what)] : undefined
   })
   if (bits === undefined || maskBits !== bits || oidOf(maskId, what) !== MGF1) return undefined
   if (countOf(salt, what) !== bits / 8 || (trailer !== undefined && countOf(trailer, what) !== 1)) return undefined

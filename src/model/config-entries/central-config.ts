@@ -30,7 +30,7 @@ export type CentralDefaults = Pick<
   | 'EnvoyExtensions'
 >
 
-export type CentralQuestion = Pick<
+export type CentralConfigRequest = Pick<
   ServiceConfigRequest,
   'Name' | 'Datacenter' | 'Token' | 'MeshGateway' | 'Mode' | 'UpstreamServiceNames' | 'UpstreamIDs'
 >
@@ -67,9 +67,9 @@ function isSidecar(service: NodeService): boolean {
  * A sidecar's configuration is requested under the name of its destination service. Upstreams are listed twice: 1.8
  * servers know only `UpstreamIDs`, and later servers ignore that field.
  */
-export function centralQuestion(service: NodeService, token: string, datacenter: string): CentralQuestion {
+export function centralConfigRequest(service: NodeService, token: string, datacenter: string): CentralConfigRequest {
   const { MeshGateway, Mode, Upstreams, DestinationServiceName } = service.Proxy
-  const request: CentralQuestion = { Name: service.Service, Datacenter: datacenter, Token: token }
+  const request: CentralConfigRequest = { Name: service.Service, Datacenter: datacenter, Token: token }
   if (MeshGateway.Mode !== '') request.MeshGateway = MeshGateway
   if (Mode) request.Mode = Mode
   if (!isSidecar(service)) return request

@@ -1,6 +1,6 @@
 /** Normalizes and validates gateway, route and exported-services entries. */
 
-import { firstFault, given, isDomainName, isHttpMethod, repeated, tlsFault } from '../meta-rules.ts'
+import { countSet, findDuplicate, firstError, isDomainName, isHttpMethod, tlsError } from '../meta-rules.ts'
 import type { ResourceReference } from './common.ts'
 import type {
   ApiGateway,
@@ -11,7 +11,7 @@ import type {
   IngressService,
   TerminatingGateway,
 } from './gateways.ts'
-import { passiveCheckFault } from './rules-proxy.ts'
+import { passiveCheckError } from './rules-proxy.ts'
 
 const WILDCARD = '*'
 const PROTOCOLS = ['tcp', 'http', 'http2', 'grpc']
@@ -22,8 +22,8 @@ export function normalizedIngress(entry: IngressGateway): IngressGateway {
   return { ...entry, Listeners: entry.Listeners?.map(listener) ?? null }
 }
 
-export function ingressFault({ TLS, Listeners }: IngressGateway): string | undefined {
-  const tls = tlsFault(TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
+export function ingressError({ TLS, Listeners }: IngressGateway): string | undefined {
+  const tls = tlsError(TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
   if (tls !== undefined) return tls
   const ports = new Set<number>()
   for (const listener of Listeners ?? []) {
@@ -45,7 +45,7 @@ function listenerError(listener: IngressListener, gatewayTls: IngressGateway['TL
   if (Protocol === 'tcp' && Services.length > 1) {
     return `Multiple services per listener are only supported for the protocols 'http', 'http2' and 'grpc' ${where}`
   }
-  const tls = TLS === null ? undefined : tlsFault(TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
+  const tls = TLS === null ? undefined : tlsError(TLS.TLSMinVersion, TLS.TLSMaxVersion, TLS.CipherSuites)
   if (tls !== undefined) return tls
   const hosts = new Set<string>()
   for (const service of Services) {
@@ -74,7 +74,7 @@ function ingressServiceError(service: IngressService, protocol: string, where: s
   }
   if (Name === '') return `Service name cannot be blank ${where}`
   if (Name === WILDCARD && count > 0) return `Associating hosts to a wildcard service is not supported ${where}`
-  const check = passiveCheckFault(service.PassiveHealthCheck)
+  const check = passiveCheckError(service.PassiveHealthCheck)
   return check === undefined ? undefined : `PassiveHealthCheck.${check} ${where}`
 }
 
@@ -114,13 +114,13 @@ function hasInnerWildcard(host: string): boolean {
   return host.replace(/^\*\./, '').includes(WILDCARD)
 }
 
-export function terminatingFault({ Services }: TerminatingGateway): string | undefined {
+export function terminatingGatewayError({ Services }: TerminatingGateway): string | undefined {
   const seen = new Set<string>()
   for (const { Name, CAFile, CertFile, KeyFile } of Services ?? []) {
     if (Name === '') return 'Service name cannot be blank.'
     if (seen.has(Name)) return `Service "${Name}" was specified more than once within a namespace`
     seen.add(Name)
-    if ((CertFile !== '' || KeyFile !== '') && given(CAFile, CertFile, KeyFile) < 3) {
+    if ((CertFile !== '' || KeyFile !== '') && countSet(CAFile, CertFile, KeyFile) < 3) {
       return `Service "${Name}" must have a CertFile, CAFile, and KeyFile specified for TLS origination`
     }
   }
@@ -142,10 +142,10 @@ export function normalizedApiGateway(entry: ApiGateway): ApiGateway {
 
 const LISTENER_LABEL = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?$/
 
-export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
+export function apiGatewayError({ Listeners }: ApiGateway): string | undefined {
   const listeners = Listeners ?? []
   if (listeners.length === 0) return 'api gateway must have at least one listener'
-  const duplicate = repeated(listeners.map(({ Name }) => Name))
+  const duplicate = findDuplicate(listeners.map(({ Name }) => Name))
   if (duplicate !== undefined) return `found multiple listeners with the name "${duplicate}"`
   const firstOnPort = new Map(listeners.toReversed().map((listener) => [listener.Port, listener]))
   for (const one of listeners) {
@@ -154,7 +154,7 @@ export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
       return `listeners "${other.Name}" and "${one.Name}" share port ${one.Port}, so their Hostname and Protocol must agree`
     }
   }
-  return firstFault(listeners, 'Listeners', ({ Name, Hostname, Port, Protocol, TLS }) => {
+  return firstError(listeners, 'Listeners', ({ Name, Hostname, Port, Protocol, TLS }) => {
     if (!Name.split('.').every((label) => LISTENER_LABEL.test(label)))
       return `: the name "${Name}" is invalid: lower case letters, digits, dashes and dots`
     if (Protocol !== 'http' && Protocol !== 'tcp')
@@ -167,7 +167,7 @@ export function apiGatewayFault({ Listeners }: ApiGateway): string | undefined {
         return `: unsupported certificate kind: "${Kind}", must be 'inline-certificate'`
       if (name === '') return ': certificate reference must have a name'
     }
-    const tls = tlsFault(TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)
+    const tls = tlsError(TLS.MinVersion, TLS.MaxVersion, TLS.CipherSuites)
     return tls === undefined ? undefined : `: ${tls}`
   })
 }
@@ -176,10 +176,10 @@ export function withParentKinds(parents: ResourceReference[] | null): ResourceRe
   return parents?.map((each) => ({ ...each, Kind: each.Kind || 'api-gateway' })) ?? null
 }
 
-export function parentsFault(parents: ResourceReference[] | null): string | undefined {
+export function parentsError(parents: ResourceReference[] | null): string | undefined {
   const invalid = parents?.find(({ Kind }) => Kind !== 'api-gateway')
   if (invalid !== undefined) return `unsupported parent kind: "${invalid.Kind}", must be 'api-gateway'`
-  const duplicate = repeated((parents ?? []).map(({ Name, SectionName }) => `${Name}/${SectionName}`))
+  const duplicate = findDuplicate((parents ?? []).map(({ Name, SectionName }) => `${Name}/${SectionName}`))
   return duplicate === undefined ? undefined : `route parents must be unique: ${duplicate}`
 }
 
@@ -200,13 +200,13 @@ export function normalizedHttpRoute(entry: HttpRoute): HttpRoute {
   return { ...entry, Parents: withParentKinds(entry.Parents), Rules: entry.Rules?.map(rule) ?? null }
 }
 
-export function httpRouteFault({ Hostnames, Parents, Rules }: HttpRoute): string | undefined {
+export function httpRouteError({ Hostnames, Parents, Rules }: HttpRoute): string | undefined {
   for (const host of Hostnames ?? []) {
     if (!isDomainName(host)) return `host "${host}" must be a valid DNS hostname`
     if (host.includes(WILDCARD)) return `host "${host}" must not be a wildcard`
   }
   return (
-    parentsFault(Parents) ?? firstFault(Rules, 'Rules', ({ Matches }) => firstFault(Matches, '.Matches', matchError))
+    parentsError(Parents) ?? firstError(Rules, 'Rules', ({ Matches }) => firstError(Matches, '.Matches', matchError))
   )
 }
 
@@ -220,24 +220,24 @@ function matchError({ Headers, Method, Path, Query }: Match): string | undefined
     return kinds.includes(each.Match) ? undefined : `: Match should be one of ${kinds.join(', ')}`
   }
   const error =
-    firstFault(Query, '.Query', named(QUERY_MATCHES)) ?? firstFault(Headers, '.Headers', named(HEADER_MATCHES))
+    firstError(Query, '.Query', named(QUERY_MATCHES)) ?? firstError(Headers, '.Headers', named(HEADER_MATCHES))
   if (error !== undefined) return error
   if (!['exact', 'prefix', 'regex'].includes(Path.Match)) return '.Path: Match should be one of exact, prefix, regex'
   if (Path.Match !== 'regex' && !Path.Value.startsWith('/')) return `.Path: "${Path.Value}" doesn't start with '/'`
   return undefined
 }
 
-export function exportedServicesFault({ Name, Services }: ExportedServices): string | undefined {
+export function exportedServicesError({ Name, Services }: ExportedServices): string | undefined {
   if (Name !== 'default') return 'exported-services Name must be "default"'
-  return firstFault(Services, 'Services', (service) => {
+  return firstError(Services, 'Services', (service) => {
     if (service.Name === '') return ': service name cannot be empty'
     if (service.Namespace === WILDCARD && service.Name !== WILDCARD) {
       return ': service name must be wildcard if namespace is wildcard'
     }
     if ((service.Consumers ?? []).length === 0) return ': must have at least one consumer'
-    return firstFault(service.Consumers, '.Consumers', ({ Partition, Peer, SamenessGroup }) => {
+    return firstError(service.Consumers, '.Consumers', ({ Partition, Peer, SamenessGroup }) => {
       if (SamenessGroup !== '') return ': sameness-groups are an enterprise-only feature'
-      if (given(Partition, Peer) > 1) return ': must define at most one of Peer and Partition'
+      if (countSet(Partition, Peer) > 1) return ': must define at most one of Peer and Partition'
       return Peer === WILDCARD ? ': exporting to all peers (wildcard) is not supported' : undefined
     })
   })

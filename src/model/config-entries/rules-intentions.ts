@@ -2,7 +2,7 @@
 import { decodeBase64 } from '../../base/base64.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { precedenceOf } from '../intention-rules.ts'
-import { firstFault, given, META_VALUE_BYTES_MAX, repeated, requestMatchFault } from '../meta-rules.ts'
+import { countSet, findDuplicate, firstError, META_VALUE_BYTES_MAX, requestMatchError } from '../meta-rules.ts'
 import type {
   IntentionPermission,
   JwtProvider,
@@ -37,14 +37,16 @@ function normalizedPermission(permission: IntentionPermission): IntentionPermiss
   return { ...permission, HTTP: { ...HTTP, Methods: HTTP.Methods?.map((method) => method.toUpperCase()) ?? null } }
 }
 
-export function serviceIntentionsFault({ Name, Sources, JWT }: ServiceIntentions): string | undefined {
+export function serviceIntentionsError({ Name, Sources, JWT }: ServiceIntentions): string | undefined {
   if (isPartialWildcard(Name)) return "Name: wildcard character '*' cannot be used with partial values"
   const jwt = jwtRequirementError(JWT)
   if (jwt !== undefined) return jwt
   if (Sources === null || Sources.length === 0) return 'At least one source is required'
-  const duplicate = repeated(Sources.map((source) => `${source.Peer === '' ? '' : `${source.Peer}/`}${source.Name}`))
+  const duplicate = findDuplicate(
+    Sources.map((source) => `${source.Peer === '' ? '' : `${source.Peer}/`}${source.Name}`),
+  )
   return (
-    firstFault(Sources, 'Sources', (source) => sourceError(source, Name === WILDCARD)) ??
+    firstError(Sources, 'Sources', (source) => sourceError(source, Name === WILDCARD)) ??
     (duplicate === undefined ? undefined : `Sources defines "${duplicate}" more than once`)
   )
 }
@@ -68,36 +70,36 @@ function sourceError(source: SourceIntention, wildcardDestination: boolean): str
   }
   if (Action !== '') return '.Action must be omitted if Permissions are specified'
   if (wildcardDestination) return '.Permissions cannot be specified on intentions with wildcarded destinations'
-  return firstFault(Permissions, '.Permissions', permissionError)
+  return firstError(Permissions, '.Permissions', permissionError)
 }
 
 function permissionError({ Action, HTTP, JWT }: IntentionPermission): string | undefined {
   if (!ACTIONS.includes(Action)) return ".Action must be set to 'allow' or 'deny'"
   if (HTTP === null) return '.HTTP is required'
-  const error = requestMatchFault(HTTP)
+  const error = requestMatchError(HTTP)
   if (error !== undefined) return `.HTTP: ${error}`
   const conditions = (HTTP.Header ?? []).length + (HTTP.Methods ?? []).length
-  if (conditions + given(HTTP.PathExact, HTTP.PathPrefix, HTTP.PathRegex) === 0) return '.HTTP should not be empty'
+  if (conditions + countSet(HTTP.PathExact, HTTP.PathPrefix, HTTP.PathRegex) === 0) return '.HTTP should not be empty'
   const jwt = jwtRequirementError(JWT)
   return jwt === undefined ? undefined : `.${jwt}`
 }
 
 function jwtRequirementError(jwt: JwtRequirement | null): string | undefined {
-  return firstFault(jwt?.Providers ?? null, 'JWT.Providers', ({ Name }) =>
+  return firstError(jwt?.Providers ?? null, 'JWT.Providers', ({ Name }) =>
     Name === '' ? '.Name is required' : undefined,
   )
 }
 
 const DISCOVERY = ['', 'STRICT_DNS', 'STATIC', 'LOGICAL_DNS', 'EDS', 'ORIGINAL_DST']
 
-export function jwtProviderFault({ JSONWebKeySet: keys, Locations, Forwarding }: JwtProvider): string | undefined {
+export function jwtProviderError({ JSONWebKeySet: keys, Locations, Forwarding }: JwtProvider): string | undefined {
   if (keys === null) return 'JSONWebKeySet is required'
-  if (given(keys.Local, keys.Remote) !== 1) return 'JSONWebKeySet must have exactly one of Local and Remote'
+  if (countSet(keys.Local, keys.Remote) !== 1) return 'JSONWebKeySet must have exactly one of Local and Remote'
   const error = keys.Local !== null ? localKeysError(keys.Local) : remoteKeysError(keys.Remote!)
   if (error !== undefined) return `JSONWebKeySet.${error}`
   if (Forwarding !== null && Forwarding.HeaderName === '') return 'Forwarding.HeaderName is required'
-  return firstFault(Locations, 'Locations', ({ Header, QueryParam, Cookie }) => {
-    if (given(Header, QueryParam, Cookie) !== 1) return ' must have exactly one of Header, QueryParam and Cookie'
+  return firstError(Locations, 'Locations', ({ Header, QueryParam, Cookie }) => {
+    if (countSet(Header, QueryParam, Cookie) !== 1) return ' must have exactly one of Header, QueryParam and Cookie'
     return (Header ?? QueryParam ?? Cookie)!.Name === '' ? ': the Name is required' : undefined
   })
 }
@@ -105,7 +107,7 @@ export function jwtProviderFault({ JSONWebKeySet: keys, Locations, Forwarding }:
 type KeySet = NonNullable<JwtProvider['JSONWebKeySet']>
 
 function localKeysError({ JWKS, Filename }: NonNullable<KeySet['Local']>): string | undefined {
-  if (given(JWKS, Filename) !== 1) return 'Local must have exactly one of JWKS and Filename'
+  if (countSet(JWKS, Filename) !== 1) return 'Local must have exactly one of JWKS and Filename'
   return JWKS === '' || decodeBase64(JWKS).ok ? undefined : 'Local.JWKS must be valid base64'
 }
 
@@ -128,12 +130,12 @@ function remoteKeysError({
   }
   const tls = cluster.TLSCertificates
   if (tls === null) return undefined
-  if (given(tls.CaCertificateProviderInstance, tls.TrustedCA) !== 1) {
+  if (countSet(tls.CaCertificateProviderInstance, tls.TrustedCA) !== 1) {
     return `${path}.TLSCertificates must have exactly one of CaCertificateProviderInstance and TrustedCA`
   }
   if (tls.TrustedCA === null) return undefined
   const { Filename, EnvironmentVariable, InlineString, InlineBytes } = tls.TrustedCA
-  const setCount = given(Filename, EnvironmentVariable, InlineString) + ((InlineBytes?.length ?? 0) > 0 ? 1 : 0)
+  const setCount = countSet(Filename, EnvironmentVariable, InlineString) + ((InlineBytes?.length ?? 0) > 0 ? 1 : 0)
   if (setCount === 1) return undefined
   return `${path}.TLSCertificates.TrustedCA must have exactly one of Filename, EnvironmentVariable, InlineString and InlineBytes`
 }

@@ -1,6 +1,6 @@
 /** Normalizes and validates service-defaults, proxy-defaults and mesh entries. */
 
-import { allOf, firstFault, isDomainName, repeated, tlsFault } from '../meta-rules.ts'
+import { findDuplicate, firstError, isDomainName, joinErrors, tlsError } from '../meta-rules.ts'
 import type { EnvoyExtension, PassiveHealthCheck } from './common.ts'
 import type { Mesh, ProxyDefaults, ServiceDefaults, UpstreamConfig } from './proxy.ts'
 
@@ -28,7 +28,7 @@ export function normalizedUpstreams({ Overrides, Defaults }: Upstreams): Upstrea
   return { Overrides: Overrides?.map(normalized) ?? null, Defaults: Defaults && normalized(Defaults) }
 }
 
-export function serviceDefaultsFault(entry: ServiceDefaults): string | undefined {
+export function serviceDefaultsError(entry: ServiceDefaults): string | undefined {
   const { UpstreamConfig: upstreams, Destination } = entry
   const errors: (string | undefined)[] = [balanceError('BalanceInboundConnections', entry.BalanceInboundConnections)]
   if (upstreams !== null && Destination !== null) {
@@ -36,7 +36,7 @@ export function serviceDefaultsFault(entry: ServiceDefaults): string | undefined
   }
   if (upstreams !== null) {
     errors.push(
-      firstFault(upstreams.Overrides, 'UpstreamConfig.Overrides', (each) => {
+      firstError(upstreams.Overrides, 'UpstreamConfig.Overrides', (each) => {
         if (each.Name === '') return ': Name is required'
         if (each.Name === WILDCARD) return ': Wildcard name is not supported'
         return prefixed(': ', upstreamError(each))
@@ -50,7 +50,7 @@ export function serviceDefaultsFault(entry: ServiceDefaults): string | undefined
   }
   if (Destination !== null) for (const error of destinationErrors(Destination)) errors.push(error)
   errors.push(extensionsError(entry.EnvoyExtensions), mutualTlsError(entry.MutualTLSMode))
-  return allOf(errors.filter((error) => error !== undefined))
+  return joinErrors(errors.filter((error) => error !== undefined))
 }
 
 function prefixed(prefix: string, error: string | undefined): string | undefined {
@@ -62,12 +62,12 @@ function upstreamError({ PassiveHealthCheck: check, Limits, BalanceOutboundConne
     if (typeof limit === 'number' && limit < 0) return `Limits.${name} cannot be negative`
   }
   return (
-    prefixed('PassiveHealthCheck.', passiveCheckFault(check)) ??
+    prefixed('PassiveHealthCheck.', passiveCheckError(check)) ??
     balanceError('BalanceOutboundConnections', BalanceOutboundConnections)
   )
 }
 
-export function passiveCheckFault(check: PassiveHealthCheck | null): string | undefined {
+export function passiveCheckError(check: PassiveHealthCheck | null): string | undefined {
   if (check === null) return undefined
   if (check.Interval < 0) return 'Interval cannot be negative'
   if ((check.BaseEjectionTime ?? 0) < 0) return 'BaseEjectionTime cannot be negative'
@@ -85,7 +85,7 @@ function destinationErrors({ Addresses, Port }: NonNullable<ServiceDefaults['Des
   const errors: string[] = []
   const addresses = Addresses ?? []
   if (addresses.length === 0) errors.push('Destination must contain at least one valid address')
-  const duplicate = repeated(addresses)
+  const duplicate = findDuplicate(addresses)
   if (duplicate !== undefined) errors.push(`Duplicate address '${duplicate}' is not allowed`)
   for (const address of new Set(addresses)) {
     // IP addresses also pass this check.
@@ -97,7 +97,7 @@ function destinationErrors({ Addresses, Port }: NonNullable<ServiceDefaults['Des
 }
 
 function extensionsError(extensions: readonly EnvoyExtension[] | null): string | undefined {
-  return firstFault(extensions, 'invalid EnvoyExtensions', ({ Name }) => {
+  return firstError(extensions, 'invalid EnvoyExtensions', ({ Name }) => {
     if (Name === '') return ': Name is required'
     return EXTENSIONS.includes(Name) ? undefined : `[${Name}]: name "${Name}" is not a built-in extension`
   })
@@ -112,7 +112,7 @@ function mutualTlsError(mode: string): string | undefined {
 /** Maximum length of the directory, because Unix socket paths are limited in length. */
 const SOCKET_FOLDER_MAX = 70
 
-export function proxyDefaultsFault(entry: ProxyDefaults): string | undefined {
+export function proxyDefaultsError(entry: ProxyDefaults): string | undefined {
   const logs = accessLogsError(entry.AccessLogs)
   if (logs !== undefined) return logs
   const folder = entry.Config?.envoy_hcp_metrics_bind_socket_dir
@@ -142,13 +142,13 @@ function accessLogsError({ Type, Path, JSONFormat, TextFormat }: ProxyDefaults['
   }
 }
 
-export function meshFault({ TLS }: Mesh): string | undefined {
+export function meshError({ TLS }: Mesh): string | undefined {
   for (const name of ['Incoming', 'Outgoing'] as const) {
     const direction = TLS?.[name] ?? null
     const error =
       direction === null
         ? undefined
-        : tlsFault(direction.TLSMinVersion, direction.TLSMaxVersion, direction.CipherSuites)
+        : tlsError(direction.TLSMinVersion, direction.TLSMaxVersion, direction.CipherSuites)
     if (error !== undefined) return `TLS.${name}: ${error}`
   }
   return undefined

@@ -1,7 +1,7 @@
 /** Normalizes and validates service-router, service-splitter and service-resolver entries. */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { bytesFromText } from '../../base/text.ts'
-import { firstFault, given, metaFault, repeated, requestMatchFault } from '../meta-rules.ts'
+import { countSet, findDuplicate, firstError, metaError, requestMatchError } from '../meta-rules.ts'
 import type {
   LoadBalancer,
   ResolverFailover,
@@ -29,10 +29,10 @@ export function normalizedRoute(route: ServiceRoute): ServiceRoute {
   return { ...route, Match: { ...route.Match, HTTP: { ...http, Methods } } }
 }
 
-export function routerFault({ Routes }: ServiceRouter): string | undefined {
-  return firstFault(Routes, 'Route', ({ Match, Destination: to }) => {
+export function routerError({ Routes }: ServiceRouter): string | undefined {
+  return firstError(Routes, 'Route', ({ Match, Destination: to }) => {
     const http = Match?.HTTP ?? null
-    const error = http === null ? undefined : (requestMatchFault(http) ?? queryError(http.QueryParam))
+    const error = http === null ? undefined : (requestMatchError(http) ?? queryError(http.QueryParam))
     if (error !== undefined) return ` ${error}`
     if (to === null) return undefined
     if (to.PrefixRewrite !== '' && !http?.PathExact && !http?.PathPrefix) {
@@ -44,9 +44,9 @@ export function routerFault({ Routes }: ServiceRouter): string | undefined {
 }
 
 function queryError(params: NonNullable<NonNullable<ServiceRoute['Match']>['HTTP']>['QueryParam']): string | undefined {
-  return firstFault(params, 'QueryParam', ({ Name, Present, Exact, Regex }) => {
+  return firstError(params, 'QueryParam', ({ Name, Present, Exact, Regex }) => {
     if (Name === '') return ' missing required Name field'
-    return given(Present, Exact, Regex) === 1 ? undefined : ' should only contain one of Present, Exact, or Regex'
+    return countSet(Present, Exact, Regex) === 1 ? undefined : ' should only contain one of Present, Exact, or Regex'
   })
 }
 
@@ -64,11 +64,11 @@ function scaledWeight(weight: number): number {
   return Math.sign(scaled) * Math.round(Math.abs(scaled))
 }
 
-export function splitterFault({ Name, Splits, Meta }: ServiceSplitter): string | undefined {
+export function splitterError({ Name, Splits, Meta }: ServiceSplitter): string | undefined {
   if (Splits === null || Splits.length === 0) return 'no splits configured'
-  const meta = metaFault(Meta)
+  const meta = metaError(Meta)
   if (meta !== undefined) return meta
-  const duplicate = repeated(
+  const duplicate = findDuplicate(
     Splits.map(
       ({ Service, ServiceSubset, Namespace }) =>
         `service="${Service || Name}", subset="${ServiceSubset}", namespace="${Namespace}"`,
@@ -80,7 +80,7 @@ export function splitterFault({ Name, Splits, Meta }: ServiceSplitter): string |
   return undefined
 }
 
-export function resolverFault(entry: ServiceResolver): string | undefined {
+export function resolverError(entry: ServiceResolver): string | undefined {
   const subsets = entry.Subsets ?? {}
   const isSubset = (name: string) => Object.hasOwn(subsets, name)
   for (const name of Object.keys(subsets)) {
@@ -126,7 +126,9 @@ function redirectError(
 ): string | undefined {
   if (to === null) return undefined
   if (Object.keys(Failover ?? {}).length > 0) return 'Redirect and Failover cannot both be set'
-  if (given(to.Service, to.ServiceSubset, to.Namespace, to.Partition, to.Datacenter, to.Peer, to.SamenessGroup) === 0) {
+  if (
+    countSet(to.Service, to.ServiceSubset, to.Namespace, to.Partition, to.Datacenter, to.Peer, to.SamenessGroup) === 0
+  ) {
     return 'Redirect is empty'
   }
   if (to.Peer !== '') {
@@ -163,7 +165,7 @@ function failoverError(
   const Datacenters = to.Datacenters ?? []
   const Targets = to.Targets ?? []
   if (subset !== WILDCARD && !isSubset(subset)) return ': not a valid subset'
-  if (given(Service, ServiceSubset, Namespace, SamenessGroup) === 0 && Datacenters.length + Targets.length === 0) {
+  if (countSet(Service, ServiceSubset, Namespace, SamenessGroup) === 0 && Datacenters.length + Targets.length === 0) {
     return ': one of Service, ServiceSubset, Namespace, Targets, or Datacenters is required'
   }
   const missing = (destination: { Service: string; ServiceSubset: string }) =>
@@ -180,7 +182,7 @@ function failoverError(
   const enterprise = enterpriseError(to)
   if (enterprise !== undefined) return `: ${enterprise}`
   if (to.Policy !== null && to.Policy.Mode !== '') return ': Setting failover policies requires Consul Enterprise'
-  return firstFault(Targets, '.Targets', (target) => {
+  return firstError(Targets, '.Targets', (target) => {
     if (target.Peer !== '') {
       for (const other of ['ServiceSubset', 'Partition', 'Datacenter'] as const) {
         if (target[other] !== '') return `: Peer cannot be set with ${other}`
@@ -202,9 +204,9 @@ function loadBalancerError(balancer: LoadBalancer): string | undefined {
   if (RingHashConfig !== null && Policy !== 'ring_hash') return incompatible('RingHashConfig')
   if (LeastRequestConfig !== null && Policy !== 'least_request') return incompatible('LeastRequestConfig')
   if ((HashPolicies ?? []).length > 0 && !isHashBased(balancer)) return incompatible('HashPolicies')
-  return firstFault(HashPolicies, 'HashPolicy', ({ Field, FieldValue, CookieConfig, SourceIP }) => {
+  return firstError(HashPolicies, 'HashPolicy', ({ Field, FieldValue, CookieConfig, SourceIP }) => {
     if (!HASH_FIELDS.includes(Field)) return `: "${Field}" is not a supported field`
-    if (SourceIP && given(Field, FieldValue) > 0) return ': SourceIP cannot be hashed together with a Field'
+    if (SourceIP && countSet(Field, FieldValue) > 0) return ': SourceIP cannot be hashed together with a Field'
     if (Field !== '' && FieldValue === '') return `: Field "${Field}" was specified without a FieldValue`
     if (Field === '' && FieldValue !== '') return ': FieldValue requires a Field to apply to'
     if (CookieConfig === null) return undefined

@@ -5,23 +5,23 @@
  * Source: Consul's agent/structs, `Normalize` and `Validate` of each kind.
  */
 
-import { metaFault } from '../meta-rules.ts'
+import { metaError } from '../meta-rules.ts'
 import { type ConfigEntry, MESH_NAME, PROXY_CONFIG_GLOBAL, WILDCARD } from './config-entry.ts'
 import {
-  apiGatewayFault,
-  exportedServicesFault,
-  httpRouteFault,
-  ingressFault,
+  apiGatewayError,
+  exportedServicesError,
+  httpRouteError,
+  ingressError,
   normalizedApiGateway,
   normalizedHttpRoute,
   normalizedIngress,
-  parentsFault,
-  terminatingFault,
+  parentsError,
+  terminatingGatewayError,
   withParentKinds,
 } from './rules-gateways.ts'
-import { jwtProviderFault, normalizedSources, serviceIntentionsFault } from './rules-intentions.ts'
-import { meshFault, normalizedUpstreams, proxyDefaultsFault, serviceDefaultsFault } from './rules-proxy.ts'
-import { normalizedRoute, resolverFault, routerFault, splitterFault, splitWeight } from './rules-routing.ts'
+import { jwtProviderError, normalizedSources, serviceIntentionsError } from './rules-intentions.ts'
+import { meshError, normalizedUpstreams, proxyDefaultsError, serviceDefaultsError } from './rules-proxy.ts'
+import { normalizedRoute, resolverError, routerError, splitterError, splitWeight } from './rules-routing.ts'
 
 const CLOCK_SKEW_SECONDS = 30
 
@@ -63,39 +63,39 @@ export function normalizedEntry(entry: ConfigEntry): ConfigEntry {
 }
 
 /** @returns the first validation error of a normalized entry, or undefined */
-export function entryFault(entry: ConfigEntry): string | undefined {
+export function configEntryError(entry: ConfigEntry): string | undefined {
   switch (entry.Kind) {
     case 'service-defaults':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? serviceDefaultsFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? serviceDefaultsError(entry)
     case 'proxy-defaults':
-      return metaFault(entry.Meta) ?? proxyDefaultsFault(entry)
+      return metaError(entry.Meta) ?? proxyDefaultsError(entry)
     case 'mesh':
-      return metaFault(entry.Meta) ?? meshFault(entry)
+      return metaError(entry.Meta) ?? meshError(entry)
     case 'service-router':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? routerFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? routerError(entry)
     case 'service-splitter':
-      return nameError(entry) ?? splitterFault(entry)
+      return nameError(entry) ?? splitterError(entry)
     case 'service-resolver':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? resolverFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? resolverError(entry)
     case 'ingress-gateway':
-      return metaFault(entry.Meta) ?? ingressFault(entry)
+      return metaError(entry.Meta) ?? ingressError(entry)
     case 'terminating-gateway':
-      return metaFault(entry.Meta) ?? terminatingFault(entry)
+      return metaError(entry.Meta) ?? terminatingGatewayError(entry)
     case 'service-intentions':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? serviceIntentionsFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? serviceIntentionsError(entry)
     case 'exported-services':
-      return metaFault(entry.Meta) ?? exportedServicesFault(entry)
+      return metaError(entry.Meta) ?? exportedServicesError(entry)
     case 'api-gateway':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? apiGatewayFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? apiGatewayError(entry)
     case 'http-route':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? httpRouteFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? httpRouteError(entry)
     case 'tcp-route':
       if ((entry.Services ?? []).length > 1) return 'a tcp-route supports at most one service'
-      return nameError(entry) ?? metaFault(entry.Meta) ?? parentsFault(entry.Parents)
+      return nameError(entry) ?? metaError(entry.Meta) ?? parentsError(entry.Parents)
     case 'inline-certificate':
-      return nameError(entry) ?? metaFault(entry.Meta)
+      return nameError(entry) ?? metaError(entry.Meta)
     case 'jwt-provider':
-      return nameError(entry) ?? metaFault(entry.Meta) ?? jwtProviderFault(entry)
+      return nameError(entry) ?? metaError(entry.Meta) ?? jwtProviderError(entry)
     case 'bound-api-gateway':
       return 'config entries of kind bound-api-gateway are managed internally and cannot be written'
     default:

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { headerOf, makeDoor } from '../../../test/support/http-api.ts'
+import { headerOf, makeTestHttpApi } from '../../../test/support/http-api.ts'
 
 suite('arbitrary requests', () => {
   const BODIES = ['/v1/catalog/register', '/v1/catalog/deregister', '/v1/session/create', '/v1/agent/service/register']
@@ -53,34 +53,34 @@ suite('arbitrary requests', () => {
   }))
 
   test('no JSON body causes an internal error', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...BODIES), json, async (url, value) => {
-        assert.ok((await api.ask('PUT', url, { body: JSON.stringify(value) ?? '' })).status < 600)
-        assert.deepEqual(api.mistakes, [])
+        assert.ok((await api.request('PUT', url, { body: JSON.stringify(value) ?? '' })).status < 600)
+        assert.deepEqual(api.unexpectedErrors, [])
       }),
       { numRuns: 1500 },
     )
     for (const url of ['/v1/catalog/nodes', '/v1/agent/services', '/v1/agent/checks', '/v1/session/list']) {
-      const { status, text } = await api.ask('GET', url)
+      const { status, text } = await api.request('GET', url)
       assert.equal(status, 200)
       JSON.parse(text)
     }
   })
 
   test('no binary body causes an internal error', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     await fc.assert(
       fc.asyncProperty(fc.constantFrom(...BODIES), fc.uint8Array({ maxLength: 40 }), async (url, body) => {
-        assert.ok((await api.ask('PUT', url, { body })).status < 600)
-        assert.deepEqual(api.mistakes, [])
+        assert.ok((await api.request('PUT', url, { body })).status < 600)
+        assert.deepEqual(api.unexpectedErrors, [])
       }),
       { numRuns: 500 },
     )
   })
 
   test('no path or query causes an internal error or invalid JSON', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const prefix = fc.constantFrom('/v1/kv/', '/v1/health/service/', '/v1/catalog/node/', '/v1/agent/service/', '/', '')
     const part = fc.oneof(
       fc.constantFrom(
@@ -105,9 +105,9 @@ suite('arbitrary requests', () => {
     const url = fc.tuple(prefix, fc.array(part, { maxLength: 8 }), fc.constantFrom('', '/', '?'))
     await fc.assert(
       fc.asyncProperty(fc.constantFrom('GET', 'PUT', 'DELETE', 'POST'), url, async (method, [start, parts, glue]) => {
-        const response = await api.ask(method, start + parts.join(glue), { body: 'x' })
+        const response = await api.request(method, start + parts.join(glue), { body: 'x' })
         assert.ok(response.status < 600)
-        assert.deepEqual(api.mistakes, [])
+        assert.deepEqual(api.unexpectedErrors, [])
         if (headerOf(response, 'Content-Type') === 'application/json') JSON.parse(response.text)
       }),
       { numRuns: 1500 },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../test/support/http-api.ts'
 
 const NODES_AND_PEERS = `GET /v1/agent/members
 GET /v1/catalog/nodes
@@ -21,10 +21,10 @@ GET /v1/connect/intentions/exact?source=a&destination=b
 DELETE /v1/connect/intentions/exact?source=a&destination=b`.split('\n')
 
 suite('Consul Enterprise parameters', () => {
-  const api = makeDoor({ dev: false })
+  const api = makeTestHttpApi({ dev: false })
   async function refusal(request: string, query: string): Promise<string | undefined> {
     const [method = '', path = ''] = request.split(' ')
-    const { status, text } = await api.ask(method, `${path}${path.includes('?') ? '&' : '?'}${query}`)
+    const { status, text } = await api.request(method, `${path}${path.includes('?') ? '&' : '?'}${query}`)
     return status === 400 ? text : undefined
   }
 

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../test/support/http-api.ts'
 
 const body = (value: object) => ({ body: JSON.stringify(value) })
 const CHECK = {
@@ -24,39 +24,47 @@ const SERVICE = {
 
 suite('requests from the Go client', () => {
   test('register a check in the catalog, alone and in a transaction', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const node = { ID: '', Node: 'n', Address: '10.0.0.1', TaggedAddresses: null, NodeMeta: null, Datacenter: '' }
     const rest = { Service: null, Check: CHECK, Checks: null, SkipNodeUpdate: false, Partition: '', Locality: null }
-    const registered = await api.ask('PUT', '/v1/catalog/register', body({ ...node, ...rest }))
+    const registered = await api.request('PUT', '/v1/catalog/register', body({ ...node, ...rest }))
     assert.deepEqual([registered.status, registered.text], [200, 'true\n'])
-    const txn = await api.ask('PUT', '/v1/txn', body([{ Check: { Verb: 'set', Check: { ...CHECK, CheckID: 'd' } } }]))
+    const txn = await api.request(
+      'PUT',
+      '/v1/txn',
+      body([{ Check: { Verb: 'set', Check: { ...CHECK, CheckID: 'd' } } }]),
+    )
     assert.equal(txn.status, 200, txn.text)
-    assert.equal((JSON.parse((await api.ask('GET', '/v1/health/node/n')).text) as object[]).length, 2)
+    assert.equal((JSON.parse((await api.request('GET', '/v1/health/node/n')).text) as object[]).length, 2)
   })
 
   test('create, read, update and execute a prepared query, also with failover targets', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const template = { Type: '', Regexp: '', RemoveEmptyTags: false }
     const query = { ID: '', Name: 'q', Session: '', Token: '', Service: SERVICE, DNS: { TTL: '' }, Template: template }
-    const created = await api.ask('POST', '/v1/query', body(query))
+    const created = await api.request('POST', '/v1/query', body(query))
     assert.equal(created.status, 200, created.text)
     const { ID } = JSON.parse(created.text) as { ID: string }
     const Targets = [{ Peer: 'east' }, { Datacenter: 'dc9' }]
     const Failover = { NearestN: 0, Datacenters: null, Targets }
-    const updated = await api.ask('PUT', `/v1/query/${ID}`, body({ ...query, ID, Service: { ...SERVICE, Failover } }))
+    const updated = await api.request(
+      'PUT',
+      `/v1/query/${ID}`,
+      body({ ...query, ID, Service: { ...SERVICE, Failover } }),
+    )
     assert.equal(updated.status, 200, updated.text)
-    const [read] = JSON.parse((await api.ask('GET', `/v1/query/${ID}`)).text) as [{ Service: typeof SERVICE }]
+    const [read] = JSON.parse((await api.request('GET', `/v1/query/${ID}`)).text) as [{ Service: typeof SERVICE }]
     assert.deepEqual(read.Service.Failover.Targets, [
       { Peer: 'east', Datacenter: '' },
       { Peer: '', Datacenter: 'dc9' },
     ])
-    const found = JSON.parse((await api.ask('GET', '/v1/query/q/execute')).text) as { Failovers: number }
+    const found = JSON.parse((await api.request('GET', '/v1/query/q/execute')).text) as { Failovers: number }
     // The unknown datacenter is skipped.
     assert.equal(found.Failovers, 1)
   })
 
   test('an unknown field with a value is rejected by name', async () => {
-    const response = await makeDoor().ask(
+    const response = await makeTestHttpApi().request(
       'POST',
       '/v1/query',
       body({ Name: 'q', Service: { Service: 'a', Nearr: 'b' } }),
@@ -73,18 +81,18 @@ suite('requests from the Go client', () => {
       ['/v1/txn', [{ Service: { Verb: 'set', Node: 'n', Service: { Service: 'a', Ports } } }]],
     ] as const
     for (const [path, payload] of requests) {
-      const response = await makeDoor().ask('PUT', path, body(payload))
+      const response = await makeTestHttpApi().request('PUT', path, body(payload))
       assert.equal(response.status, 400, path)
       assert.match(response.text, /unknown field "Ports": added in Consul 1\.22/, path)
     }
   })
 
   test('filtering and scoping parameters are never ignored', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const node = { Node: 'n', Address: '10.0.0.1' }
-    await api.ask('PUT', '/v1/catalog/register', body({ ...node, Service: { Service: 'web', Tags: ['a'] } }))
+    await api.request('PUT', '/v1/catalog/register', body({ ...node, Service: { Service: 'web', Tags: ['a'] } }))
     const get = async (url: string) => {
-      const { status, text } = await api.ask('GET', url)
+      const { status, text } = await api.request('GET', url)
       return status === 200 ? (JSON.parse(text) as object) : status
     }
     assert.deepEqual(await get('/v1/catalog/services?filter=ServiceName==web'), { web: ['a'] })
@@ -96,22 +104,22 @@ suite('requests from the Go client', () => {
   })
 
   test('merge-central-config applies config entries to proxies', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const entry = {
       Kind: 'proxy-defaults',
       Name: 'global',
       Config: { protocol: 'http' },
       MeshGateway: { Mode: 'local' },
     }
-    assert.equal((await api.ask('PUT', '/v1/config', body(entry))).status, 200)
+    assert.equal((await api.request('PUT', '/v1/config', body(entry))).status, 200)
     const Service = {
       ...{ Kind: 'connect-proxy', Service: 'web-proxy', Port: 1 },
       Proxy: { DestinationServiceName: 'web', Config: { own: 1 } },
     }
-    await api.ask('PUT', '/v1/catalog/register', body({ Node: 'n', Address: '10.0.0.1', Service }))
+    await api.request('PUT', '/v1/catalog/register', body({ Node: 'n', Address: '10.0.0.1', Service }))
     for (const url of ['health/service/web-proxy', 'catalog/service/web-proxy', 'catalog/node-services/n']) {
-      const plain = (await api.ask('GET', `/v1/${url}`)).text
-      const merged = (await api.ask('GET', `/v1/${url}?merge-central-config`)).text
+      const plain = (await api.request('GET', `/v1/${url}`)).text
+      const merged = (await api.request('GET', `/v1/${url}?merge-central-config`)).text
       assert.ok(!plain.includes('"protocol"') && plain.includes('"own": 1'), url)
       assert.ok(/"protocol": "http"/.test(merged) && /"Mode": "local"/.test(merged) && merged.includes('"own": 1'), url)
     }

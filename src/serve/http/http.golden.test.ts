@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { makeDoor } from '../../../test/support/http-api.ts'
-import { comparable, filledIn, HTTP_QUESTIONS, type HttpAnswer } from '../../../test/support/http-requests.ts'
+import { makeTestHttpApi } from '../../../test/support/http-api.ts'
+import { comparable, GOLDEN_REQUESTS, type GoldenResponse, withSavedIds } from '../../../test/support/http-requests.ts'
 
-type Golden = HttpAnswer & { asked: [method: string, url: string, body: string | null] }
+type Golden = GoldenResponse & { asked: [method: string, url: string, body: string | null] }
 
 const golden = JSON.parse(readFileSync(new URL('./testdata/consul-1.8.7.json', import.meta.url), 'utf8')) as Golden[]
 
@@ -25,7 +25,7 @@ const CHANGED: readonly [RegExp, why: string][] = [
 ]
 
 test('the request table matches the recording', () => {
-  const asked = HTTP_QUESTIONS.map(({ method, url, body }) => [method, url, body ?? null])
+  const asked = GOLDEN_REQUESTS.map(({ method, url, body }) => [method, url, body ?? null])
   assert.deepEqual(
     asked,
     golden.map((entry) => entry.asked),
@@ -33,12 +33,12 @@ test('the request table matches the recording', () => {
 })
 
 test('our responses contain everything in those of 1.8.7', async () => {
-  const api = makeDoor()
+  const api = makeTestHttpApi()
   const ids: Record<string, string> = {}
   const used = new Set<string>()
   const lost: string[] = []
-  for (const [i, { method, url, body, headers, save }] of HTTP_QUESTIONS.entries()) {
-    const response = await api.ask(method, filledIn(url, ids)!, { body, headers })
+  for (const [i, { method, url, body, headers, save }] of GOLDEN_REQUESTS.entries()) {
+    const response = await api.request(method, withSavedIds(url, ids)!, { body, headers })
     if (save !== undefined) ids[save] = (JSON.parse(response.text) as { ID: string }).ID
     const lines: string[] = []
     for (let at = 0; at < response.headers.length; at += 2) {
@@ -62,7 +62,7 @@ test('our responses contain everything in those of 1.8.7', async () => {
 })
 
 /** Describes what the new response lacks. Error messages may differ. */
-function describeLoss(before: HttpAnswer, now: HttpAnswer): string | undefined {
+function describeLoss(before: GoldenResponse, now: GoldenResponse): string | undefined {
   if (before.status !== now.status) return `${before.status} ${before.body}, now ${now.status} ${now.body}`
   if (before.status >= 400) return undefined
   const header = before.headers.find((each) => !now.headers.includes(each))

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { aCheck, aService } from '../../../test/support/cluster.ts'
-import { aRequest, headerOf, makeDoor, type TestDoor } from '../../../test/support/http-api.ts'
+import { aRequest, headerOf, makeTestHttpApi, type TestHttpApi } from '../../../test/support/http-api.ts'
 import { makeLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
@@ -14,17 +14,17 @@ import { bodyBytesMax, makeHttpHandler } from './index.ts'
 const META = { KnownLeader: true, LastContact: 0, Index: 7 }
 
 /** Returns the arguments of the single RPC that a request makes. */
-async function argsOf(api: TestDoor, method: string, url: string, headers = {}): Promise<Record<string, unknown>> {
+async function argsOf(api: TestHttpApi, method: string, url: string, headers = {}): Promise<Record<string, unknown>> {
   api.local = false
   api.calls.length = 0
-  await api.ask(method, url, { headers })
+  await api.request(method, url, { headers })
   assert.equal(api.calls.length, 1, url)
   return api.calls[0]!.args
 }
 
 suite('backend calls', () => {
   test('plain reads respond synchronously', () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     for (const url of ['/v1/kv/a', '/v1/health/service/consul', '/v1/catalog/nodes', '/v1/status/leader']) {
       assert.ok(!(api.handle(aRequest('GET', url)) instanceof Promise), url)
     }
@@ -32,7 +32,7 @@ suite('backend calls', () => {
   })
 
   test('read options', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     assert.deepEqual(await argsOf(api, 'GET', '/v1/kv/a'), { Datacenter: 'dc1', Token: '', Key: 'a' })
     assert.deepEqual(await argsOf(api, 'GET', '/v1/kv/a?index=5&wait=10s&stale&token=t'), {
       Datacenter: 'dc1',
@@ -55,7 +55,7 @@ suite('backend calls', () => {
   })
 
   test('token precedence: parameter, then header, then bearer', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const all = { 'X-Consul-Token': 'header', Authorization: 'Bearer bearer' }
     assert.equal((await argsOf(api, 'GET', '/v1/kv/a?token=param', all)).Token, 'param')
     assert.equal((await argsOf(api, 'GET', '/v1/kv/a?token=', all)).Token, 'header')
@@ -63,12 +63,12 @@ suite('backend calls', () => {
     assert.equal((await argsOf(api, 'GET', '/v1/kv/a', { Authorization: 'Basic x' })).Token, '')
     assert.equal((await argsOf(api, 'GET', '/v1/kv/a', { Authorization: 'x' })).Token, '')
     const body = '{"Node":"n","Address":"1.1.1.1","Token":"body"}'
-    await api.ask('PUT', '/v1/catalog/register', { body, headers: { 'X-Consul-Token': 'header' } })
+    await api.request('PUT', '/v1/catalog/register', { body, headers: { 'X-Consul-Token': 'header' } })
     assert.equal(api.calls.at(-1)!.args.Token, 'header')
   })
 
   test('near, tag and node-meta parameters', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const url = '/v1/health/service/web?near=_agent&tag=a&tag=b&node-meta=k:v:w&node-meta=__proto__&dc=dc1'
     const args = await argsOf(api, 'GET', url, { 'X-Forwarded-For': '9.9.9.9, 1.1.1.1' })
     assert.deepEqual(args.Source, { Datacenter: 'dc1', Node: 'x', Ip: '9.9.9.9' })
@@ -83,11 +83,11 @@ suite('backend calls', () => {
   })
 
   test('a blocking query is aborted when the client disconnects', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     api.local = false
-    api.answers.set('KVS.Get', () => new Promise(() => {}))
+    api.stubs.set('KVS.Get', () => new Promise(() => {}))
     let leave = () => {}
-    void api.ask('GET', '/v1/kv/a?index=9', {
+    void api.request('GET', '/v1/kv/a?index=9', {
       onGone: (run) => {
         leave = run
       },
@@ -99,10 +99,10 @@ suite('backend calls', () => {
   })
 
   test('a response staler than max_stale is retried on the leader', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const contacts = [5e9, 1e6]
-    api.answers.set('Catalog.ListNodes', () => ({ ...META, LastContact: contacts.shift(), Nodes: null }))
-    const response = await api.ask('GET', '/v1/catalog/nodes?max_stale=2s')
+    api.stubs.set('Catalog.ListNodes', () => ({ ...META, LastContact: contacts.shift(), Nodes: null }))
+    const response = await api.request('GET', '/v1/catalog/nodes?max_stale=2s')
     assert.deepEqual(
       api.calls.map(({ args }) => [args.AllowStale, args.MaxStaleDuration]),
       [
@@ -117,15 +117,15 @@ suite('backend calls', () => {
 
 suite('responses', () => {
   test('JSON is compact by default, and pretty with ?pretty or in dev mode', async () => {
-    const plain = makeDoor({ dev: false })
-    assert.equal((await plain.ask('GET', '/v1/status/peers')).text, '["127.0.0.1:8300"]')
-    assert.equal((await plain.ask('GET', '/v1/status/peers?pretty')).text, '[\n    "127.0.0.1:8300"\n]\n')
-    assert.equal((await makeDoor().ask('GET', '/v1/status/peers')).text, '[\n    "127.0.0.1:8300"\n]\n')
+    const plain = makeTestHttpApi({ dev: false })
+    assert.equal((await plain.request('GET', '/v1/status/peers')).text, '["127.0.0.1:8300"]')
+    assert.equal((await plain.request('GET', '/v1/status/peers?pretty')).text, '[\n    "127.0.0.1:8300"\n]\n')
+    assert.equal((await makeTestHttpApi().request('GET', '/v1/status/peers')).text, '[\n    "127.0.0.1:8300"\n]\n')
   })
 
   test('compact and pretty JSON have the same content', async () => {
-    const plain = makeDoor({ dev: false })
-    const pretty = makeDoor({ dev: true })
+    const plain = makeTestHttpApi({ dev: false })
+    const pretty = makeTestHttpApi({ dev: true })
     const body = JSON.stringify({
       Node: 'n',
       Address: '1.1.1.1',
@@ -133,25 +133,25 @@ suite('responses', () => {
       Service: { Service: 's' },
     })
     for (const api of [plain, pretty]) {
-      await api.ask('PUT', '/v1/catalog/register', { body })
-      await api.ask('PUT', '/v1/kv/%22%5B%7B,:', { body: 'v' })
-      await api.ask('PUT', '/v1/kv/b', { body: 'w' })
+      await api.request('PUT', '/v1/catalog/register', { body })
+      await api.request('PUT', '/v1/kv/%22%5B%7B,:', { body: 'v' })
+      await api.request('PUT', '/v1/kv/b', { body: 'w' })
     }
     for (const url of [
       ...['/v1/catalog/nodes', '/v1/catalog/services', '/v1/catalog/service/s', '/v1/catalog/node/n', '/v1/agent/self'],
       ...['/v1/health/service/consul', '/v1/health/service/s', '/v1/health/state/any', '/v1/kv/?recurse', '/v1/kv/b'],
       ...['/v1/catalog/node-services/x', '/v1/agent/members', '/v1/session/list', '/v1/kv/?keys'],
     ]) {
-      const [short, long] = [(await plain.ask('GET', url)).text, (await pretty.ask('GET', url)).text]
+      const [short, long] = [(await plain.request('GET', url)).text, (await pretty.request('GET', url)).text]
       assert.equal(short, JSON.stringify(JSON.parse(long)), url)
       assert.equal(long, `${JSON.stringify(JSON.parse(short), null, 4)}\n`, url)
     }
   })
 
   test('an index of 0 is reported as 1, and last contact in whole milliseconds', async () => {
-    const api = makeDoor()
-    api.answers.set('KVS.Get', () => ({ Index: 0, LastContact: 1_999_999, KnownLeader: false, Entries: null }))
-    const response = await api.ask('GET', '/v1/kv/a')
+    const api = makeTestHttpApi()
+    api.stubs.set('KVS.Get', () => ({ Index: 0, LastContact: 1_999_999, KnownLeader: false, Entries: null }))
+    const response = await api.request('GET', '/v1/kv/a')
     assert.deepEqual(response.headers.slice(2), [
       ...['X-Consul-Index', '1', 'X-Consul-Knownleader', 'false', 'X-Consul-Lastcontact', '1'],
       ...['X-Consul-Query-Backend', 'blocking-query', 'X-Consul-Default-Acl-Policy', 'allow'],
@@ -159,33 +159,33 @@ suite('responses', () => {
   })
 
   test('any non-empty body is gzipped for clients that accept it', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const headers = { 'Accept-Encoding': 'deflate, gzip;q=0.5' }
-    await api.ask('PUT', '/v1/kv/big', { body: 'x'.repeat(100_000) })
+    await api.request('PUT', '/v1/kv/big', { body: 'x'.repeat(100_000) })
     for (const url of ['/v1/status/leader', '/v1/kv/big', '/v1/kv/big?raw', '/v1/kv/big?wait=x']) {
-      const compressed = await api.ask('GET', url, { headers })
-      const plain = await api.ask('GET', url)
+      const compressed = await api.request('GET', url, { headers })
+      const plain = await api.request('GET', url)
       assert.equal(headerOf(compressed, 'Content-Encoding'), 'gzip', url)
       assert.equal(gunzipSync(compressed.body as Uint8Array).toString(), plain.text, url)
     }
-    const missing = await api.ask('GET', '/v1/kv/none', { headers })
+    const missing = await api.request('GET', '/v1/kv/none', { headers })
     assert.deepEqual([headerOf(missing, 'Content-Encoding'), missing.body], [undefined, undefined])
-    const unwanted = await api.ask('GET', '/v1/status/leader', { headers: { 'Accept-Encoding': 'gzip;q=0' } })
+    const unwanted = await api.request('GET', '/v1/status/leader', { headers: { 'Accept-Encoding': 'gzip;q=0' } })
     assert.equal(headerOf(unwanted, 'Content-Encoding'), undefined)
   })
 
   test('configured headers are added to every API response, and the response’s own win', async () => {
-    const api = makeDoor({ responseHeaders: { 'access-control-allow-origin': '*', VARY: 'Origin' } })
+    const api = makeTestHttpApi({ responseHeaders: { 'access-control-allow-origin': '*', VARY: 'Origin' } })
     for (const url of ['/v1/status/leader', '/v1/kv/none', '/v1/kv/a?wait=x']) {
-      const response = await api.ask('GET', url)
+      const response = await api.request('GET', url)
       assert.equal(headerOf(response, 'Access-Control-Allow-Origin'), '*')
       assert.equal(headerOf(response, 'Vary'), 'Accept-Encoding')
     }
-    assert.equal(headerOf(await api.ask('GET', '/nope'), 'Access-Control-Allow-Origin'), undefined)
+    assert.equal(headerOf(await api.request('GET', '/nope'), 'Access-Control-Allow-Origin'), undefined)
   })
 
   test('?passing omits failing instances and keeps Consul’s order', async () => {
-    const api = makeDoor({ dev: false })
+    const api = makeTestHttpApi({ dev: false })
     const statuses = ['passing', 'critical', 'passing', 'warning', 'passing']
     const Nodes = statuses.map((Status, i) => ({
       Node: {
@@ -201,8 +201,8 @@ suite('responses', () => {
       Service: aService({ Service: 'web' }),
       Checks: [aCheck({ Status: 'passing' }), aCheck({ Status })],
     }))
-    api.answers.set('Health.ServiceNodes', () => ({ ...META, Nodes }))
-    const { text } = await api.ask('GET', '/v1/health/service/web?passing')
+    api.stubs.set('Health.ServiceNodes', () => ({ ...META, Nodes }))
+    const { text } = await api.request('GET', '/v1/health/service/web?passing')
     const left = (JSON.parse(text) as { Node: { Node: string } }[]).map(({ Node }) => Node.Node)
     assert.deepEqual(left, ['n0', 'n4', 'n2'])
     assert.equal(Nodes.length, 5)
@@ -211,7 +211,7 @@ suite('responses', () => {
 
 suite('errors', () => {
   test('each error code maps to its status, with the message as the body', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const cases: [ConsulError, number, string][] = [
       [new ConsulError('no-leader'), 500, 'No cluster leader'],
       [new ConsulError('permission-denied'), 403, 'Permission denied'],
@@ -221,12 +221,12 @@ suite('errors', () => {
       [new ConsulError('not-found', 'gone'), 404, 'gone'],
     ]
     for (const [error, status, text] of cases) {
-      api.answers.set('KVS.Get', () => {
+      api.stubs.set('KVS.Get', () => {
         throw error
       })
       for (const local of [true, false]) {
         api.local = local
-        const response = await api.ask('GET', '/v1/kv/a')
+        const response = await api.request('GET', '/v1/kv/a')
         assert.deepEqual([response.status, response.text], [status, text])
         assert.equal(headerOf(response, 'X-Consul-Index'), undefined)
       }
@@ -254,7 +254,7 @@ suite('errors', () => {
       cached: () => Promise.reject(new Error('no')),
       peek: () => undefined,
       call: () => Promise.reject(new Error('no')),
-      measured: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      registry: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
       authorize: () => allowAll,
       ...fail,
     })
@@ -291,34 +291,34 @@ suite('errors', () => {
   })
 
   test('cached responses have X-Cache and Age headers', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     for (const url of ['/v1/health/service/consul', '/v1/catalog/service/consul', '/v1/catalog/services']) {
-      const response = await api.ask('GET', `${url}?cached`)
+      const response = await api.request('GET', `${url}?cached`)
       assert.deepEqual([headerOf(response, 'X-Cache'), headerOf(response, 'Age')], ['HIT', '3'], url)
-      assert.equal(response.text, (await api.ask('GET', url)).text)
-      assert.equal(headerOf(await api.ask('GET', url), 'X-Cache'), undefined)
+      assert.equal(response.text, (await api.request('GET', url)).text)
+      assert.equal(headerOf(await api.request('GET', url), 'X-Cache'), undefined)
     }
     assert.equal(
-      headerOf(await makeDoor({ useCache: false }).ask('GET', '/v1/catalog/services?cached'), 'Age'),
+      headerOf(await makeTestHttpApi({ useCache: false }).request('GET', '/v1/catalog/services?cached'), 'Age'),
       undefined,
     )
   })
 
   test('catalog requests are counted by outcome', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const counts = () =>
       Object.fromEntries(
-        api.measured
+        api.metrics
           .series()
           .filter(({ name, total }) => /client\.(api|rpc\.error)/.test(name) && total.sum > 0)
           .map(({ name, total }) => [name.replace(/^.*client\./, ''), total.sum]),
       )
-    await api.ask('GET', '/v1/catalog/nodes')
-    await api.ask('GET', '/v1/catalog/nodes?filter=((')
-    await api.ask('GET', '/v1/catalog/nodes?wait=x')
-    await api.ask('GET', '/v1/catalog/nodes?dc=none')
-    await api.ask('GET', '/v1/catalog/connect/web')
-    await api.ask('PUT', '/v1/catalog/nodes')
+    await api.request('GET', '/v1/catalog/nodes')
+    await api.request('GET', '/v1/catalog/nodes?filter=((')
+    await api.request('GET', '/v1/catalog/nodes?wait=x')
+    await api.request('GET', '/v1/catalog/nodes?dc=none')
+    await api.request('GET', '/v1/catalog/connect/web')
+    await api.request('PUT', '/v1/catalog/nodes')
     assert.deepEqual(counts(), {
       'api.catalog_connect_service_nodes': 1,
       'api.catalog_nodes': 4,
@@ -344,10 +344,10 @@ suite('errors', () => {
   })
 
   test('discovery_max_stale allows stale reads unless the request overrides it', async () => {
-    const api = makeDoor({ discoveryMaxStale: 5e9 })
+    const api = makeTestHttpApi({ discoveryMaxStale: 5e9 })
     const consistencyOf = async (url: string) => {
       api.calls.length = 0
-      await api.ask('GET', url)
+      await api.request('GET', url)
       const { AllowStale = false, MaxStaleDuration = 0 } = api.calls[0]?.args ?? {}
       return [AllowStale, MaxStaleDuration]
     }
@@ -361,26 +361,26 @@ suite('errors', () => {
   })
 
   test('blocked paths and writes from disallowed addresses are rejected', async () => {
-    const api = makeDoor({
+    const api = makeTestHttpApi({
       blockEndpoints: ['/v1/agent', '/v1/kv/secret'],
       mayWrite: (address) => address !== '127.0.0.1',
     })
     for (const url of ['/v1/agent/self', '/v1/agent/members', '/v1/kv/secret', '/v1/kv/secrets/x', '/v1/kv/%73ecret']) {
-      const { status, text } = await api.ask('GET', url)
+      const { status, text } = await api.request('GET', url)
       assert.deepEqual([status, text], [403, 'Endpoint is blocked by agent configuration'], url)
     }
-    assert.equal((await api.ask('GET', '/v1/kv/other')).status, 404)
+    assert.equal((await api.request('GET', '/v1/kv/other')).status, 404)
     for (const method of ['PUT', 'DELETE']) {
-      const { status, text } = await api.ask(method, '/v1/kv/other')
+      const { status, text } = await api.request(method, '/v1/kv/other')
       assert.deepEqual([status, text], [403, 'Access is restricted'], method)
     }
-    assert.equal((await api.ask('OPTIONS', '/v1/kv/other')).status, 200)
-    assert.equal((await api.ask('POST', '/v1/kv/other')).status, 405)
+    assert.equal((await api.request('OPTIONS', '/v1/kv/other')).status, 200)
+    assert.equal((await api.request('POST', '/v1/kv/other')).status, 405)
   })
 
   test('unprintable paths are accepted if the filter is disabled', async () => {
-    assert.equal((await makeDoor().ask('GET', '/v1/kv/a%00b')).status, 400)
-    assert.equal((await makeDoor({ printableOnly: false }).ask('GET', '/v1/kv/a%00b')).status, 404)
+    assert.equal((await makeTestHttpApi().request('GET', '/v1/kv/a%00b')).status, 400)
+    assert.equal((await makeTestHttpApi({ printableOnly: false }).request('GET', '/v1/kv/a%00b')).status, 404)
   })
 
   test('translate_wan_addrs returns WAN addresses for other datacenters', async () => {
@@ -400,26 +400,26 @@ suite('errors', () => {
       ...{ Proxy: NO_PROXY, Connect: NO_CONNECT, EnableTagOverride: false },
     }
     const withRemoteDc = (translateWanAddrs: boolean) => {
-      const api = makeDoor({ translateWanAddrs })
-      api.answers.set('Health.ServiceNodes', () => ({ Index: 1, Nodes: [{ Node, Service, Checks: [] }] }))
-      api.answers.set('Catalog.ListNodes', () => ({ Index: 1, Nodes: [Node] }))
+      const api = makeTestHttpApi({ translateWanAddrs })
+      api.stubs.set('Health.ServiceNodes', () => ({ Index: 1, Nodes: [{ Node, Service, Checks: [] }] }))
+      api.stubs.set('Catalog.ListNodes', () => ({ Index: 1, Nodes: [Node] }))
       // A query that failed over returns remote nodes although no other datacenter was requested.
       const found = { Index: 1, Service: 's', Nodes: [{ Node, Service, Checks: [] }], DNS: { TTL: '' }, Failovers: 1 }
-      api.answers.set('PreparedQuery.Execute', () => ({ ...found, Datacenter: 'dc2' }))
+      api.stubs.set('PreparedQuery.Execute', () => ({ ...found, Datacenter: 'dc2' }))
       return api
     }
-    const translated = await withRemoteDc(true).ask('GET', '/v1/health/service/s?dc=dc2')
+    const translated = await withRemoteDc(true).request('GET', '/v1/health/service/s?dc=dc2')
     assert.equal(headerOf(translated, 'X-Consul-Translate-Addresses'), 'true')
     const [row] = JSON.parse(translated.text) as {
       Node: { Address: string }
       Service: { Address: string; Port: number }
     }[]
     assert.deepEqual([row!.Node.Address, row!.Service.Address, row!.Service.Port], ['192.0.2.1', '192.0.2.2', 8080])
-    assert.match((await withRemoteDc(true).ask('GET', '/v1/catalog/nodes?dc=dc2')).text, /"Address": "192.0.2.1"/)
-    assert.match((await withRemoteDc(true).ask('GET', '/v1/query/s/execute')).text, /"Address": "192.0.2.1"/)
-    assert.match((await withRemoteDc(false).ask('GET', '/v1/query/s/execute')).text, /"Address": "10.0.0.1"/)
-    assert.match((await withRemoteDc(true).ask('GET', '/v1/health/service/s')).text, /"Address": "10.0.0.1"/)
-    const plain = await withRemoteDc(false).ask('GET', '/v1/health/service/s?dc=dc2')
+    assert.match((await withRemoteDc(true).request('GET', '/v1/catalog/nodes?dc=dc2')).text, /"Address": "192.0.2.1"/)
+    assert.match((await withRemoteDc(true).request('GET', '/v1/query/s/execute')).text, /"Address": "192.0.2.1"/)
+    assert.match((await withRemoteDc(false).request('GET', '/v1/query/s/execute')).text, /"Address": "10.0.0.1"/)
+    assert.match((await withRemoteDc(true).request('GET', '/v1/health/service/s')).text, /"Address": "10.0.0.1"/)
+    const plain = await withRemoteDc(false).request('GET', '/v1/health/service/s?dc=dc2')
     assert.match(plain.text, /"Address": "10.0.0.1"/)
     assert.equal(headerOf(plain, 'X-Consul-Translate-Addresses'), undefined)
   })
@@ -431,7 +431,7 @@ suite('errors', () => {
       ({ fields }) => urls.push(fields.url),
       () => 'debug',
     )
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const handle = makeHttpHandler({
       self: { dev: false, datacenter: 'dc1' } as never,
       log,
@@ -444,10 +444,10 @@ suite('errors', () => {
       snapshot: () => Promise.reject(new Error('no')),
       leaf: () => Promise.reject(new Error('no')),
       cached: () => Promise.reject(new Error('no')),
-      measured: new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0),
+      registry: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
       authorize: () => allowAll,
       peek: (method, args) =>
-        method === 'Status.Peers' ? ([] as never) : (api.answers.get(method)?.(args as never) as never),
+        method === 'Status.Peers' ? ([] as never) : (api.stubs.get(method)?.(args as never) as never),
     })
     await handle(aRequest('GET', '/v1/status/peers?token=secret&x=1'))
     await handle(aRequest('PUT', '/v1/acl/destroy/secret?x=1'))
@@ -455,15 +455,15 @@ suite('errors', () => {
   })
 
   test('an endpoint accepts only its own methods', async () => {
-    const api = makeDoor()
-    assert.equal((await api.ask('GET', '/v1/acl/bootstrap')).status, 405)
-    const { text } = await api.ask('GET', '/v1/kv/k?filter=x')
+    const api = makeTestHttpApi()
+    assert.equal((await api.request('GET', '/v1/acl/bootstrap')).status, 405)
+    const { text } = await api.request('GET', '/v1/kv/k?filter=x')
     assert.equal(text, '')
   })
 
   test('oversized values and bodies get 413, with the size', async () => {
-    const api = makeDoor({ kvMaxValueSize: 10 })
-    const put = (url: string, headers = {}) => api.ask('PUT', url, { tooLarge: true, headers })
+    const api = makeTestHttpApi({ kvMaxValueSize: 10 })
+    const put = (url: string, headers = {}) => api.request('PUT', url, { tooLarge: true, headers })
     assert.match(
       (await put('/v1/kv/a', { 'Content-Length': '11' })).text,
       /^Request body\(11 bytes\) too large, max size: 10 /,
@@ -471,32 +471,32 @@ suite('errors', () => {
     assert.match((await put('/v1/kv/a')).text, /^Request body\(over 10 bytes\) too large/)
     assert.equal((await put('/v1/catalog/register')).status, 413)
     assert.equal((await put('/v1/session/create')).status, 413)
-    assert.equal((await api.ask('PUT', '/v1/kv/a', { body: '01234567890' })).status, 413)
-    assert.equal((await api.ask('PUT', '/v1/kv/a', { body: '0123456789' })).status, 200)
+    assert.equal((await api.request('PUT', '/v1/kv/a', { body: '01234567890' })).status, 413)
+    assert.equal((await api.request('PUT', '/v1/kv/a', { body: '0123456789' })).status, 200)
     const bound = bodyBytesMax({ kvMaxValueSize: 10 })
     assert.deepEqual([bound('PUT', '/v1/kv/a'), bound('GET', '/v1/kv/a'), bound('DELETE', '/v1/kv/a')], [10, 0, 0])
     assert.equal(bound('PUT', '/v1/agent/service/register'), 32 << 20)
   })
 
   test('a service has a content hash, and a query with another hash returns at once', async () => {
-    const api = makeDoor()
-    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"a"}' })
-    const first = await api.ask('GET', '/v1/agent/service/a?hash=0')
+    const api = makeTestHttpApi()
+    await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"a"}' })
+    const first = await api.request('GET', '/v1/agent/service/a?hash=0')
     const hash = headerOf(first, 'X-Consul-Contenthash')
     assert.equal(first.status, 200)
     assert.equal((JSON.parse(first.text) as { ContentHash: string }).ContentHash, hash)
     // Nothing changes asynchronously in the test backend, so a blocking query returns at once.
-    assert.equal(headerOf(await api.ask('GET', `/v1/agent/service/a?hash=${hash}`), 'X-Consul-Contenthash'), hash)
-    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"a","Port":1}' })
-    assert.notEqual(headerOf(await api.ask('GET', '/v1/agent/service/a'), 'X-Consul-Contenthash'), hash)
+    assert.equal(headerOf(await api.request('GET', `/v1/agent/service/a?hash=${hash}`), 'X-Consul-Contenthash'), hash)
+    await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"a","Port":1}' })
+    assert.notEqual(headerOf(await api.request('GET', '/v1/agent/service/a'), 'X-Consul-Contenthash'), hash)
   })
 })
 
 suite('requests', () => {
   test('session defaults that Consul’s HTTP layer fills in', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const created = async (body: string) => {
-      await api.ask('PUT', '/v1/session/create', { body })
+      await api.request('PUT', '/v1/session/create', { body })
       return api.calls.at(-1)!.args.Session as Record<string, unknown>
     }
     const bare = await created('')
@@ -515,28 +515,28 @@ suite('requests', () => {
   })
 
   test('flags keep all 64 bits, values all bytes', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const bytes = Uint8Array.from({ length: 256 }, (_, i) => i)
-    await api.ask('PUT', '/v1/kv/a?flags=18446744073709551615', { body: bytes })
-    assert.deepEqual((await api.ask('GET', '/v1/kv/a?raw')).body, bytes)
-    assert.match((await api.ask('GET', '/v1/kv/a')).text, /"Flags": 18446744073709551615,/)
+    await api.request('PUT', '/v1/kv/a?flags=18446744073709551615', { body: bytes })
+    assert.deepEqual((await api.request('GET', '/v1/kv/a?raw')).body, bytes)
+    assert.match((await api.request('GET', '/v1/kv/a')).text, /"Flags": 18446744073709551615,/)
   })
 
   test('serves the root path, absolute URLs and `OPTIONS *`', async () => {
-    const api = makeDoor()
-    assert.equal((await api.ask('GET', '/')).text, 'Consul Agent')
-    assert.equal((await api.ask('GET', 'http://host:1/v1/status/leader')).status, 200)
-    assert.equal((await api.ask('GET', 'HTTP://host')).text, 'Consul Agent')
-    assert.equal((await api.ask('OPTIONS', '*')).status, 200)
-    assert.equal((await api.ask('GET', 'v1/status/leader')).status, 400)
+    const api = makeTestHttpApi()
+    assert.equal((await api.request('GET', '/')).text, 'Consul Agent')
+    assert.equal((await api.request('GET', 'http://host:1/v1/status/leader')).status, 200)
+    assert.equal((await api.request('GET', 'HTTP://host')).text, 'Consul Agent')
+    assert.equal((await api.request('OPTIONS', '*')).status, 200)
+    assert.equal((await api.request('GET', 'v1/status/leader')).status, 400)
   })
 
   test('honours replace-existing-checks, and accepts scripts only when enabled', async () => {
     const script = '{"Name":"a","Check":{"Args":["x"],"Interval":"1s"}}'
-    assert.equal((await makeDoor().ask('PUT', '/v1/agent/service/register', { body: script })).status, 500)
-    const api = makeDoor({ enableScriptChecks: true })
-    assert.equal((await api.ask('PUT', '/v1/agent/service/register', { body: script })).status, 200)
-    await api.ask('PUT', '/v1/agent/service/register?replace-existing-checks', { body: '{"Name":"a"}' })
-    assert.equal((await api.ask('GET', '/v1/agent/checks')).text, '{}\n')
+    assert.equal((await makeTestHttpApi().request('PUT', '/v1/agent/service/register', { body: script })).status, 500)
+    const api = makeTestHttpApi({ enableScriptChecks: true })
+    assert.equal((await api.request('PUT', '/v1/agent/service/register', { body: script })).status, 200)
+    await api.request('PUT', '/v1/agent/service/register?replace-existing-checks', { body: '{"Name":"a"}' })
+    assert.equal((await api.request('GET', '/v1/agent/checks')).text, '{}\n')
   })
 })

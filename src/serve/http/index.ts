@@ -9,15 +9,15 @@ import type { Log } from '../../base/log.ts'
 import { both, type Instrument, type Metrics } from '../../base/metrics.ts'
 import { NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
-import { isGoingDown } from '../../model/errors.ts'
+import { isShuttingDown } from '../../model/errors.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
 import type { Backend } from '../backend.ts'
-import type { MetricsDoor } from './endpoints/ui/metrics-target.ts'
+import type { MetricsProxyConfig } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
-import { type Door, Exchange, NO_META, plain, pushMeta } from './framework/exchange.ts'
+import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
 import { compressedBody } from './framework/kept-body.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery } from './framework/params.ts'
 import { makeRouter, type Router } from './framework/router.ts'
@@ -61,11 +61,11 @@ export interface HttpOptions {
   /** Whether the debug endpoints are enabled (enable_debug). Defaults to true in dev mode. */
   enableDebug?: boolean
   /** ACLs are disabled by default. */
-  acl?: Door['acl']
+  acl?: HttpContext['acl']
   /** No UI is served by default. */
   ui?: WebUi
   /** Settings of the UI's metrics proxy. */
-  metrics?: MetricsDoor
+  metrics?: MetricsProxyConfig
   relay?: Host['relay']
   /** Handles the requests that an endpoint makes for its caller: this handler with what wraps it, such as the audit log. */
   subRequests?: HttpHandler
@@ -108,10 +108,10 @@ function routeOfWrite(router: Router, method: string, path: string): { route: Ro
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
   const log = backend.log.named('http')
   const router = makeRouter(ROUTES)
-  const timer = makeTimers(backend.measured)
-  const context: Door = {
+  const timer = makeTimers(backend.registry)
+  const context: HttpContext = {
     backend,
-    ask: options.subRequests ?? handle,
+    subrequest: options.subRequests ?? handle,
     slicer: new Slicer(backend.soon),
     pretty: backend.self.dev,
     ...configuredLimits(options),
@@ -145,9 +145,9 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     const { url } = request
     const queryStart = url.indexOf('?')
     const decoded = decodePath(pathOf(queryStart < 0 ? url : url.slice(0, queryStart)), printableOnly)
-    if ('fault' in decoded) {
+    if ('error' in decoded) {
       if (url === '*' && request.method === 'OPTIONS') return { status: 200, headers: [] }
-      return decoded.fault === 'malformed' ? malformed() : plain(400, UNPRINTABLE)
+      return decoded.error === 'malformed' ? malformed() : plain(400, UNPRINTABLE)
     }
     const { path } = decoded
     const query = queryStart < 0 ? '' : url.slice(queryStart + 1)
@@ -257,7 +257,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   function fail(exchange: Exchange, error: unknown): HttpResponse {
     const { status, text, unexpected } = failureOf(error)
     // A client disconnect or an agent shutdown is not an error.
-    if ((status >= 500 || status === 403) && !exchange.left && !isGoingDown(error)) logRequestError(exchange, text)
+    if ((status >= 500 || status === 403) && !exchange.disconnected && !isShuttingDown(error))
+      logRequestError(exchange, text)
     if (unexpected) log.error('Unexpected failure', { error: error instanceof Error ? error.stack : String(error) })
     const response = plain(status, text)
     if (exchange.metaOnFailure) pushMeta(response.headers, NO_META)

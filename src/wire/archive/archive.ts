@@ -22,7 +22,7 @@ const SUMS_BYTES_MAX = 64 << 10
 /** A state too large for any memory is rejected by its tar header, before it is read. */
 const STATE_BYTES_MAX = 64 * 2 ** 30
 
-export interface ArchiveParts {
+export interface ArchiveInput {
   meta: SnapshotMeta
   /** Total size of the state in bytes. */
   size: number
@@ -31,11 +31,11 @@ export interface ArchiveParts {
 }
 
 /** Generates the archive lazily. */
-export function writeArchive(input: ArchiveParts): AsyncGenerator<Uint8Array> {
+export function writeArchive(input: ArchiveInput): AsyncGenerator<Uint8Array> {
   return gzipChunks(writeTar(input))
 }
 
-async function* writeTar({ meta, size, state, now }: ArchiveParts): AsyncGenerator<Uint8Array> {
+async function* writeTar({ meta, size, state, now }: ArchiveInput): AsyncGenerator<Uint8Array> {
   const mtime = Math.floor(now / 1000)
   const metaBytes = encodeMeta(meta, snapshotId(meta, now), size)
   yield tarHeader({ name: META, size: metaBytes.length, mode: MODE, mtime })

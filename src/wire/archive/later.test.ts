@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
-import { laterEntry, laterRecord, laterState, looseRecords, meaningOfState, stateOf } from './later.testing.ts'
+import { laterEntry, laterRecord, laterState, looseRecords, normalizedRecords, stateOf } from './later.testing.ts'
 import { encodeState } from './snapshot.ts'
 import { load, NEWER, PEERED, REAL, sampleRows, snapshot } from './states.testing.ts'
 
@@ -16,7 +16,7 @@ const STATES = {
 const INDEX = 16
 
 function normalize(state: Uint8Array): Map<number, unknown[]> {
-  const found = meaningOfState(state)
+  const found = normalizedRecords(state)
   found.delete(INDEX)
   return found
 }

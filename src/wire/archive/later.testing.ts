@@ -30,9 +30,9 @@ const LATER_VALUE = {
 export const LATER_KIND = 'rate-limit'
 
 /** Returns the fields to add to a struct. */
-export type More = (struct: Readonly<Record<string, unknown>>) => Record<string, unknown>
+export type ExtraFields = (struct: Readonly<Record<string, unknown>>) => Record<string, unknown>
 
-const oneField: More = () => ({ [LATER_FIELD]: LATER_VALUE })
+const oneField: ExtraFields = () => ({ [LATER_FIELD]: LATER_VALUE })
 
 /** Adds extra fields to every struct in the value. */
 export function withLaterFields(value: unknown, shape: Shape, extraFields = oneField): unknown {
@@ -147,10 +147,10 @@ export function laterState(state: Uint8Array): Uint8Array {
 }
 
 /** Recursively removes zero values, which are equivalent to absent fields. */
-export function said(value: unknown): unknown {
-  if (Array.isArray(value)) return value.length === 0 ? undefined : value.map(said)
+export function withoutZeroValues(value: unknown): unknown {
+  if (Array.isArray(value)) return value.length === 0 ? undefined : value.map(withoutZeroValues)
   if (typeof value === 'object' && value !== null && !(value instanceof Uint8Array)) {
-    const entries = Object.entries(value).map(([name, child]) => [name, said(child)] as const)
+    const entries = Object.entries(value).map(([name, child]) => [name, withoutZeroValues(child)] as const)
     const left = entries.filter(([, child]) => child !== undefined).sort(([a], [b]) => (a < b ? -1 : 1))
     return left.length === 0 ? undefined : Object.fromEntries(left)
   }
@@ -158,10 +158,10 @@ export function said(value: unknown): unknown {
 }
 
 /** The records of each type, normalized and sorted, since their order varies between servers. */
-export function meaningOfState(state: Uint8Array): Map<number, unknown[]> {
+export function normalizedRecords(state: Uint8Array): Map<number, unknown[]> {
   const found = new Map<number, { text: string; value: unknown }[]>()
   for (const record of looseRecords(state)) {
-    const value = said(record.value)
+    const value = withoutZeroValues(record.value)
     const text = JSON.stringify(value, (_, child) => (typeof child === 'bigint' ? `${child}n` : child))
     found.set(record.type, [...(found.get(record.type) ?? []), { text, value }])
   }

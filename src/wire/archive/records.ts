@@ -2,10 +2,10 @@
  * The record types of a state snapshot, in the order in which Consul 1.8.7 writes them, and how each is written and
  * restored. snapshot.ts has the overall format.
  */
-import { BOOTSTRAP_COUNTER, tokenOfLegacy, withHash } from '../../core/store/acl/acl.ts'
-import { labelled } from '../../core/store/catalog/catalog.ts'
+import { BOOTSTRAP_INDEX_KEY, tokenOfLegacy, withHash } from '../../core/store/acl/acl.ts'
+import { withPeerName } from '../../core/store/catalog/catalog.ts'
 import { nodeOf } from '../../core/store/catalog/same.ts'
-import { setCounter } from '../../core/store/engine/counters.ts'
+import { setTableIndex } from '../../core/store/engine/counters.ts'
 import type { ReadTxn, TableName, Tables, WriteTxn } from '../../core/store/engine/rows.ts'
 import { nodeKey, nodePrefix } from '../../core/store/engine/tables.ts'
 import { putSession } from '../../core/store/kv/session.ts'
@@ -39,12 +39,12 @@ import { systemMetadata } from '../structs/system-metadata.ts'
 import { freeVirtualIp, serviceVirtualIp } from '../structs/virtual-ip.ts'
 
 /** State shared between the records of one restore. */
-export interface Loading {
+export interface LoadContext {
   readonly txn: WriteTxn
   /** Key of the last node stored. A node is repeated with each of its services and checks, but stored once. */
   node: string
   /** Table indexes for which the local cluster's own value (`peer.~:`) has been read. */
-  readonly ownCounters: Set<string>
+  readonly localIndexKeys: Set<string>
 }
 
 /** Writes one group of records. */
@@ -60,7 +60,7 @@ export interface RecordKind extends Section {
   readonly name: string
   readonly shape: Shape
   /** Decodes one record completely before storing anything. */
-  read(from: Reader, to: Loading): void
+  read(from: Reader, to: LoadContext): void
 }
 
 /** @param filter selects the rows to write; the others are derived or written elsewhere */
@@ -128,7 +128,7 @@ const registrations: RecordKind = {
     }
   },
   read(from, to) {
-    const body = labelled(registerRequest.read(from))
+    const body = withPeerName(registerRequest.read(from))
     const { Node, Service, Check, Checks, CreateIndex = 0, ModifyIndex = 0, PeerName } = body
     const txn = writableCatalogOf(to.txn, PeerName)
     const key = nodePrefix(PeerName ?? '') + nodeKey(Node)
@@ -155,12 +155,12 @@ const indexEntry = struct<{ Key: string; Value: number }>({ Key: text, Value: in
  */
 const tableIndexes: RecordKind = {
   ...recordKind(16, 'Index', indexEntry, ofAllClusters, () => {}),
-  read(from, { txn, ownCounters }) {
+  read(from, { txn, localIndexKeys }) {
     const { Key, Value } = indexEntry.read(from)
     const own = /^peer\.~:(.*)$/s.exec(Key)?.[1]
-    if (own !== undefined) ownCounters.add(own)
-    else if (ownCounters.has(Key)) return
-    setCounter(txn, own ?? Key, Value)
+    if (own !== undefined) localIndexKeys.add(own)
+    else if (localIndexKeys.has(Key)) return
+    setTableIndex(txn, own ?? Key, Value)
   },
 }
 
@@ -227,7 +227,7 @@ const FOLLOWING: readonly RecordKind[] = [
   table(17, 'ACLToken', 'acl-tokens', aclToken, (txn, token) => txn.put('acl-tokens', withHash(token))),
   legacy(4, 'ACL', legacyAcl, (txn, acl) => txn.put('acl-tokens', tokenOfLegacy(acl))),
   legacy(11, 'ACLBootstrap', legacyBootstrap, (txn, { ModifyIndex }) =>
-    setCounter(txn, BOOTSTRAP_COUNTER, ModifyIndex),
+    setTableIndex(txn, BOOTSTRAP_INDEX_KEY, ModifyIndex),
   ),
   table(19, 'ACLPolicy', 'acl-policies', aclPolicy),
   table(23, 'ACLRole', 'acl-roles', aclRole),

@@ -15,7 +15,7 @@ import { ValueScanner } from '../msgpack/stream.ts'
 import type { PendingChunk } from '../raft/chunking.ts'
 import { int, struct } from '../schema.ts'
 import { pendingChunks } from './chunks.ts'
-import { isLeading, type Loading, RECORD_KINDS, type RecordKind, SECTIONS } from './records.ts'
+import { isLeading, type LoadContext, RECORD_KINDS, type RecordKind, SECTIONS } from './records.ts'
 import { type UnknownPart, UnknownParts } from './unknown-parts.ts'
 
 const KINDS: (RecordKind | undefined)[] = []
@@ -62,7 +62,7 @@ export function unknownName(type: number): string {
 
 /** Incrementally decodes a state into a transaction. */
 export class StateReader {
-  readonly #to: Loading
+  readonly #to: LoadContext
   readonly #scanner = new ValueScanner(RECORD_BYTES_MAX)
   /** Type of the current record, or undefined before its type byte. The header has no type byte. */
   #type: number | 'header' | undefined = 'header'
@@ -80,7 +80,7 @@ export class StateReader {
 
   /** @param txn a transaction on an empty state */
   constructor(txn: WriteTxn) {
-    this.#to = { txn, node: '', ownCounters: new Set() }
+    this.#to = { txn, node: '', localIndexKeys: new Set() }
   }
 
   /**

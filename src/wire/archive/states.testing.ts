@@ -1,7 +1,7 @@
 /** Test fixtures: states written by Consul servers, and a sample with rows in every table. */
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
-import { setCounter } from '../../core/store/engine/counters.ts'
+import { setTableIndex } from '../../core/store/engine/counters.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { ReadTxn, Rows, TableName } from '../../core/store/engine/rows.ts'
 import { putSession } from '../../core/store/kv/session.ts'
@@ -75,8 +75,8 @@ export function sampleRows(): Rows {
     txn.put('imported-nodes', sampleNode('n1', { PeerName: 'West' }))
     txn.put('imported-services', { ...imported, Service: { ...imported.Service, PeerName: 'West' } })
     txn.put('imported-checks', sampleCheck('n1', 'serfHealth', { PeerName: 'West' }))
-    setCounter(txn, 'kvs', 44)
-    setCounter(txn, 'service.web', 9)
+    setTableIndex(txn, 'kvs', 44)
+    setTableIndex(txn, 'service.web', 9)
   })
   return rows
 }

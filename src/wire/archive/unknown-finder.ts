@@ -8,7 +8,7 @@ const emptyTxn: ReadTxn = {
   prefix: () => [],
   highestUnder: () => undefined,
   by: () => [],
-  counter: () => 0,
+  tableIndex: () => 0,
 }
 const discardingTxn: WriteTxn = { ...emptyTxn, put: () => {}, delete: () => {}, deleteUnder: () => {} }
 

@@ -15,12 +15,12 @@ import {
 } from '../../core/dns/message.ts'
 import {
   DnsError,
-  ensureRoom,
-  forgetNames,
+  ensureSpace,
   MessageTooLong,
-  makeWrittenNames,
+  makeCompressionTable,
   type Reader,
   readName,
+  resetCompressionTable,
   type Writer,
   writeName,
 } from './name.ts'
@@ -234,7 +234,7 @@ const u32 = (bytes: Uint8Array, at: number): number => ((u16(bytes, at) << 16) |
 // overestimate by up to a label, so the buffer has some slack.
 const BUFFER_BYTES = MESSAGE_BYTES_MAX + 1 + 512
 const writer: Writer = { bytes: new Uint8Array(BUFFER_BYTES), at: 0, limit: BUFFER_BYTES }
-const compressionTable = makeWrittenNames()
+const compressionTable = makeCompressionTable()
 
 /** @throws DnsError if a name or string cannot be encoded, or the message exceeds 65535 bytes */
 export function encodeMessage(message: Message, compress = true): Uint8Array {
@@ -254,7 +254,7 @@ export function measureMessage(message: Message, compress: boolean): number {
 }
 
 function write(message: Message, compress: boolean): void {
-  forgetNames(compressionTable, compress)
+  resetCompressionTable(compressionTable, compress)
   const { questions, answers, authority, additional, edns } = message
   writer.at = 0
   put16(message.id)
@@ -266,7 +266,7 @@ function write(message: Message, compress: boolean): void {
   for (let i = 0; i < questions.length; i++) {
     const question = questions[i]!
     writeName(writer, question.name, compressionTable, true)
-    ensureRoom(writer, 4)
+    ensureSpace(writer, 4)
     put16(question.type)
     put16(question.class)
   }
@@ -279,7 +279,7 @@ function write(message: Message, compress: boolean): void {
 
 function writeRecord(record: Resource): void {
   writeName(writer, record.name, compressionTable, true)
-  ensureRoom(writer, 10)
+  ensureSpace(writer, 10)
   const other = record.type === 'other'
   put16(other ? record.typeNumber : TYPE[record.type])
   put16(other ? record.class : CLASS_IN)
@@ -295,7 +295,7 @@ function writeRecord(record: Resource): void {
 function writeData(record: Resource): void {
   switch (record.type) {
     case 'A':
-      ensureRoom(writer, 4)
+      ensureSpace(writer, 4)
       put32(record.address)
       break
     case 'AAAA':
@@ -307,7 +307,7 @@ function writeData(record: Resource): void {
       writeName(writer, record.target, compressionTable, true)
       break
     case 'SRV':
-      ensureRoom(writer, 6)
+      ensureSpace(writer, 6)
       put16(record.priority)
       put16(record.weight)
       put16(record.port)
@@ -319,7 +319,7 @@ function writeData(record: Resource): void {
     case 'SOA':
       writeName(writer, record.nameserver, compressionTable, true)
       writeName(writer, record.mailbox, compressionTable, true)
-      ensureRoom(writer, 20)
+      ensureSpace(writer, 20)
       put32(record.serial)
       put32(record.refresh)
       put32(record.retry)
@@ -338,7 +338,7 @@ function writeTexts(texts: string[]): void {
     let from = 0
     do {
       const to = Math.min(text.length, from + CHARACTER_STRING_MAX)
-      ensureRoom(writer, 1 + to - from)
+      ensureSpace(writer, 1 + to - from)
       writer.bytes[writer.at++] = to - from
       for (let i = from; i < to; i++) writer.bytes[writer.at++] = text.charCodeAt(i)
       from = to
@@ -348,7 +348,7 @@ function writeTexts(texts: string[]): void {
 
 function writeEdns(edns: Edns): void {
   const { subnet } = edns
-  ensureRoom(writer, 11)
+  ensureSpace(writer, 11)
   writer.bytes[writer.at++] = 0
   put16(TYPE.OPT)
   put16(edns.udpSize)
@@ -358,7 +358,7 @@ function writeEdns(edns: Edns): void {
     return
   }
   const addressLength = Math.ceil(subnet.sourceNetmask / 8)
-  ensureRoom(writer, 2 + 8 + addressLength)
+  ensureSpace(writer, 2 + 8 + addressLength)
   put16(8 + addressLength)
   put16(OPTION_CLIENT_SUBNET)
   put16(4 + addressLength)
@@ -372,7 +372,7 @@ function writeEdns(edns: Edns): void {
 }
 
 function putBytes(bytes: Uint8Array): void {
-  ensureRoom(writer, bytes.length)
+  ensureSpace(writer, bytes.length)
   writer.bytes.set(bytes, writer.at)
   writer.at += bytes.length
 }

@@ -79,7 +79,7 @@ export interface Writer {
   limit: number
 }
 
-export function ensureRoom(writer: Writer, bytes: number): void {
+export function ensureSpace(writer: Writer, bytes: number): void {
   if (writer.at + bytes > writer.limit) throw new MessageTooLong('message too long')
 }
 
@@ -96,7 +96,7 @@ const SLOTS = 0x4000
  * Compression table of one message: a hash table from each name suffix to its offset. Slots are stamped per message, so
  * resetting the table is free.
  */
-export interface WrittenNames {
+export interface CompressionTable {
   compress: boolean
   /** The first name and its offset, cached because most records repeat it. */
   first: string | undefined
@@ -107,7 +107,7 @@ export interface WrittenNames {
   readonly offsets: Uint16Array
 }
 
-export function makeWrittenNames(): WrittenNames {
+export function makeCompressionTable(): CompressionTable {
   return {
     compress: true,
     first: undefined,
@@ -120,7 +120,7 @@ export function makeWrittenNames(): WrittenNames {
 }
 
 /** Resets the table for a new message. */
-export function forgetNames(table: WrittenNames, compress: boolean): void {
+export function resetCompressionTable(table: CompressionTable, compress: boolean): void {
   table.compress = compress
   table.first = undefined
   table.stamp = (table.stamp + 1) >>> 0
@@ -133,14 +133,14 @@ export function forgetNames(table: WrittenNames, compress: boolean): void {
 /**
  * @param mayPoint false if the name must not be compressed (RFC 2782: SRV targets); later names may still point into it
  */
-export function writeName(writer: Writer, name: string, table: WrittenNames, mayPoint: boolean): void {
+export function writeName(writer: Writer, name: string, table: CompressionTable, mayPoint: boolean): void {
   if (mayPoint && name === table.first && table.compress) {
-    ensureRoom(writer, 2)
+    ensureSpace(writer, 2)
     writePointer(writer, table.firstAt)
     return
   }
   encodeName(name)
-  ensureRoom(writer, wireLength)
+  ensureSpace(writer, wireLength)
   const begin = writer.at
   if (!table.compress || labelCount === 0) {
     append(writer, wireLength)
@@ -175,7 +175,7 @@ export function writeName(writer: Writer, name: string, table: WrittenNames, may
  * Returns the offset of the suffix of `wireName` that starts at `at`. If it is new, records it at `offset` and returns
  * -1. A suffix that will itself end in a pointer is recorded too, since it can be read from there.
  */
-function findOrAdd(writer: Writer, table: WrittenNames, hash: number, at: number, offset: number): number {
+function findOrAdd(writer: Writer, table: CompressionTable, hash: number, at: number, offset: number): number {
   const { stamps, hashes, offsets, stamp } = table
   let slot = hash & (SLOTS - 1)
   while (stamps[slot] === stamp) {

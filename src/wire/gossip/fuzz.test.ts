@@ -106,7 +106,7 @@ suite('untrusted input', () => {
       let packet = random.int(8) === 0 ? randomBytes(random.int(1500)) : mutate(plain)
       if (sealed) packet = seal(KEY, randomBytes(12), packet)
       if (sealed && random.int(2) === 0) packet = mutate(packet)
-      const { messages, faults: packetErrors } = decodePacket(packet, options)
+      const { messages, errors: packetErrors } = decodePacket(packet, options)
       decoded += messages.length
       faults += packetErrors.length
       assert.ok(messages.length <= 65_536 && packetErrors.length <= 65_536)
@@ -124,9 +124,9 @@ suite('untrusted input', () => {
     assert.deepEqual(decodePacket(bomb).messages, [])
     let nested = encodeMessage(MESSAGES[3]!)
     for (let depth = 0; depth < 8; depth++) nested = encodePacket([nested, nested], { crc: false, compress: false })
-    const { messages, faults } = decodePacket(nested)
+    const { messages, errors } = decodePacket(nested)
     assert.equal(messages.length, 0)
-    assert.ok(faults.length > 0)
+    assert.ok(errors.length > 0)
     const before = process.memoryUsage().heapUsed
     for (let i = 0; i < 300; i++) decodePacket(bomb)
     assert.ok(process.memoryUsage().heapUsed - before < 100e6)

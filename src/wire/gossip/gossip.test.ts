@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { PacketMessage, StreamMessage } from '../../core/gossip/messages.ts'
-import { says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
+import { matchesVector, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { NONCE_BYTES, seal, unseal } from './crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from './gossip.ts'
 import { decodeCoordinate, decodeFilter, decodeSerf, decodeTags, encodeFilter, encodeSerf, encodeTags } from './serf.ts'
@@ -20,7 +20,7 @@ function agrees(value: unknown, json: unknown): boolean {
   if (json !== null && typeof json === 'object' && !Array.isArray(json)) {
     const special = json as Json
     if (special.$ip !== undefined) return value === special.$ip
-    if (special.$bytes !== undefined) return says([...(value as Uint8Array)], special.$bytes)
+    if (special.$bytes !== undefined) return matchesVector([...(value as Uint8Array)], special.$bytes)
     if (special.$slots !== undefined) {
       const slots = value as unknown[]
       const known = special.$nonNil as Json
@@ -30,7 +30,7 @@ function agrees(value: unknown, json: unknown): boolean {
       )
     }
     if (special.$len !== undefined) return (value as Uint8Array).length === special.$len
-    if (special.$hex !== undefined) return says(value, json)
+    if (special.$hex !== undefined) return matchesVector(value, json)
     const own = { ...(value as Json) }
     delete own.type
     // Manually built vectors omit these fields when empty.
@@ -40,7 +40,7 @@ function agrees(value: unknown, json: unknown): boolean {
       names.length === Object.keys(own).length && names.every((name) => name in own && agrees(own[name], special[name]))
     )
   }
-  return says(value, json) || (value === null && json === '')
+  return matchesVector(value, json) || (value === null && json === '')
 }
 
 function agreesWith(message: PacketMessage | StreamMessage, decoded: Json): void {
@@ -63,7 +63,7 @@ function agreesWith(message: PacketMessage | StreamMessage, decoded: Json): void
   assert.ok(agrees(message, decoded.body), JSON.stringify([message, decoded.body]))
   if (message.type === 'alive' && decoded.tags !== undefined) assert.deepEqual(decodeTags(message.Meta), decoded.tags)
   if (message.type === 'ackResp' && decoded.ping !== undefined) {
-    assert.ok(says(decodeCoordinate(message.Payload!), (decoded.ping as Json).coordinate))
+    assert.ok(matchesVector(decodeCoordinate(message.Payload!), (decoded.ping as Json).coordinate))
   }
 }
 
@@ -91,8 +91,8 @@ function leaves(decoded: Json): Json[] {
 }
 
 function packetAgrees(bytes: Uint8Array, vector: Vector): void {
-  const { messages, faults } = decodePacket(bytes)
-  assert.deepEqual(faults, [])
+  const { messages, errors } = decodePacket(bytes)
+  assert.deepEqual(errors, [])
   const expected = leaves(vector.decoded as Json)
   assert.equal(messages.length, expected.length)
   messages.forEach((message, i) => {
@@ -212,32 +212,32 @@ suite('gossip packets', () => {
   test('plaintext packets are accepted only without verifyIncoming', () => {
     const keyring = { keys: [SAMPLE_KEY] }
     const plain = encodeMessage(PING)
-    assert.deepEqual(decodePacket(plain, { keyring }).faults.length, 1)
+    assert.deepEqual(decodePacket(plain, { keyring }).errors.length, 1)
     assert.deepEqual(decodePacket(plain, { keyring, verifyIncoming: false }).messages, [PING])
   })
 
   test('a wrong checksum drops the packet', () => {
     const packet = encodePacket([encodeMessage(PING)], { crc: true, compress: false })
     packet[packet.length - 1]! ^= 1
-    const { messages, faults } = decodePacket(packet)
+    const { messages, errors } = decodePacket(packet)
     assert.equal(messages.length, 0)
-    assert.match(faults[0]!, /checksum/)
+    assert.match(errors[0]!, /checksum/)
   })
 
   test('a truncated compound yields its intact messages and reports the rest', () => {
     const parts = [encodeMessage(PING), Uint8Array.of(0, 0xc1), encodeMessage(PING), encodeMessage(PING)]
     const packet = encodePacket(parts, { crc: false, compress: false })
-    const { messages, faults } = decodePacket(packet.subarray(0, -1))
+    const { messages, errors } = decodePacket(packet.subarray(0, -1))
     assert.deepEqual(messages, [PING, PING])
-    assert.equal(faults.length, 2)
+    assert.equal(errors.length, 2)
   })
 
   test('rejects compression bombs and deep nesting', () => {
     const bomb = encodePacket([new Uint8Array(4 << 20).fill(8)], { crc: false, compress: true })
     assert.ok(bomb.length < 65_536)
-    const { messages, faults } = decodePacket(bomb)
+    const { messages, errors } = decodePacket(bomb)
     assert.equal(messages.length, 0)
-    assert.match(faults[0]!, /more than/)
+    assert.match(errors[0]!, /more than/)
     let deep = encodeMessage(PING)
     for (let i = 0; i < 8; i++) deep = encodePacket([deep, deep], { crc: false, compress: false })
     assert.equal(decodePacket(deep).messages.length, 0)

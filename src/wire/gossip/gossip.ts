@@ -120,7 +120,7 @@ function withCrc(message: Uint8Array): Uint8Array {
 export interface Unpacked {
   messages: PacketMessage[]
   /** Errors of the skipped parts, for the log. */
-  faults: string[]
+  errors: string[]
 }
 
 export interface UnpackOptions {
@@ -131,12 +131,12 @@ export interface UnpackOptions {
 
 /** Never throws. */
 export function decodePacket(packet: Uint8Array, options: UnpackOptions = {}): Unpacked {
-  const out: Unpacked = { messages: [], faults: [] }
+  const out: Unpacked = { messages: [], errors: [] }
   try {
     const bytes = asBuffer(stripOuterLayers(packet, options))
     unpack(bytes, 0, bytes.length, out, { bytesLeft: UNPACKED_BYTES_MAX }, 0)
   } catch (error) {
-    out.faults.push(messageOf(error))
+    out.errors.push(messageOf(error))
   }
   return out
 }
@@ -214,7 +214,7 @@ function unpackCompound(
     const length = (bytes[lengthAt]! << 8) | bytes[lengthAt + 1]!
     lengthAt += 2
     if (at + length > end) {
-      out.faults.push(`compound request had ${count - i} truncated messages`)
+      out.errors.push(`compound request had ${count - i} truncated messages`)
       return
     }
     const part = at
@@ -222,7 +222,7 @@ function unpackCompound(
     try {
       unpack(bytes, part, at, out, budget, depth + 1)
     } catch (error) {
-      out.faults.push(messageOf(error))
+      out.errors.push(messageOf(error))
     }
   }
 }

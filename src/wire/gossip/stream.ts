@@ -141,7 +141,7 @@ export class StreamReader {
       throw new GossipError('Encryption is configured but remote state is not encrypted')
     }
     this.#scan ??= new PlainScan(bytes[at]!, at + 1)
-    const end = this.#scan.look(bytes)
+    const end = this.#scan.findEnd(bytes)
     return end === -1 ? undefined : decodeComplete(bytes.subarray(at, end))
   }
 
@@ -185,7 +185,7 @@ class PlainScan {
   }
 
   /** @returns the offset after the message, or -1 */
-  look(bytes: Uint8Array): number {
+  findEnd(bytes: Uint8Array): number {
     while (this.#values !== 0) {
       const end = this.#scanner.push(bytes, this.#at)
       if (end === -1) {

@@ -5,7 +5,7 @@ import {
   bool,
   type Decode,
   decodeJson,
-  decodeJsonSlowly,
+  decodeJsonInSlices,
   duration,
   int,
   type Json,
@@ -159,7 +159,10 @@ interface Outer {
 }
 
 const inner = struct<Inner>({ Port: int, Name: text }, { type: 'structs.Inner' })
-const own = struct<Inner>({ Port: int, Name: text }, { type: 'structs.Own', own: true, ignoreUnknown: true })
+const own = struct<Inner>(
+  { Port: int, Name: text },
+  { type: 'structs.Own', customUnmarshaler: true, ignoreUnknown: true },
+)
 const outer = struct<Outer>({ Inner: inner, Own: own, Flag: bool }, { type: 'structs.Outer' })
 
 suite('structs', () => {
@@ -201,7 +204,7 @@ suite('structs', () => {
     const nested = '{"A": {"A": {"W": {"Passing": 1}}}, "A": {"A": {"W": {"Warning": 2}}, "A": {"W": {"Passing": 3}}}}'
     const expected = { A: { A: { W: { Passing: 3, Warning: 2 } } } }
     assert.deepEqual(read(nested, chain), expected)
-    const slowly = decodeJsonSlowly(encode(nested), chain, 4, 1)
+    const slowly = decodeJsonInSlices(encode(nested), chain, 4, 1)
     let step = slowly.next()
     while (!step.done) step = slowly.next()
     assert.deepEqual(step.value, expected)
@@ -280,7 +283,7 @@ function outcome(run: () => unknown): unknown {
 function slowly(bytes: Uint8Array, decode: Decode<unknown>, windowBytes: number, rounds: number) {
   let slices = 1
   const seen = outcome(() => {
-    const slicing = decodeJsonSlowly(bytes, decode, windowBytes, rounds)
+    const slicing = decodeJsonInSlices(bytes, decode, windowBytes, rounds)
     for (;;) {
       const step = slicing.next()
       if (step.done) return step.value

@@ -6,15 +6,15 @@
  * and called again to resume (base/resumable.ts), so that large bodies are decoded in time slices.
  */
 import { decodeBase64 } from '../../base/base64.ts'
-import { goDurationFault, parseGoDuration } from '../../base/go-duration.ts'
+import { goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { nearestName } from '../../base/nearest.ts'
 import { loop, Resumable } from '../../base/resumable.ts'
 import type { WithOthers } from '../../model/fields.ts'
 import type { GoTime } from '../../model/time.ts'
-import { asStructure } from './doubled.ts'
+import { mergeDuplicateKeys } from './doubled.ts'
 import { JsonError, JsonParser, parseJson } from './parse.ts'
-import { saysNothing } from './unset.ts'
+import { isZeroValue } from './unset.ts'
 import { type Json, JsonNumber, type JsonObject } from './values.ts'
 
 export { JsonError, JsonTooLarge } from './parse.ts'
@@ -24,7 +24,7 @@ export { type Json, JsonNumber, type JsonObject } from './values.ts'
 class TypeMismatchError extends JsonError {}
 
 /** The location of a value: the name of the innermost struct and the path of field names. */
-export interface Place {
+export interface FieldLocation {
   struct: string | null
   path: string
 }
@@ -32,9 +32,9 @@ export interface Place {
 /**
  * Decodes a parsed JSON value. Returns `undefined` for null where Go leaves the field unchanged. Throws `JsonError`.
  */
-export type Decode<T> = (value: Json, at: Place) => T | undefined
+export type Decode<T> = (value: Json, at: FieldLocation) => T | undefined
 
-const TOP: Place = { struct: null, path: '' }
+const TOP: FieldLocation = { struct: null, path: '' }
 
 export function decodeJson<T>(bytes: Uint8Array, decode: Decode<T>): T | undefined {
   return decode(parseJson(bytes), TOP)
@@ -47,7 +47,7 @@ const SLICE_ROUNDS = 2000
  * Like `decodeJson`, with the same result and errors, but yields between time slices.
  * @param windowBytes number of bytes parsed per time slice
  */
-export function* decodeJsonSlowly<T>(
+export function* decodeJsonInSlices<T>(
   bytes: Uint8Array,
   decode: Decode<T>,
   windowBytes?: number,
@@ -134,7 +134,7 @@ export const duration: Decode<number> = (value) => {
   if (value instanceof JsonNumber) return nanosOf(Number(value.text))
   if (typeof value !== 'string') return undefined
   const nanos = parseGoDuration(value)
-  if (nanos === undefined) throw new JsonError(goDurationFault(value))
+  if (nanos === undefined) throw new JsonError(goDurationError(value))
   return nanos
 }
 
@@ -245,7 +245,7 @@ function plainValue(value: Json): unknown {
 export function sparse<T>(decode: Decode<T>): Decode<T> {
   return (value, at) => {
     const given = decode(value, at)
-    return saysNothing(given) ? undefined : given
+    return isZeroValue(given) ? undefined : given
   }
 }
 
@@ -260,9 +260,9 @@ export interface StructOptions {
    */
   ignoreUnknown?: boolean
   /** Fields that later Consul versions added, with the version, which the error then names. */
-  later?: Readonly<Record<string, string>>
+  addedIn?: Readonly<Record<string, string>>
   /** The Go type has a custom unmarshaler, so errors from within name only the field that contains it. */
-  own?: boolean
+  customUnmarshaler?: boolean
 }
 
 /** @returns a decoder whose result has only the fields that are present in the JSON */
@@ -273,13 +273,13 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
   }
   // Also index the canonical spelling, so that the common case needs no toLowerCase().
   for (const field of [...byName.values()]) byName.set(field[0], field)
-  const structName = options.own ? '' : options.type.slice(options.type.lastIndexOf('.') + 1)
-  const decodeFields = (value: JsonObject, at: Place): Partial<T> => {
-    return decodeEntries(asStructure(value), (output: Partial<T>, given, item) => {
+  const structName = options.customUnmarshaler ? '' : options.type.slice(options.type.lastIndexOf('.') + 1)
+  const decodeFields = (value: JsonObject, at: FieldLocation): Partial<T> => {
+    return decodeEntries(mergeDuplicateKeys(value), (output: Partial<T>, given, item) => {
       const field = byName.get(given) ?? byName.get(given.toLowerCase())
       if (field === undefined) {
-        if (options.ignoreUnknown || saysNothing(item)) return
-        const version = options.later?.[given]
+        if (options.ignoreUnknown || isZeroValue(item)) return
+        const version = options.addedIn?.[given]
         if (version !== undefined) {
           throw new JsonError(
             `json: unknown field ${JSON.stringify(given)}: added in Consul ${version}; Proconsul supports the fields of Consul 1.16`,
@@ -290,7 +290,7 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
         throw new JsonError(`json: unknown field ${JSON.stringify(given)}${suggestion}`)
       }
       const [name, decode] = field
-      const path = at.path === '' || options.own ? name : `${at.path}.${name}`
+      const path = at.path === '' || options.customUnmarshaler ? name : `${at.path}.${name}`
       const result = decode(item, { struct: structName, path })
       if (result !== undefined) (output as Record<string, unknown>)[name] = result
     })
@@ -298,7 +298,7 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
   return (value, at) => {
     if (value === null) return undefined
     if (!(value instanceof Map)) throw mismatch(value, at, options.type)
-    if (!options.own || at.struct === null) return decodeFields(value, at)
+    if (!options.customUnmarshaler || at.struct === null) return decodeFields(value, at)
     try {
       return decodeFields(value, at)
     } catch (error) {
@@ -311,7 +311,7 @@ export function struct<T extends object>(fields: Fields<T>, options: StructOptio
   }
 }
 
-function mismatch(value: Json, at: Place, type: string, found = kindOf(value)): TypeMismatchError {
+function mismatch(value: Json, at: FieldLocation, type: string, found = kindOf(value)): TypeMismatchError {
   const where = at.struct === null ? 'Go value' : `Go struct field ${at.struct}.${at.path}`
   return new TypeMismatchError(`json: cannot unmarshal ${found} into ${where} of type ${type}`)
 }

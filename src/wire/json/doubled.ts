@@ -10,13 +10,13 @@ const entriesOf = new WeakMap<JsonObject, [string, Json][]>()
 /** Cache of merged objects: a resumed decoder must get the same object again. */
 const mergedObjects = new WeakMap<JsonObject, JsonObject>()
 
-export const isDoubled = (object: JsonObject): boolean => entriesOf.has(object)
+export const hasDuplicateKeys = (object: JsonObject): boolean => entriesOf.has(object)
 
 /**
  * Marks an object that is being parsed as having duplicate keys.
  * @returns the list to which the parser must append all further entries
  */
-export function noteDoubled(object: JsonObject): [string, Json][] {
+export function trackDuplicateKeys(object: JsonObject): [string, Json][] {
   let entries = entriesOf.get(object)
   if (entries === undefined) {
     entries = [...object]
@@ -26,7 +26,7 @@ export function noteDoubled(object: JsonObject): [string, Json][] {
 }
 
 /** The object to decode a struct from, with the values of duplicate keys merged. */
-export function asStructure(object: JsonObject): JsonObject {
+export function mergeDuplicateKeys(object: JsonObject): JsonObject {
   const entries = entriesOf.get(object)
   if (entries === undefined) return object
   let merged = mergedObjects.get(object)

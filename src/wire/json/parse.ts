@@ -7,7 +7,7 @@
  * slices. Slice boundaries do not affect the result.
  */
 import { printable, textFromBytes } from '../../base/text.ts'
-import { isDoubled, noteDoubled } from './doubled.ts'
+import { hasDuplicateKeys, trackDuplicateKeys } from './doubled.ts'
 import { JSON_DEPTH_MAX } from './json.ts'
 import { type Json, JsonNumber, type JsonObject } from './values.ts'
 
@@ -223,9 +223,9 @@ export class JsonParser {
   }
 
   #set(object: JsonObject, value: Json): void {
-    if (object.has(this.#name) || (this.#hasDuplicates && isDoubled(object))) {
+    if (object.has(this.#name) || (this.#hasDuplicates && hasDuplicateKeys(object))) {
       this.#hasDuplicates = true
-      noteDoubled(object).push([this.#name, value])
+      trackDuplicateKeys(object).push([this.#name, value])
     }
     object.set(this.#name, value)
   }

@@ -9,11 +9,11 @@ const FIELDS_MAX = 64
 const DEPTH_MAX = 4
 
 /** @param value a parsed JSON value, or the plain value converted from one */
-export function saysNothing(value: unknown, depth = 0): boolean {
+export function isZeroValue(value: unknown, depth = 0): boolean {
   if (typeof value !== 'object') return value === false || value === '' || value === 0 || value === undefined
   if (value === null) return true
   if (value instanceof JsonNumber) return Number(value.text) === 0
   if (Array.isArray(value)) return value.length === 0
   const fields = value instanceof Map ? [...value.values()] : Object.values(value)
-  return fields.length <= FIELDS_MAX && depth < DEPTH_MAX && fields.every((field) => saysNothing(field, depth + 1))
+  return fields.length <= FIELDS_MAX && depth < DEPTH_MAX && fields.every((field) => isZeroValue(field, depth + 1))
 }

@@ -3,7 +3,7 @@
  * first byte.
  */
 
-export type MsgpackFault =
+export type MsgpackErrorReason =
   /** The input ends inside a value; more bytes may complete it. */
   | 'truncated'
   /** A byte that cannot start a value in this dialect. */
@@ -17,10 +17,10 @@ export type MsgpackFault =
 
 export class MsgpackError extends Error {
   override name = 'MsgpackError'
-  readonly fault: MsgpackFault
+  readonly fault: MsgpackErrorReason
   /** Offset of the offending byte in the input. */
   readonly at: number
-  constructor(fault: MsgpackFault, message: string, at: number) {
+  constructor(fault: MsgpackErrorReason, message: string, at: number) {
     super(`msgpack: ${message} at byte ${at}`)
     this.fault = fault
     this.at = at

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { untyped } from '../schema.ts'
-import { says, vectorFile, vectors } from '../testdata/vectors.ts'
+import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { DEPTH_MAX, encodeWith, MsgpackError, Reader, Writer } from './msgpack.ts'
 
 const hexOf = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -497,7 +497,7 @@ suite('golden bytes of go-msgpack', () => {
   test('decode to the expected values', () => {
     const plain = supported.filter(({ decoded }) => !/\$(gotime|prefix|bytesOf)/.test(JSON.stringify(decoded)))
     assert.ok(plain.length > 40)
-    for (const { name, decoded } of plain) assert.ok(says(new Reader(file(name)).any(), decoded), name)
+    for (const { name, decoded } of plain) assert.ok(matchesVector(new Reader(file(name)).any(), decoded), name)
   })
 
   test('re-encode to the same bytes', () => {
@@ -518,7 +518,7 @@ test('retained outputs share memory only with each other and are never overwritt
   const w = new Writer(16)
   const keep = (size: number, fill: number) => {
     for (let i = 0; i < size; i++) w.byte(fill)
-    return w.takeKept()
+    return w.takeRetained()
   }
   const pool = new Set<ArrayBufferLike>()
   const retained: { bytes: Uint8Array; fill: number }[] = []

@@ -1,7 +1,7 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
 import { Buffer } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
-import { BAD, FIXED, MAP, MsgpackError, type MsgpackFault, RAW, SHAPES } from './format.ts'
+import { BAD, FIXED, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 
 /**
  * Maximum nesting depth of untyped values. Consul has no limit, and real configurations stay below ten. It must exceed
@@ -438,7 +438,7 @@ export class Reader {
     return this.#fault('mismatch', `${expected} was expected, not 0x${code.toString(16).padStart(2, '0')}`)
   }
 
-  #fault(fault: MsgpackFault, message: string): MsgpackError {
+  #fault(fault: MsgpackErrorReason, message: string): MsgpackError {
     return new MsgpackError(fault, message, this.at)
   }
 }

@@ -188,7 +188,7 @@ export class Writer {
    * Like `take`, for long-lived data such as log entries. It allocates from a separate slab, because a slice of Node's
    * pool would pin the short-lived buffers around it.
    */
-  takeKept(): Uint8Array<ArrayBuffer> {
+  takeRetained(): Uint8Array<ArrayBuffer> {
     const size = this.at
     const out = size > SLAB_ITEM_BYTES_MAX ? new Uint8Array(size) : allocateFromSlab(size)
     this.#bytes.copy(out, 0, 0, size)

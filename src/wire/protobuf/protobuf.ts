@@ -30,14 +30,14 @@ export type Fields<T> = { [K in keyof T]?: Field<Exclude<T[K], undefined>> | Fie
 
 /** A scalar type and its wire type. */
 interface Scalar<T> {
-  layout: number
+  wireType: number
   zero: T
   write(w: Writer, value: T): void
   read(r: Reader): T
 }
 
 const TEXT: Scalar<string> = {
-  layout: BYTES,
+  wireType: BYTES,
   zero: '',
   write(w, value) {
     const before = w.length
@@ -47,15 +47,20 @@ const TEXT: Scalar<string> = {
   read: (r) => r.text(),
 }
 const BOOL: Scalar<boolean> = {
-  layout: VARINT,
+  wireType: VARINT,
   zero: false,
   write: (w, value) => w.varint(value ? 1 : 0),
   read: (r) => r.varint() !== 0,
 }
-const UINT: Scalar<number> = { layout: VARINT, zero: 0, write: (w, value) => w.varint(value), read: (r) => r.varint() }
-const INT: Scalar<number> = { layout: VARINT, zero: 0, write: (w, value) => w.varint(value), read: (r) => r.signed() }
+const UINT: Scalar<number> = {
+  wireType: VARINT,
+  zero: 0,
+  write: (w, value) => w.varint(value),
+  read: (r) => r.varint(),
+}
+const INT: Scalar<number> = { wireType: VARINT, zero: 0, write: (w, value) => w.varint(value), read: (r) => r.signed() }
 const DOUBLE: Scalar<number> = {
-  layout: FIXED64,
+  wireType: FIXED64,
   zero: 0,
   write: (w, value) => w.double(value),
   read: (r) => r.double(),
@@ -67,10 +72,10 @@ function scalar<T>(type: Scalar<T>) {
     write(w, value) {
       if (value === undefined || value === type.zero) return
       type.write(w, value)
-      w.varint(number * 8 + type.layout)
+      w.varint(number * 8 + type.wireType)
     },
     read(r, wireType) {
-      expect(wireType, type.layout)
+      expect(wireType, type.wireType)
       return type.read(r) as U
     },
     zero: () => type.zero as U,
@@ -358,7 +363,7 @@ const JSON_VALUE: Message<unknown> = {
 
 function tagged<T>(w: Writer, number: number, type: Scalar<T>, value: T): void {
   type.write(w, value)
-  w.varint(number * 8 + type.layout)
+  w.varint(number * 8 + type.wireType)
 }
 
 const JSON_LIST = message<{ values: unknown[] }>({ values: messages(1, JSON_VALUE as Message<object>) })

@@ -9,7 +9,7 @@ export const CHUNK_BYTES = 512 * 1024
 /** Consul limits values and transactions to 512 KiB by default, so real commands have only a few chunks. */
 export const CHUNKS_MAX = 1024
 
-export interface ChunkNote {
+export interface ChunkInfo {
   /** Random 64-bit ID shared by all chunks of a command. */
   operation: bigint
   sequence: number
@@ -29,7 +29,7 @@ export function splitCommand(data: Uint8Array, operation: bigint): Chunk[] {
   }))
 }
 
-function encodeChunkInfo(info: ChunkNote): Uint8Array {
+function encodeChunkInfo(info: ChunkInfo): Uint8Array {
   const out: number[] = []
   putField(out, 1, info.operation)
   if (info.sequence > 0) putField(out, 2, BigInt(info.sequence))
@@ -38,7 +38,7 @@ function encodeChunkInfo(info: ChunkNote): Uint8Array {
 }
 
 /** @returns undefined if the bytes are not valid chunk metadata */
-export function decodeNote(bytes: Uint8Array): ChunkNote | undefined {
+export function decodeChunkInfo(bytes: Uint8Array): ChunkInfo | undefined {
   let operation = 0n
   let sequence = 0n
   let count = 0n
@@ -58,7 +58,7 @@ export function decodeNote(bytes: Uint8Array): ChunkNote | undefined {
 }
 
 /** A chunk of an incomplete command. Snapshots include these. */
-export interface PendingChunk extends ChunkNote {
+export interface PendingChunk extends ChunkInfo {
   term: Term
   data: Uint8Array
 }
@@ -69,7 +69,7 @@ export class ChunkAssembler {
   readonly #open = new Map<bigint, { pieces: (Uint8Array | undefined)[]; missing: number }>()
 
   /** @returns the complete command if this was its last missing chunk */
-  add(term: Term, info: ChunkNote, data: Uint8Array): Uint8Array | undefined {
+  add(term: Term, info: ChunkInfo, data: Uint8Array): Uint8Array | undefined {
     if (term !== this.#term) {
       this.#open.clear()
       this.#term = term

@@ -7,7 +7,7 @@ import { decodeJson, untypedMap } from '../json/decode.ts'
 import { JSON_DEPTH_MAX } from '../json/json.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { emptyEntry } from '../structs/config-entry.ts'
-import { says, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
+import { matchesVector, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { decodeCommand, encodeCommand } from './command.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
@@ -140,7 +140,7 @@ suite('log commands', () => {
       const command = decodeCommand(data)
       assert.ok(command.type !== 'Opaque', `${vector.name} has an unknown type`)
       const actual = command.type === 'ConfigEntry' ? unwrapped(command.body, vector.decoded) : command.body
-      assert.ok(says(actual, vector.decoded), `${vector.name}: ${JSON.stringify(vector.decoded)}`)
+      assert.ok(matchesVector(actual, vector.decoded), `${vector.name}: ${JSON.stringify(vector.decoded)}`)
     }
   })
 

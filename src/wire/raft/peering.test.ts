@@ -84,7 +84,7 @@ suite('peerings in the log', () => {
     assert.deepEqual(apply(46, '36-PeeringDelete'), DONE)
     assert.deepEqual([all(store, 'peerings'), all(store, 'peering-trust-bundles')], [[], []])
     assert.deepEqual(
-      store.read((txn) => ['peering', 'peering-trust-bundles'].map((name) => txn.counter(name))),
+      store.read((txn) => ['peering', 'peering-trust-bundles'].map((name) => txn.tableIndex(name))),
       [46, 45],
     )
   })

@@ -9,8 +9,8 @@ import {
   encodeRefusal,
   encodeReply,
   encodeRequest,
-  type RaftAnswer,
   type RaftIncoming,
+  type RaftResponse,
   ReplyReader,
   RequestReader,
 } from './raft.ts'
@@ -33,8 +33,8 @@ function readAll(bytes: Uint8Array, step = bytes.length): RaftIncoming[] {
   return found
 }
 
-function readResponses(bytes: Uint8Array, type: RaftRequest['type']): RaftAnswer[] {
-  const found: RaftAnswer[] = []
+function readResponses(bytes: Uint8Array, type: RaftRequest['type']): RaftResponse[] {
+  const found: RaftResponse[] = []
   new ReplyReader().push(
     bytes,
     () => type,

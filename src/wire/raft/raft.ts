@@ -404,7 +404,7 @@ function readRequest(type: WireType, r: Reader): { version: number; body: RaftRe
 }
 
 /** A peer's response or its error message. */
-export type RaftAnswer = { ok: true; body: RaftReply } | { ok: false; error: string }
+export type RaftResponse = { ok: true; body: RaftReply } | { ok: false; error: string }
 
 /** Parses a peer's responses, which arrive in request order. */
 export class ReplyReader {
@@ -416,7 +416,7 @@ export class ReplyReader {
    * @param next returns the type of the oldest outstanding request, or undefined if there is none
    * @throws MsgpackError, after which the connection must be closed
    */
-  push(chunk: Uint8Array, next: () => WireType | undefined, onResponse: (response: RaftAnswer) => void): void {
+  push(chunk: Uint8Array, next: () => WireType | undefined, onResponse: (response: RaftResponse) => void): void {
     let at = 0
     while (at < chunk.length) {
       const end = this.#scanner.push(chunk, at)

@@ -47,7 +47,7 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
   },
 }
 
-export function isByGrpc(method: Method): method is GrpcMethod {
+export function isGrpcMethod(method: Method): method is GrpcMethod {
   return Object.hasOwn(GRPC_METHODS, method)
 }
 

@@ -4,9 +4,9 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import type { Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
-import { says, vectorFile, vectors } from '../testdata/vectors.ts'
+import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { isService, METHOD_CODECS, methodCodec } from './methods.ts'
-import { AnswerReader, CallReader, encodeAnswer, encodeCall, encodeErrorAnswer, unknownMethod } from './rpc.ts'
+import { CallReader, encodeCall, encodeErrorResponse, encodeResponse, ResponseReader, unknownMethod } from './rpc.ts'
 
 interface Exchange {
   name: string
@@ -49,11 +49,11 @@ test('recorded Consul requests and responses decode to the expected values and r
     assert.deepEqual(call!.header, vector.requestHeader)
     const args = codec.args.read(call!.body)
     if (CHANGED.test(vector.name)) {
-      assert.ok(says(args, sharedWith(args, vector.requestBody)), `${vector.name}: request`)
-      const [response] = new AnswerReader().push(vectorFile('rpc', vector.response))
+      assert.ok(matchesVector(args, sharedWith(args, vector.requestBody)), `${vector.name}: request`)
+      const [response] = new ResponseReader().push(vectorFile('rpc', vector.response))
       if (response!.header.Error !== '') continue
       const reply = codec.reply.read(response!.body)
-      assert.ok(says(reply, sharedWith(reply, vector.responseBody)), `${vector.name}: reply`)
+      assert.ok(matchesVector(reply, sharedWith(reply, vector.responseBody)), `${vector.name}: reply`)
       continue
     }
     if (isRaw(vector.requestBody)) {
@@ -65,7 +65,10 @@ test('recorded Consul requests and responses decode to the expected values and r
       assert.deepEqual(codec.args.read(new CallReader().push(reencoded)[0]!.body), args)
       rewritten++
     } else {
-      assert.ok(says(args, vector.requestBody), `${vector.name}: request reads as ${JSON.stringify(args, bigints)}`)
+      assert.ok(
+        matchesVector(args, vector.requestBody),
+        `${vector.name}: request reads as ${JSON.stringify(args, bigints)}`,
+      )
     }
     if (!isRaw(vector.requestBody) && !hasMap(vector.requestBody)) {
       const { Seq, ServiceMethod } = vector.requestHeader
@@ -75,27 +78,27 @@ test('recorded Consul requests and responses decode to the expected values and r
     }
 
     const response = vectorFile('rpc', vector.response)
-    const [decoded] = new AnswerReader().push(response)
+    const [decoded] = new ResponseReader().push(response)
     const { Error: error, Seq, ServiceMethod } = decoded!.header
     assert.equal(error, vector.responseHeader.Error)
     if (error !== '') {
-      assert.deepEqual(Buffer.from(encodeErrorAnswer(Seq, ServiceMethod, error)), Buffer.from(response), vector.name)
+      assert.deepEqual(Buffer.from(encodeErrorResponse(Seq, ServiceMethod, error)), Buffer.from(response), vector.name)
       continue
     }
     const reply = codec.reply.read(decoded!.body)
     if (isRaw(vector.responseBody)) {
-      const reencoded = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+      const reencoded = encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
       assert.equal(reencoded.length, response.length, `${vector.name}: reply`)
-      assert.deepEqual(codec.reply.read(new AnswerReader().push(reencoded)[0]!.body), reply)
+      assert.deepEqual(codec.reply.read(new ResponseReader().push(reencoded)[0]!.body), reply)
       rewritten++
       continue
     }
     assert.ok(
-      says(reply, withoutNilChecks(vector.responseBody)),
+      matchesVector(reply, withoutNilChecks(vector.responseBody)),
       `${vector.name}: reply reads as ${JSON.stringify(reply, bigints)}`,
     )
     if (hasMap(vector.responseBody)) continue
-    const reencoded = encodeAnswer(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+    const reencoded = encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
     assert.deepEqual(Buffer.from(reencoded), Buffer.from(response), `${vector.name}: reply`)
     rewritten++
   }
@@ -134,7 +137,7 @@ test('requests are reassembled from any chunking', () => {
         [2, 'k'.repeat(200), 2],
         [3, 'k'.repeat(300), 3],
       ])
-      assert.ok(reader.between)
+      assert.ok(reader.atBoundary)
     }),
     { numRuns: 50 },
   )
@@ -163,7 +166,7 @@ test('arbitrary bytes throw only MsgpackError', () => {
         for (const { header: found, body } of new CallReader().push(header)) {
           methodCodec(found.ServiceMethod)?.args.read(body)
         }
-        for (const { body } of new AnswerReader().push(bytes)) methodCodec(name)!.reply.read(body)
+        for (const { body } of new ResponseReader().push(bytes)) methodCodec(name)!.reply.read(body)
       } catch (error) {
         assert.ok(error instanceof MsgpackError, String(error))
       }

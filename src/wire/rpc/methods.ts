@@ -67,7 +67,7 @@ import {
   federationStateResponse,
   indexedFederationStates,
 } from '../structs/federation-state.ts'
-import { grown } from '../structs/fields.ts'
+import { extendedStruct } from '../structs/fields.ts'
 import { indexedGatewayServices, indexedServiceDump } from '../structs/gateway.ts'
 import { healthCheck } from '../structs/health.ts'
 import { checkServiceNode } from '../structs/instances.ts'
@@ -118,7 +118,7 @@ const NODE_FILTER = { NodeMetaFilters: map(text), Source: querySource }
 const dcSpecific = struct<DCSpecificRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER })
 const catalogRequest = struct<CatalogRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, ...IMPORTED })
 /** `Kinds` was added in Consul 1.9, whose servers know more kinds than an older caller may. */
-const configEntryList = grown<ConfigEntryListAllRequest>(
+const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
   ['Kinds'],
 )
@@ -311,7 +311,7 @@ export const isService = (name: string): boolean => SERVICES.has(name)
  * Whether the method is one that agents call to get their first certificate. These are served only on bootstrap
  * connections.
  */
-export const isFirstMethod = (name: string): boolean => /^Auto(Encrypt|Config)\./.test(name)
+export const isBootstrapMethod = (name: string): boolean => /^Auto(Encrypt|Config)\./.test(name)
 
 /** @returns undefined for an unknown method */
 export function methodCodec(name: string): MethodCodec<Method> | undefined {

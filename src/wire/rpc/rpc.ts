@@ -24,13 +24,13 @@ export interface CallHeader {
   ServiceMethod: string
 }
 
-export interface AnswerHeader extends CallHeader {
+export interface ResponseHeader extends CallHeader {
   /** "" for success. */
   Error: string
 }
 
 const callHeader = struct<CallHeader>({ Seq: int, ServiceMethod: text })
-const responseHeader = struct<AnswerHeader>({ Error: text, Seq: int, ServiceMethod: text })
+const responseHeader = struct<ResponseHeader>({ Error: text, Seq: int, ServiceMethod: text })
 
 const callWriter = new Writer(4096, 'plain', CALL_BYTES_MAX)
 
@@ -42,7 +42,7 @@ export function encodeCall(seq: number, method: string, body: (w: Writer) => voi
   }, callWriter)
 }
 
-export function encodeAnswer(seq: number, method: string, body: (w: Writer) => void): Uint8Array {
+export function encodeResponse(seq: number, method: string, body: (w: Writer) => void): Uint8Array {
   return encodeWith((w) => {
     responseHeader.write(w, { Error: '', Seq: seq, ServiceMethod: method })
     body(w)
@@ -50,7 +50,7 @@ export function encodeAnswer(seq: number, method: string, body: (w: Writer) => v
 }
 
 /** An error response also has a body: an empty map. */
-export function encodeErrorAnswer(seq: number, method: string, error: string): Uint8Array {
+export function encodeErrorResponse(seq: number, method: string, error: string): Uint8Array {
   return encodeWith((w) => {
     responseHeader.write(w, { Error: error, Seq: seq, ServiceMethod: method })
     w.mapHeader(0)
@@ -92,7 +92,7 @@ class PairReader<Header> {
   }
 
   /** Whether the reader is at a message boundary. */
-  get between(): boolean {
+  get atBoundary(): boolean {
     return this.#header === undefined && this.#parts.length === 0
   }
 
@@ -137,7 +137,7 @@ export class CallReader extends PairReader<CallHeader> {
   }
 }
 
-export class AnswerReader extends PairReader<AnswerHeader> {
+export class ResponseReader extends PairReader<ResponseHeader> {
   constructor() {
     super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX)
   }

@@ -13,7 +13,7 @@ import type {
 import { time } from '../go-time.ts'
 import { bool, type Codec, filled, int, list, map, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken } from './acl.ts'
-import { closedCodecOf, grown } from './fields.ts'
+import { closedCodecOf, extendedStruct } from './fields.ts'
 import { QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from './query.ts'
 
 type Codecs = { [M in keyof AclMethods]: { args: Codec<AclMethods[M]['args']>; reply: Codec<AclMethods[M]['reply']> } }
@@ -22,7 +22,7 @@ const READ_FIELDS = { ...QUERY_OPTIONS, ...TO_DATACENTER }
 const WRITE_FIELDS = { ...WRITE_REQUEST, ...TO_DATACENTER }
 
 /** `BootstrapSecret` was added in Consul 1.13. */
-const bootstrap = grown<AclMethods['ACL.BootstrapTokens']['args']>(
+const bootstrap = extendedStruct<AclMethods['ACL.BootstrapTokens']['args']>(
   { ...READ_FIELDS, NodeMetaFilters: map(text), Source: querySource, BootstrapSecret: text },
   ['BootstrapSecret'],
 )

@@ -3,13 +3,13 @@
  * as bytes. Source: Consul's proto/private/pbautoconf, pbconfig and pbconnect.
  */
 import type {
+  AutoConfigAcl,
+  AutoConfigGossip,
   AutoConfigRequest,
   AutoConfigResponse,
-  GivenAcl,
-  GivenConfig,
-  GivenGossip,
-  GivenTls,
-  GivenTokens,
+  AutoConfigSettings,
+  AutoConfigTls,
+  AutoConfigTokens,
 } from '../../model/auto-config.ts'
 import type { SignedResponse } from '../../model/auto-encrypt.ts'
 import type { CaRoot, IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
@@ -116,7 +116,7 @@ const certificate = pb.message<IssuedCert>(
   [[11, raftIndex]],
 )
 
-const acl = pb.message<GivenAcl>({
+const acl = pb.message<AutoConfigAcl>({
   Enabled: pb.bool(1),
   PolicyTTL: pb.text(2),
   RoleTTL: pb.text(3),
@@ -126,7 +126,7 @@ const acl = pb.message<GivenAcl>({
   EnableKeyListPolicy: pb.bool(7),
   Tokens: pb.optional(
     8,
-    pb.message<GivenTokens>({
+    pb.message<AutoConfigTokens>({
       InitialManagement: pb.text(1),
       Replication: pb.text(2),
       AgentRecovery: pb.text(3),
@@ -137,22 +137,22 @@ const acl = pb.message<GivenAcl>({
   EnableTokenPersistence: pb.bool(10),
 })
 
-const gossip = pb.message<GivenGossip>({
+const gossip = pb.message<AutoConfigGossip>({
   Encryption: pb.optional(
     1,
     pb.message({ Key: pb.text(1), VerifyIncoming: pb.bool(2), VerifyOutgoing: pb.bool(3) }),
-  ) as pb.Field<GivenGossip['Encryption']>,
+  ) as pb.Field<AutoConfigGossip['Encryption']>,
   RetryJoinLAN: pb.texts(2),
 })
 
-const tls = pb.message<GivenTls>({
+const tls = pb.message<AutoConfigTls>({
   VerifyOutgoing: pb.bool(1),
   VerifyServerHostname: pb.bool(2),
   CipherSuites: pb.text(3),
   MinVersion: pb.text(4),
 })
 
-const config = pb.message<GivenConfig>({
+const config = pb.message<AutoConfigSettings>({
   Datacenter: pb.text(1),
   PrimaryDatacenter: pb.text(2),
   NodeName: pb.text(3),

@@ -42,7 +42,7 @@ import {
   untyped,
   WRITE_REQUEST,
 } from '../schema.ts'
-import { codecOf, grown } from './fields.ts'
+import { codecOf, extendedStruct } from './fields.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 import { peeredServiceName } from './virtual-ip.ts'
 
@@ -145,7 +145,7 @@ export const configEntryRequest: Codec<ConfigEntryRequest> = wrapped<ConfigEntry
   zeroRequest,
 )
 
-export const configEntryDeleteResponse = grown<{ Deleted: boolean }>({ Deleted: bool }, ['Deleted'])
+export const configEntryDeleteResponse = extendedStruct<{ Deleted: boolean }>({ Deleted: bool }, ['Deleted'])
 
 export const configEntryQuery = struct<ConfigEntryQuery>({ ...QUERY_OPTIONS, ...TO_DATACENTER, Kind: text, Name: text })
 
@@ -225,7 +225,7 @@ export const indexedGenericConfigEntries: Codec<IndexedGenericConfigEntries> = w
   () => ({ ...queryMeta.zero(), Entries: [] }),
 )
 
-export const serviceConfigRequest = grown<ServiceConfigRequest>(
+export const serviceConfigRequest = extendedStruct<ServiceConfigRequest>(
   {
     ...QUERY_OPTIONS,
     ...TO_DATACENTER,
@@ -256,7 +256,7 @@ const upstreamIdConfig = struct<NonNullable<ServiceConfigResponse['UpstreamIDCon
   Config: map(untyped),
 })
 
-const plainServiceConfig = grown<ServiceConfigResponse & Consistency>(
+const plainServiceConfig = extendedStruct<ServiceConfigResponse & Consistency>(
   {
     ...QUERY_META,
     ProxyConfig: map(untyped) as Codec<UntypedMap | null>,

@@ -84,7 +84,7 @@ function structCodec(fields: FieldTable, make: (codecs: Fields<Row>) => Codec<Ro
     codecs[name] = field.sparse ? sparse(anyCodecOf(field)) : anyCodecOf(field)
     if (field.wireOmitEmpty) omittable[name] = (value) => isSet(field, value)
   }
-  return grown(codecs, omittable, make) as Codec<unknown>
+  return extendedStruct(codecs, omittable, make) as Codec<unknown>
 }
 
 /** Whether the value must be written, given that a reader treats a missing field as zero. */
@@ -119,7 +119,7 @@ const VARIANTS_MAX = 64
  * otherwise match those of 1.8.
  * @param newer the newer fields, optionally each with its own test for being set
  */
-export function grown<T extends object>(
+export function extendedStruct<T extends object>(
   fields: Fields<T>,
   newer: { readonly [K in keyof T]?: (value: unknown) => boolean } | readonly (keyof T)[],
   make: (fields: Fields<T>) => Codec<T> = struct,

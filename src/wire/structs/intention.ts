@@ -14,14 +14,14 @@ import {
   type IntentionRequest,
 } from '../../model/intention.ts'
 import { bool, type Codec, list, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
-import { codecOf, grown } from './fields.ts'
+import { codecOf, extendedStruct } from './fields.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 
 export const intention: Codec<Intention> = codecOf(fields)
 
 const named = struct<{ Name: string }>({ Name: text })
 
-export const intentionRequest = grown<IntentionRequest>(
+export const intentionRequest = extendedStruct<IntentionRequest>(
   {
     ...WRITE_REQUEST,
     Op: textOf<IntentionRequest['Op']>(),
@@ -40,7 +40,7 @@ export const intentionRequest = grown<IntentionRequest>(
 
 const NAME_FIELDS = { SourceNS: text, SourceName: text, DestinationNS: text, DestinationName: text }
 
-export const intentionQuery = grown<IntentionQueryRequest>(
+export const intentionQuery = extendedStruct<IntentionQueryRequest>(
   {
     ...QUERY_OPTIONS,
     ...TO_DATACENTER,

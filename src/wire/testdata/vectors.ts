@@ -34,20 +34,20 @@ export function vectorFile(group: string, file: string): Uint8Array {
 }
 
 /** Whether a decoded value equals the JSON of a vector, in the notation of README.md. */
-export function says(value: unknown, json: unknown): boolean {
-  if (value instanceof Uint8Array) return says(textFromBytes(value), json) || matchesHex(value, json)
+export function matchesVector(value: unknown, json: unknown): boolean {
+  if (value instanceof Uint8Array) return matchesVector(textFromBytes(value), json) || matchesHex(value, json)
   if (typeof value === 'bigint') return matchesInt(value, json)
   if (typeof value === 'number') return Object.is(value, json) || matchesInt(value, json)
   if (typeof value === 'string') return value === json || matchesHex(Buffer.from(value, 'utf8'), json)
   if (Array.isArray(value))
-    return Array.isArray(json) && value.length === json.length && value.every((v, i) => says(v, json[i]))
+    return Array.isArray(json) && value.length === json.length && value.every((v, i) => matchesVector(v, json[i]))
   if (typeof value === 'object' && value !== null) {
     if (typeof json !== 'object' || json === null) return false
     if ('$gotime' in json) return matchesTime(value, json)
     const [actual, expected] = [value as Record<string, unknown>, json as Record<string, unknown>]
     // Fields added after 1.8.7 are absent from the vector, and must have zero values.
     if (!Object.keys(actual).every((key) => key in expected || isZero(actual[key]))) return false
-    return Object.keys(expected).every((key) => key in actual && says(actual[key], expected[key]))
+    return Object.keys(expected).every((key) => key in actual && matchesVector(actual[key], expected[key]))
   }
   return value === json
 }

@@ -24,8 +24,8 @@ before(async () => {
     all.start({ kind: 'ours', name: 'lenient', server: true, settings }),
   ])
   for (const agent of [server, lenient]) {
-    await all.until('the CA is ready', async () => (await agent.ask('GET', '/v1/connect/ca/roots')).status === 200)
-    await all.until('ACLs work', async () => (await agent.ask('GET', '/v1/acl/tokens')).status === 200)
+    await all.until('the CA is ready', async () => (await agent.request('GET', '/v1/connect/ca/roots')).status === 200)
+    await all.until('ACLs work', async () => (await agent.request('GET', '/v1/acl/tokens')).status === 200)
   }
 })
 after(() => all.stop())
@@ -39,15 +39,18 @@ suite('the agent cache', () => {
   test('invented tokens share one entry of CA roots', async () => {
     await server.must('GET', '/v1/agent/connect/ca/roots')
     for (const token of ['invented-1', 'invented-2']) {
-      assert.equal((await server.ask('GET', '/v1/agent/connect/ca/roots', undefined, token)).headers['x-cache'], 'HIT')
+      assert.equal(
+        (await server.request('GET', '/v1/agent/connect/ca/roots', undefined, token)).headers['x-cache'],
+        'HIT',
+      )
     }
   })
 
   test('use_cache = false applies to CA roots and to connect/authorize', async () => {
     const body = { Target: 'db', ClientCertURI: 'spiffe://x.consul/ns/default/dc/dc1/svc/web' }
     await lenient.must('PUT', '/v1/connect/intentions/exact?source=web&destination=db', { Action: 'allow' })
-    const roots = await lenient.ask('GET', '/v1/agent/connect/ca/roots')
-    const decision = await lenient.ask('POST', '/v1/agent/connect/authorize', body)
+    const roots = await lenient.request('GET', '/v1/agent/connect/ca/roots')
+    const decision = await lenient.request('POST', '/v1/agent/connect/authorize', body)
     assert.equal(JSON.parse(roots.body).Roots.length, 1)
     assert.equal(JSON.parse(decision.body).Authorized, true)
     assert.deepEqual([roots.headers['x-cache'], decision.headers['x-cache']], [undefined, undefined])
@@ -56,7 +59,7 @@ suite('the agent cache', () => {
   test('a cached leaf certificate needs service:write', async () => {
     await server.must('GET', '/v1/agent/connect/ca/leaf/cached')
     for (const token of ['', 'invented', await tokenFor(server, 'service "cached" { policy = "read" }')]) {
-      assert.equal((await server.ask('GET', '/v1/agent/connect/ca/leaf/cached', undefined, token)).status, 403)
+      assert.equal((await server.request('GET', '/v1/agent/connect/ca/leaf/cached', undefined, token)).status, 403)
     }
   })
 })
@@ -91,7 +94,7 @@ test('the anonymous token, sent explicitly, does not learn that results were fil
   ]
   for (const [method, path, body] of requests) {
     const filtered = async (token: string) => {
-      const response = await server.ask(method, path, body, token)
+      const response = await server.request(method, path, body, token)
       return 'x-consul-results-filtered-by-acls' in response.headers || /FilteredByACLs":true/.test(response.body)
     }
     assert.deepEqual([await filtered(known), await filtered('anonymous')], [true, false], path)
@@ -187,7 +190,7 @@ suite('Envoy overrides', () => {
     await server.must('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1' })
     for (const [path, body] of writes()) {
       const what = `${path} ${JSON.stringify(body)}`
-      assert.match((await server.ask('PUT', path, body, owner)).body, /mesh:write.*needed to set/, what)
+      assert.match((await server.request('PUT', path, body, owner)).body, /mesh:write.*needed to set/, what)
       await server.must('PUT', path, body, operator)
       // An agent replaces a proxy's extensions by the central ones, so they are never stored there.
       if (!/agent.*EnvoyExtensions/.test(what)) await server.must('PUT', path, body, owner)
@@ -200,7 +203,7 @@ suite('Envoy overrides', () => {
       EnvoyExtensions: [{ ...LUA, Arguments: { ...LUA.Arguments, Script } }],
     })
     await server.must('PUT', '/v1/config', entry('a'))
-    assert.equal((await server.ask('PUT', '/v1/config', entry('b'), await tokenFor(server, OWNER))).status, 403)
+    assert.equal((await server.request('PUT', '/v1/config', entry('b'), await tokenFor(server, OWNER))).status, 403)
   })
 
   test('central defaults that an agent merges into a sidecar do not need mesh:write', async () => {
@@ -216,7 +219,7 @@ suite('Envoy overrides', () => {
     const service = { Name: 'merged', Port: 1, Connect: { SidecarService: { Proxy: upstream({}) } } }
     await server.must('PUT', '/v1/agent/service/register', service, await tokenFor(server, OWNER))
     await all.until('the merged sidecar is in the catalog', async () => {
-      const { body } = await server.ask('GET', '/v1/catalog/service/merged-sidecar-proxy')
+      const { body } = await server.request('GET', '/v1/catalog/service/merged-sidecar-proxy')
       return ['envoy_tracing_json', 'envoy_cluster_json', 'builtin/lua'].every((part) => body.includes(part))
     })
   })
@@ -253,16 +256,16 @@ test('intentions of other namespaces are refused, not applied to the default one
     [500, 'GET', `${url}/check?source=other/a&destination=b`],
   ]
   for (const [status, method, path, body] of requests) {
-    const response = await server.ask(method, path, body)
+    const response = await server.request(method, path, body)
     assert.equal(response.status, status, `${method} ${path}`)
     assert.match(response.body, /Namespaces is a Consul Enterprise feature/)
   }
   for (const more of [{ Namespace: 'other' }, { Partition: 'other' }]) {
     const entry = { Kind: 'service-intentions', Name: 'b', Sources: [{ Name: 'a', Action: 'allow', ...more }] }
-    assert.equal((await server.ask('PUT', '/v1/config', entry)).status, 400)
+    assert.equal((await server.request('PUT', '/v1/config', entry)).status, 400)
   }
   assert.notEqual(
-    (await server.ask('POST', url, { ...intention, SourceName: 'c', SourcePartition: 'other' })).status,
+    (await server.request('POST', url, { ...intention, SourceName: 'c', SourcePartition: 'other' })).status,
     200,
   )
   const stored = await server.must<{ SourceNS: string; Action: string }[]>('GET', url)

@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Right } from '../../../src/core/acl/needs.ts'
+import type { Permission } from '../../../src/core/acl/needs.ts'
 import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { resolvePermission } from '../../../src/serve/http/openapi/permissions.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
-import { type AgentProcess, type Answer, startAgentProcess } from '../../support/process.ts'
+import { type AgentProcess, type HttpResult, startAgentProcess } from '../../support/process.ts'
 
 const MANAGEMENT = '11111111-1111-4111-8111-111111111111'
 /** The name of every resource in the fixture. */
@@ -105,7 +105,7 @@ const SAMPLES: Record<string, Sample> = {
 }
 
 /** ACL rules that grant exactly these permissions. */
-function rulesFor(permissions: readonly Right[]): string {
+function rulesFor(permissions: readonly Permission[]): string {
   const lines = permissions.map((permission) => {
     const [resource, policy] = permission.split(':') as [string, string]
     if (['acl', 'keyring', 'mesh', 'operator', 'peering'].includes(resource)) return `${resource} = "${policy}"`
@@ -121,7 +121,7 @@ suite('endpoint permissions', () => {
   const ids: Record<string, string> = {}
   const tokens = new Map<string, string>()
 
-  const send = (token: string, method: string, path: string, body?: unknown): Promise<Answer> => {
+  const send = (token: string, method: string, path: string, body?: unknown): Promise<HttpResult> => {
     const filled = path.replace(/\{(\w+)\}/g, (_, name: string) => ids[name] ?? NONE)
     const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body)
     const length: Record<string, string> = text === undefined ? {} : { 'Content-Length': String(text.length) }
@@ -134,7 +134,7 @@ suite('endpoint permissions', () => {
     return response.body.startsWith('{') ? JSON.parse(response.body) : { ID: '', SecretID: '' }
   }
 
-  async function tokenWith(permissions: readonly Right[]): Promise<string> {
+  async function tokenWith(permissions: readonly Permission[]): Promise<string> {
     const rules = rulesFor(permissions)
     const cached = tokens.get(rules)
     if (cached !== undefined) return cached
@@ -213,7 +213,9 @@ suite('endpoint permissions', () => {
       if (filtered.length > 0 && !isDenied) assert.ok(!shown.includes(`"${NAME}"`), summary)
 
       if (isDenied && refused.every((permission) => permission.endsWith(':write'))) {
-        const readOnly = await tokenWith(refused.map((permission) => permission.replace(':write', ':read') as Right))
+        const readOnly = await tokenWith(
+          refused.map((permission) => permission.replace(':write', ':read') as Permission),
+        )
         assert.match((await send(readOnly, method, path, body)).body, DENIED)
       }
       if (title in DENIAL_ONLY) return

@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import {
+  type JsonObject,
   type KubernetesApi,
   newKey,
   type Provider,
-  type Said,
   sign,
   startKubernetes,
   startProvider,
@@ -53,7 +53,7 @@ suite('login', { timeout: 200_000 }, () => {
     agent.http(method, path, body && JSON.stringify(body), token === '' ? {} : { 'X-Consul-Token': token })
 
   /** Creates an auth method with a binding rule that maps the user's name to a service identity. */
-  async function method(Name: string, Type: string, Config: Said, BindName = '\x24{value.name}'): Promise<void> {
+  async function method(Name: string, Type: string, Config: JsonObject, BindName = '\x24{value.name}'): Promise<void> {
     const created = await send('PUT', '/v1/acl/auth-method', { Name, Type, MaxTokenTTL: '10m', Config })
     assert.equal(created.status, 200, created.body)
     const rule = await send('PUT', '/v1/acl/binding-rule', { AuthMethod: Name, BindType: 'service', BindName })
@@ -109,9 +109,9 @@ suite('login', { timeout: 200_000 }, () => {
     await method('served', 'jwt', { JWKSURL: provider.keysUrl, ClaimMappings: { sub: 'name' } })
     const first = provider.keys[0]!
     await login('served', await sign(first, { sub: 'web' }))
-    const fetches = provider.asked.length
+    const fetches = provider.requests.length
     await login('served', await sign(first, { sub: 'web' }))
-    assert.equal(provider.asked.length, fetches, 'cached keys are not fetched again')
+    assert.equal(provider.requests.length, fetches, 'cached keys are not fetched again')
     const second = newKey('two')
     await refused('served', await sign(second, { sub: 'web' }), 500, /failed to verify id token signature/)
     provider.keys.push(second)
@@ -141,8 +141,8 @@ suite('login', { timeout: 200_000 }, () => {
   })
 
   test('with a Kubernetes service account token', async () => {
-    const { host, authority, ownToken, accounts } = kubernetes
-    const Config = { Host: host, CACert: authority, ServiceAccountJWT: ownToken }
+    const { host, caCert, reviewerToken, accounts } = kubernetes
+    const Config = { Host: host, CACert: caCert, ServiceAccountJWT: reviewerToken }
     await method('cluster', 'kubernetes', Config, '\x24{serviceaccount.namespace}-\x24{serviceaccount.name}')
     const [web, named, unknown] = [await sign(key, { a: 1 }), await sign(key, { a: 2 }), await sign(key, { a: 3 })]
     accounts.set(web, { namespace: 'shop', name: 'web', uid: '1' })
@@ -172,9 +172,9 @@ suite('login', { timeout: 200_000 }, () => {
     provider.claims = { name: 'nobody' }
     provider.info = { name: 'Ada' }
     const RedirectURI = 'https://ui.example?from=consul'
-    const begin = (extra: Said = {}) =>
+    const begin = (extra: JsonObject = {}) =>
       send('POST', '/v1/acl/oidc/auth-url', { AuthMethod: 'sso', RedirectURI, ClientNonce: 'n', ...extra }, '')
-    const finish = (extra: Said) =>
+    const finish = (extra: JsonObject) =>
       send('POST', '/v1/acl/oidc/callback', { AuthMethod: 'sso', ClientNonce: 'n', ...extra }, '')
     /** Returns the parameters of the provider's redirect back to us. */
     const browse = async () => {
@@ -256,7 +256,7 @@ suite('login', { timeout: 200_000 }, () => {
     assert.match(done.stdout, /^\nComplete the login via your OIDC provider\. .*\n\n {4}http:.*\/authorize\?.*\n\n$/)
     const self = await send('GET', '/v1/acl/token/self', undefined, readFileSync(sink, 'utf8'))
     assert.deepEqual((JSON.parse(self.body) as Token).ServiceIdentities, [{ ServiceName: 'ada' }])
-    provider.refuses = true
+    provider.deniesLogin = true
     const refusal = await visit()
     assert.deepEqual([refusal.code, refusal.stderr], [1, 'Error logging in: access_denied: not today\n'])
   })
@@ -265,7 +265,7 @@ suite('login', { timeout: 200_000 }, () => {
     const logged = agent.output()
     assert.match(logged, /\/v1\/acl\/login/)
     assert.match(logged, /OIDC provider response: claims=.*Ada/)
-    for (const secret of [ROOT_TOKEN, provider.client.secret, kubernetes.ownToken, 'eyJ']) {
+    for (const secret of [ROOT_TOKEN, provider.client.secret, kubernetes.reviewerToken, 'eyJ']) {
       assert.equal(logged.includes(secret), false, secret)
     }
   })

@@ -26,7 +26,7 @@ suite('sidecars from configuration files', { timeout: 180_000 }, () => {
 
   before(async () => {
     server = await all.start({ kind: 'ours', name: 'server', server: true })
-    await all.until('ACLs work', async () => (await server.ask('GET', '/v1/acl/tokens')).status === 200)
+    await all.until('ACLs work', async () => (await server.request('GET', '/v1/acl/tokens')).status === 200)
     await server.must('PUT', '/v1/config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
     const tokens = {
       agent: await makeToken('node "client" { policy = "write" }'),

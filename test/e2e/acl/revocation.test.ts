@@ -64,9 +64,9 @@ suite('revocation', { timeout: 240_000 }, () => {
         // A secondary datacenter's client agent would cache the policy as missing if it asked before replication.
         const replica = agents.get('secondary')!
         await all.until('the policy is replicated', async () => {
-          return (await replica.ask('GET', `/v1/acl/policy/name/policy-${policies}`)).status === 200
+          return (await replica.request('GET', `/v1/acl/policy/name/policy-${policies}`)).status === 200
         })
-        const hash = (await agent.ask('GET', '/v1/agent/service/web', undefined, secret)).headers[
+        const hash = (await agent.request('GET', '/v1/agent/service/web', undefined, secret)).headers[
           'x-consul-contenthash'
         ]
         const blocking = [
@@ -96,7 +96,7 @@ suite('revocation', { timeout: 240_000 }, () => {
         assert.match(events!, /event: failure\ndata: .*(ACL not found|Permission denied)/)
         if (follow !== undefined) assert.match(follow, /"Kind":"failure","Body":".*ACL not found"}\n\n$/)
         for (const [path, status] of await Promise.all(blocking)) assert.equal(status, 403, String(path))
-        assert.equal((await agent.ask('GET', '/v1/agent/self', undefined, secret)).status, 403)
+        assert.equal((await agent.request('GET', '/v1/agent/self', undefined, secret)).status, 403)
       })
     }
   }
@@ -110,9 +110,9 @@ suite('revocation', { timeout: 240_000 }, () => {
     const update = { Policies: [{ Name: 'builtin/global-read-only' }] }
     await server.must('PUT', `/v1/acl/token/${token.AccessorID}`, update)
     await all.until('the client has the change', async () => {
-      return (await client.ask('PUT', '/v1/agent/maintenance?enable=false', '', token.SecretID)).status === 403
+      return (await client.request('PUT', '/v1/agent/maintenance?enable=false', '', token.SecretID)).status === 403
     })
-    await client.ask('GET', '/v1/kv/marker')
+    await client.request('GET', '/v1/kv/marker')
     let text = ''
     for await (const chunk of monitor.body!.pipeThrough(new TextDecoderStream())) {
       text += chunk

@@ -6,7 +6,7 @@ import { after, before, suite, test } from 'node:test'
 import { recordedOpening } from '../../../src/wire/grpc/recorded.testing.ts'
 import { startAgent } from '../../support/checked-agent.ts'
 import { aRegistration, aService } from '../../support/cluster.ts'
-import { followHealth } from '../../support/health-subscriber.ts'
+import { subscribeHealth } from '../../support/health-subscriber.ts'
 import { freePorts, type Ports } from '../../support/process.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
@@ -24,7 +24,7 @@ suite('subscriptions', { timeout: 120_000 }, () => {
   test('every server streams the same events from its own state', async () => {
     await cluster.leader()
     await register('a')
-    const all = await Promise.all(cluster.members.map((member) => followHealth(addressOf(member), 'web')))
+    const all = await Promise.all(cluster.members.map((member) => subscribeHealth(addressOf(member), 'web')))
     for (const each of all) await each.until('the first instance', ({ view }) => view?.has('a/web') === true)
     await register('b')
     for (const each of all) await each.until('the second instance', ({ view }) => view?.size === 2)
@@ -37,11 +37,11 @@ suite('subscriptions', { timeout: 120_000 }, () => {
     const follower = cluster.members.find((member) => member !== leader)!
     await follower.stop()
     await register('late')
-    const known = await followHealth(addressOf(leader), 'web')
+    const known = await subscribeHealth(addressOf(leader), 'web')
     await known.until('the snapshot', ({ view }) => view !== undefined)
     known.stop()
     await follower.start()
-    const again = await followHealth(addressOf(follower), 'web', { Index: known.index })
+    const again = await subscribeHealth(addressOf(follower), 'web', { Index: known.index })
     await again.until('the snapshot', ({ view }) => view !== undefined)
     assert.equal(again.events[0]?.NewSnapshotToFollow, true)
     assert.deepEqual([...again.view!.keys()].sort(), [...known.view!.keys()].sort())
@@ -50,15 +50,15 @@ suite('subscriptions', { timeout: 120_000 }, () => {
 
   test('an index from a previous incarnation of the cluster does not block the subscriber', async () => {
     for (const member of cluster.members) {
-      const peer = await followHealth(addressOf(member), 'web', { Index: 1e9 })
+      const peer = await subscribeHealth(addressOf(member), 'web', { Index: 1e9 })
       await peer.until('the snapshot', ({ view }) => view !== undefined)
       peer.stop()
     }
   })
 
   test('invalid subscriptions fail with the matching gRPC status', async () => {
-    const status = async (request: Parameters<typeof followHealth>[2], service = 'web') =>
-      (await (await followHealth(addressOf(cluster.members[0]!), service, request)).ended)?.['grpc-status']
+    const status = async (request: Parameters<typeof subscribeHealth>[2], service = 'web') =>
+      (await (await subscribeHealth(addressOf(cluster.members[0]!), service, request)).ended)?.['grpc-status']
     assert.equal(await status({}, ''), '3')
     assert.equal(await status({ WildcardSubject: true }), '3')
     assert.equal(await status({ Topic: 9 }), '12')
@@ -81,7 +81,7 @@ suite('subscriptions', { timeout: 120_000 }, () => {
     socket.resume()
     socket.write(Buffer.concat([Uint8Array.of(8), Buffer.alloc(4096, 'x')]))
     await once(socket, 'close')
-    const peer = await followHealth(to, 'web')
+    const peer = await subscribeHealth(to, 'web')
     await peer.until('the snapshot', ({ view }) => view !== undefined)
     peer.stop()
   })
@@ -89,7 +89,7 @@ suite('subscriptions', { timeout: 120_000 }, () => {
   test('a stopping server ends its streams with a status', async () => {
     const leader = await cluster.leader()
     const member = cluster.members.find((each) => each !== leader)!
-    const peer = await followHealth(addressOf(member), 'web')
+    const peer = await subscribeHealth(addressOf(member), 'web')
     await peer.until('the snapshot', ({ view }) => view !== undefined)
     await member.stop()
     assert.equal((await peer.ended)?.['grpc-status'], '2')
@@ -100,7 +100,7 @@ suite('subscriptions', { timeout: 120_000 }, () => {
 test('a server with rpc.enable_streaming off rejects subscriptions', { timeout: 60_000 }, async () => {
   const cluster = await startCluster(1, { disk: false, settings: { rpc: { enable_streaming: false } } })
   const { address } = await cluster.leader()
-  const { ended } = await followHealth({ host: '127.0.0.1', port: Number(address.split(':')[1]) }, 'web')
+  const { ended } = await subscribeHealth({ host: '127.0.0.1', port: Number(address.split(':')[1]) }, 'web')
   const trailers = await ended
   await cluster.stop()
   assert.equal(trailers?.['grpc-status'], '12')
@@ -118,7 +118,7 @@ test('subscriptions for another datacenter are forwarded', { timeout: 60_000 }, 
     await Promise.all([local.ready, remote.ready])
     while ((await local.call('Catalog.ListDatacenters', {})).length < 2)
       await new Promise((done) => setTimeout(done, 20))
-    const peer = await followHealth({ host: '127.0.0.1', port: one.server }, 'web', { Datacenter: 'dc2' })
+    const peer = await subscribeHealth({ host: '127.0.0.1', port: one.server }, 'web', { Datacenter: 'dc2' })
     await peer.until('the snapshot', ({ view }) => view !== undefined)
     await remote.call('Catalog.Register', aRegistration({ Node: 'far', Service: aService({ Service: 'web' }) }))
     await peer.until('the new instance', ({ view }) => view!.has('far/web'))

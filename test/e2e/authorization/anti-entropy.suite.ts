@@ -22,7 +22,10 @@ function defineTests(kinds: Kind[]): void {
 
   async function startServer(): Promise<SecuredAgent> {
     const server = await cluster.start({ kind: 'ours', name: 'server', server: true })
-    await cluster.until('ACLs are ready', async () => (await server.ask('GET', '/v1/acl/token/self')).status === 200)
+    await cluster.until(
+      'ACLs are ready',
+      async () => (await server.request('GET', '/v1/acl/token/self')).status === 200,
+    )
     return server
   }
 
@@ -48,7 +51,7 @@ function defineTests(kinds: Kind[]): void {
         })
         await cluster.until(
           `${name} has joined`,
-          async () => (await client.ask('GET', '/v1/agent/self')).status === 200,
+          async () => (await client.request('GET', '/v1/agent/self')).status === 200,
         )
         return client
       }
@@ -113,7 +116,7 @@ function defineTests(kinds: Kind[]): void {
 
       const old = await cluster.start({ ...common, name: oldName })
       await hasInstance(oldName, 'serfHealth passing')
-      const takeover = await server.ask('PUT', '/v1/catalog/register', { Node: name, Address: '127.0.0.2' }, token)
+      const takeover = await server.request('PUT', '/v1/catalog/register', { Node: name, Address: '127.0.0.2' }, token)
       assert.equal(takeover.status, 403)
 
       await old.agent.kill(signal)
@@ -129,7 +132,7 @@ function defineTests(kinds: Kind[]): void {
         return member === undefined
       })
       await cluster.until('the client has a server and enters maintenance', async () => {
-        return (await client.ask('PUT', '/v1/agent/maintenance?enable=true', undefined, token)).status === 200
+        return (await client.request('PUT', '/v1/agent/maintenance?enable=true', undefined, token)).status === 200
       })
       await hasInstance(name, '_node_maintenance critical', 'serfHealth passing')
     })

@@ -116,10 +116,10 @@ export class Inputs {
     return completeEntry({ Kind, Name, Sources: [{ Name: this.service(), Action: 'deny' }] })
   }
 
-  intentionEnds = () => ({ SourceName: this.service(), DestinationName: this.service() })
+  intentionNames = () => ({ SourceName: this.service(), DestinationName: this.service() })
 
   intention = (): Intention => ({
-    ...{ ...NO_INTENTION, ...this.intentionEnds(), SourceNS: 'default', DestinationNS: 'default' },
+    ...{ ...NO_INTENTION, ...this.intentionNames(), SourceNS: 'default', DestinationNS: 'default' },
     ...{ Action: this.pick(['allow', 'deny'] as const), Description: this.content() },
   })
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
-import { makeAuthority, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
 import { startTestAgent } from '../../support/checked-agent.ts'
 
 const RAFT = 1
@@ -20,7 +20,7 @@ const VOTE_REQUEST = [1, 0x80]
 test('a Raft request gets a response with a server certificate, but not with a client certificate', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-raft-port-'))
   t.after(() => rmSync(folder, { recursive: true }))
-  const ca = await makeAuthority()
+  const ca = await makeTestCa()
   const own = await ca.issue(serverNames())
   const files = writeAll(folder, { ca_file: ca.cert, cert_file: own.cert, key_file: own.key })
   const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }

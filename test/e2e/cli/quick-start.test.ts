@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { BUILD_DATE } from '../../../src/agent/version.ts'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, runCommand, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
@@ -263,7 +263,7 @@ describe('consul agent -dev', () => {
   })
 
   test('a DNS query for the node: qr aa rd, TTL 0', async () => {
-    const response = await askDns(agent.ports.dns, `${NODE}.node.consul`)
+    const response = await queryDns(agent.ports.dns, `${NODE}.node.consul`)
     const rcode = (response.flags ?? 0) & 0xf
     const { flag_qr, flag_aa, flag_tc, flag_rd, flag_ra, questions } = response
     assert.deepEqual(
@@ -323,10 +323,10 @@ describe('consul agent -dev', () => {
 
   async function foundByDns(service: string, expected: { address: string; node: string; port: number }) {
     const name = `${service}.service.consul`
-    const a = await askDns(agent.ports.dns, name)
+    const a = await queryDns(agent.ports.dns, name)
     const head = { name, ttl: 0, class: 'IN', flush: false }
     assert.deepEqual(a.answers, [{ ...head, type: 'A', data: expected.address }])
-    const srv = await askDns(agent.ports.dns, name, 'SRV')
+    const srv = await queryDns(agent.ports.dns, name, 'SRV')
     const target = expected.node.includes('.') ? expected.node : `${expected.node}.node.dc1.consul`
     const data = { priority: 1, weight: 1, port: expected.port, target }
     assert.deepEqual(srv.answers, [{ ...head, type: 'SRV', data }])

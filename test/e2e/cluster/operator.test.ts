@@ -4,7 +4,7 @@ import { connect as connectHttp2 } from 'node:http2'
 import { connect } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
-import { alsoByGrpc } from '../../../src/agent/rpc/grpc-calls.ts'
+import { withGrpcMethods } from '../../../src/agent/rpc/grpc-calls.ts'
 import { UnknownMethod } from '../../../src/agent/rpc/pool.ts'
 import { makeLog } from '../../../src/base/log.ts'
 import { nodeHost } from '../../../src/host/node.ts'
@@ -94,7 +94,7 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
   test('a server that lacks the RPC method, like Consul, is called over gRPC', async () => {
     const target = await follower()
     const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
-    const pool = alsoByGrpc(
+    const pool = withGrpcMethods(
       withoutMethod,
       nodeHost(
         makeLog(

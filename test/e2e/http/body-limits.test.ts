@@ -9,7 +9,7 @@ import { text } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { bodyBytesMax } from '../../../src/serve/http/index.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { newKey, sign } from '../../support/identity-providers.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -76,7 +76,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
   const put = (path: string, body: unknown) => http1('PUT', `/v1/${path}`, JSON.stringify(body))
 
   before(async () => {
-    const authority = await makeAuthority()
+    const authority = await makeTestCa()
     const { cert, key } = await authority.issue(serverNames())
     const files = writeAll(folder, { cert, key })
     ca = authority.cert

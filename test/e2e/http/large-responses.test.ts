@@ -13,7 +13,7 @@ import type { BodyChunks, HttpHandler, Listener } from '../../../src/host/host.t
 import { listenHttp } from '../../../src/host/http-server/http.ts'
 import { jsonArray, jsonText } from '../../../src/wire/json/json.ts'
 import { kvJson } from '../../../src/wire/json/rows.ts'
-import { aRequest, makeDoor, wholeBody } from '../../support/http-api.ts'
+import { aRequest, makeTestHttpApi, readBody } from '../../support/http-api.ts'
 
 const KEYS = 20_000
 /** Incompressible values. */
@@ -24,9 +24,9 @@ const ENTRIES = Array.from({ length: KEYS }, (_, i) =>
 const META = { Index: KEYS, LastContact: 0, KnownLeader: true }
 
 function makeLargeApi(dev: boolean) {
-  const api = makeDoor({ dev })
-  api.answers.set('KVS.List', () => ({ ...META, Entries: ENTRIES }))
-  api.answers.set('KVS.ListKeys', () => ({ ...META, Keys: ENTRIES.map(({ Key }) => Key) }))
+  const api = makeTestHttpApi({ dev })
+  api.stubs.set('KVS.List', () => ({ ...META, Entries: ENTRIES }))
+  api.stubs.set('KVS.ListKeys', () => ({ ...META, Keys: ENTRIES.map(({ Key }) => Key) }))
   return api
 }
 
@@ -70,15 +70,15 @@ suite('a large response', () => {
       const api = makeLargeApi(dev)
       const depth = dev ? 0 : -1
       const end = dev ? '\n' : ''
-      const recurse = await api.ask('GET', '/v1/kv/k/?recurse')
+      const recurse = await api.request('GET', '/v1/kv/k/?recurse')
       const within = dev ? 1 : -1
       const entries = ENTRIES.map((entry) => kvJson(entry, within))
       assert.ok(recurse.text === jsonArray(entries, depth) + end)
       assert.equal(JSON.parse(recurse.text).length, KEYS)
-      const keys = await api.ask('GET', '/v1/kv/k/?keys')
+      const keys = await api.request('GET', '/v1/kv/k/?keys')
       const texts = ENTRIES.map(({ Key }) => jsonText(Key))
       assert.ok(keys.text === jsonArray(texts, depth) + end)
-      const compressed = await api.ask('GET', '/v1/kv/k/?keys', { headers: { 'Accept-Encoding': 'gzip' } })
+      const compressed = await api.request('GET', '/v1/kv/k/?keys', { headers: { 'Accept-Encoding': 'gzip' } })
       assert.ok(gunzipSync(compressed.body as Uint8Array).toString() === keys.text)
       assert.deepEqual(
         compressed.headers.filter((text) => text !== 'gzip' && text !== 'Content-Encoding'),
@@ -143,7 +143,7 @@ suite('a large response', () => {
       )
       const complete = { pulled: 0, ended: () => {} }
       const { body } = await api.handle(aRequest('GET', '/v1/kv/k/?recurse'))
-      await wholeBody({ status: 200, headers: [], body: watched(body as BodyChunks, complete) })
+      await readBody({ status: 200, headers: [], body: watched(body as BodyChunks, complete) })
       assert.ok(watch.pulled < complete.pulled, `${watch.pulled} of ${complete.pulled} chunks`)
     })
   }

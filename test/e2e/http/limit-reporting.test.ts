@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import type { LogRecord } from '../../../src/base/log.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { freePorts } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
@@ -48,7 +48,7 @@ suite('a limit that is reached', () => {
   const records: LogRecord[] = []
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'proconsul-limits-'))
-    const { cert, key } = await (await makeAuthority()).issue(serverNames())
+    const { cert, key } = await (await makeTestCa()).issue(serverNames())
     const [{ http, dns, server, serfLan }, { http: https }] = [await freePorts(), await freePorts()]
     ports = { http, https, dns, server, serf_lan: serfLan, grpc_tls: -1 }
     agent = await startTestAgent({

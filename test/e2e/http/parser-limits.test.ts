@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseHcl } from '../../../src/base/hcl/hcl.ts'
 import { parseRules } from '../../../src/core/acl/rules.ts'
-import { readRequest } from '../../../src/host/x509/request.ts'
-import { repeated } from '../../../src/model/meta-rules.ts'
+import { readCsr } from '../../../src/host/x509/request.ts'
+import { findDuplicate } from '../../../src/model/meta-rules.ts'
 
 test('a 5 MB junk CSR is rejected by its length', async () => {
   const junk = `-----BEGIN CERTIFICATE REQUEST-----\n${'A'.repeat(5 << 20)}\n-----END CERTIFICATE REQUEST-----\n`
-  await assert.rejects(readRequest(junk), /the CSR is longer than 131072 characters/)
+  await assert.rejects(readCsr(junk), /the CSR is longer than 131072 characters/)
 })
 
 test('HCL with millions of comments or stray slashes does not overflow the stack', () => {
@@ -22,5 +22,5 @@ test('a block with more rules than a function call can take arguments is parsed 
 
 test('a duplicate is found in a list that a quadratic search would not finish', () => {
   const names = Array.from({ length: 500_000 }, (_, i) => `service-${i}`)
-  assert.equal(repeated([...names, 'service-7']), 'service-7')
+  assert.equal(findDuplicate([...names, 'service-7']), 'service-7')
 })

@@ -10,7 +10,7 @@ import { after, describe, test } from 'node:test'
 import { type Agent, ConfigError, type LogRecord, startAgent } from 'proconsul'
 import { ApiError, connect, follow } from 'proconsul/api'
 import { startTestAgent } from 'proconsul/testing'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { ROOT, runCommand } from '../../support/process.ts'
 
 const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc: -1 }
@@ -42,10 +42,10 @@ describe('startAgent', () => {
           nodes.map(({ Node, Datacenter }) => [Node, Datacenter]),
           [[agent.nodeName, `dc-${agent.nodeName}`]],
         )
-        const [record] = (await askDns(agent.dns!.port, `${agent.nodeName}.node.consul`)).answers ?? []
+        const [record] = (await queryDns(agent.dns!.port, `${agent.nodeName}.node.consul`)).answers ?? []
         assert.equal(record?.type, 'A')
         const other = names.find((name) => name !== agent.nodeName)
-        assert.deepEqual((await askDns(agent.dns!.port, `${other}.node.consul`)).answers, [])
+        assert.deepEqual((await queryDns(agent.dns!.port, `${other}.node.consul`)).answers, [])
       }
       // Stopping one does not affect the others.
       await agents[0]!.stop()

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
 import { startTestAgent } from '../../../src/testing.ts'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const headers = { 'X-Consul-Token': MANAGEMENT }
@@ -42,7 +42,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
   let restoredRoot = ''
 
   const url = ({ ports }: SecuredAgent, path: string) => `http://127.0.0.1:${ports.http}/v1/${path}`
-  const get = (agent: SecuredAgent, path: string) => agent.ask('GET', `/v1/${path}`)
+  const get = (agent: SecuredAgent, path: string) => agent.request('GET', `/v1/${path}`)
   const block = (agent: SecuredAgent, path: string, index: string) =>
     get(agent, `${path}&index=${index}&wait=10m`).then(({ body }) => body, String)
 
@@ -52,7 +52,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
   }
 
   async function resolves(agent: SecuredAgent, name: string, address: string): Promise<boolean> {
-    return JSON.stringify(await askDns(agent.ports.dns, name, 'A')).includes(address)
+    return JSON.stringify(await queryDns(agent.ports.dns, name, 'A')).includes(address)
   }
 
   async function write(
@@ -128,7 +128,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
     lateToken = (await first.must<{ SecretID: string }>('PUT', '/v1/acl/token', token)).SecretID
     await until(
       'the follower has the token',
-      async () => (await second.ask('GET', '/v1/agent/self', undefined, lateToken)).status === 200,
+      async () => (await second.request('GET', '/v1/agent/self', undefined, lateToken)).status === 200,
     )
     for (const [role, agent] of Object.entries({ leader: first, follower: second, client }))
       readers.set(role, await startReader(agent))
@@ -184,7 +184,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
     test(`${role}: a token that is not in the snapshot is rejected`, async () => {
       await until(
         '403',
-        async () => (await reader().agent.ask('GET', '/v1/agent/self', undefined, lateToken)).status === 403,
+        async () => (await reader().agent.request('GET', '/v1/agent/self', undefined, lateToken)).status === 403,
       )
     })
 

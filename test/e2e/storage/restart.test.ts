@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, beforeEach, describe, test } from 'node:test'
-import { damageLog } from '../../support/corrupt-log.ts'
+import { corruptLog } from '../../support/corrupt-log.ts'
 import { type AgentProcess, freePorts, type Ports, startAgentProcess } from '../../support/process.ts'
 
 let root: string
@@ -283,7 +283,7 @@ describe('a data directory is rejected', () => {
     const agent = await start(dataDir)
     for (let n = 0; n < 10; n++) await put(agent, `/v1/kv/n${n}`, `distinctive ${n}`)
     await agent.kill('SIGKILL')
-    const path = damageLog(join(dataDir, 'raft', 'log'), 'distinctive 9')
+    const path = corruptLog(join(dataDir, 'raft', 'log'), 'distinctive 9')
     assert.match(await startFailing(dataDir), new RegExp(`raft log "${path}", at byte \\d+: checksum mismatch`))
     // With peers.json, the operator can continue with the intact part.
     const id = readFileSync(join(dataDir, 'node-id'), 'utf8').trim()

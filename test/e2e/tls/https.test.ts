@@ -15,19 +15,19 @@ import { text } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { type ConnectionOptions, connect as connectTls, type TLSSocket } from 'node:tls'
 import { promisify } from 'node:util'
-import { type Authority, makeAuthority, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, type Pair, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 
 const HOST = '127.0.0.1'
 
 suite('an agent with TLS', { timeout: 120_000 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-tls-'))
-  let authority: Authority
+  let authority: TestCa
   let serverCert: Pair
   let agent: AgentProcess
   let https = 0
   before(async () => {
-    authority = await makeAuthority()
+    authority = await makeTestCa()
     serverCert = await authority.issue(serverNames())
     const { ca, cert, key } = writeAll(folder, { ca: authority.cert, cert: serverCert.cert, key: serverCert.key })
     https = (await freePorts()).http
@@ -154,7 +154,7 @@ suite('an agent with TLS', { timeout: 120_000 }, () => {
     assert.match(await sendPing([3], { cert, key }), /Status\.Ping/)
     assert.match(await sendPing([], { cert, key, ALPNProtocols: ['consul/rpc-single'] }), /Status\.Ping/)
     assert.equal(await sendPing([3], {}), '')
-    const untrusted = await (await makeAuthority()).issue()
+    const untrusted = await (await makeTestCa()).issue()
     assert.equal(await sendPing([3], untrusted), '')
     await agent.printed(/TLS handshake failed: protocol=RPC conn=.*peer did not return a certificate/)
     await agent.printed(/TLS handshake failed: protocol=RPC conn=.*unknown authority.* subject=somebody issuer=/)

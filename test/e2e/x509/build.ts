@@ -8,7 +8,7 @@ import {
   type KeyObject,
   sign,
 } from 'node:crypto'
-import { BITS, der, integer, moment, OBJECT_ID, OCTETS, pem, SEQUENCE, SET } from '../../../src/host/x509/der.ts'
+import { BITS, der, encodeTime, integer, OBJECT_ID, OCTETS, pem, SEQUENCE, SET } from '../../../src/host/x509/der.ts'
 
 export const DAY_MS = 86_400_000
 export const hex = (text: string) => Buffer.from(text, 'hex')
@@ -95,7 +95,7 @@ export function build(spec: Spec, now: number): Buffer {
     integer(1n),
     signer.algorithm,
     distinguishedName(issuer.name),
-    der(SEQUENCE, moment(now + from * DAY_MS), moment(now + until * DAY_MS)),
+    der(SEQUENCE, encodeTime(now + from * DAY_MS), encodeTime(now + until * DAY_MS)),
     distinguishedName(spec.name),
     keyOf(spec.key).spki,
     ...(version === 3 && extensions.length > 0 ? [der(0xa3, der(SEQUENCE, ...extensions))] : []),

@@ -55,7 +55,7 @@ export const ACCEPTED: Record<string, Case> = {
 }
 
 /** Chains to reject, each with a pattern for the expected error. */
-export const REFUSED: Record<string, [Case, RegExp]> = {
+export const REJECTED: Record<string, [Case, RegExp]> = {
   'another root of the same name': [{ chain: [LEAF, MIDDLE, ROOT], anchors: [OTHER_ROOT] }, /unknown authority/],
   'a missing intermediate': [{ chain: [LEAF], anchors: [ROOT] }, /unknown authority/],
   'an expired leaf': [varied(EXPIRED), /has expired/],

@@ -11,7 +11,7 @@ import { connect as connectTls, createServer } from 'node:tls'
 import { connect } from 'proconsul/api'
 import { joinMesh } from 'proconsul/connect'
 import { startTestAgent } from 'proconsul/testing'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { startQuorum } from '../../support/quorum.ts'
 import { build, keyPem, toPem } from './build.ts'
 import { LEAF, MIDDLE } from './cases.ts'
@@ -20,7 +20,7 @@ const HOST = '127.0.0.1'
 
 test('servers with auto_encrypt, an intermediate in ca_file and an unordered chain elect a second leader', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-chains-'))
-  const root = await makeAuthority('root')
+  const root = await makeTestCa('root')
   const anchor = await root.intermediate('anchor')
   const issuer = await anchor.intermediate('issuer')
   const { cert, key } = await issuer.issue(serverNames())

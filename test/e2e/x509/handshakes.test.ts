@@ -13,12 +13,12 @@ import { after, type TestContext, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { type AgentTls, openTls } from '../../../src/agent/tls/tls.ts'
 import { connect } from '../../../src/client/index.ts'
-import { runErrand } from '../../../src/host/http-client/errand.ts'
+import { sendRequest } from '../../../src/host/http-client/errand.ts'
 import { makeConn } from '../../../src/host/net/stream.ts'
-import { tryProbe } from '../../../src/host/probes/probes.ts'
+import { runProbe } from '../../../src/host/probes/probes.ts'
 import { writeAll } from '../../support/certificates.ts'
 import { build, keyPem, type Spec, toPem } from './build.ts'
-import { ACCEPTED, type Case, LEAF, MIDDLE, REFUSED, ROOT } from './cases.ts'
+import { ACCEPTED, type Case, LEAF, MIDDLE, REJECTED, ROOT } from './cases.ts'
 
 const HOST = '127.0.0.1'
 const NOW = Date.now()
@@ -41,13 +41,13 @@ const OWN = pemsOf({
 
 /** A server that verifies everything and also trusts the mesh CA, as with auto_encrypt. */
 async function agentTls(ca: string, failed?: Parameters<typeof openTls>[1]): Promise<AgentTls> {
-  const use = { terms: { ...OWN, ca: [ca], minVersion: 'TLSv1.2', ciphers: [] }, verifyIncoming: true }
+  const use = { options: { ...OWN, ca: [ca], minVersion: 'TLSv1.2', ciphers: [] }, verifyIncoming: true }
   const config = {
     tls: { internalRpc: { ...use, verifyOutgoing: true, verifyServerHostname: true }, https: use },
-    ...{ ports: { https: 0 }, datacenter: 'dc1', dns: { domain: 'consul.' }, automatic: { client: undefined } },
+    ...{ ports: { https: 0 }, datacenter: 'dc1', dns: { domain: 'consul.' }, autoConfig: { client: undefined } },
   }
   const tls = await openTls(config as unknown as Parameters<typeof openTls>[0], failed)
-  await tls.adopt({ roots: [OWN.ca] })
+  await tls.updateAutoTls({ roots: [OWN.ca] })
   return tls
 }
 
@@ -89,7 +89,7 @@ async function verdicts(t: TestContext, { ca, cert, key }: ReturnType<typeof pem
     },
     'API client': () =>
       connect({ env: { CONSUL_HTTP_ADDR: url, CONSUL_CACERT: writeAll(folder, { ca }).ca } }).catalog.datacenters(),
-    'outbound HTTP with a CA': () => runErrand({ method: 'GET', url, headers: {}, body: '', timeoutMs: 60_000, ca }),
+    'outbound HTTP with a CA': () => sendRequest({ method: 'GET', url, headers: {}, body: '', timeoutMs: 60_000, ca }),
     async 'HTTPS check'() {
       const http = {
         kind: 'http',
@@ -100,8 +100,12 @@ async function verdicts(t: TestContext, { ca, cert, key }: ReturnType<typeof pem
         redirects: true,
         outputMax: 4096,
       } as const
-      const probe = { ...http, tls: { skipVerify: false, serverName: '', papers: tls.papers() }, timeout: 60_000 }
-      const { status, output } = await tryProbe(probe, t.signal)
+      const probe = {
+        ...http,
+        tls: { skipVerify: false, serverName: '', credentials: tls.credentials() },
+        timeout: 60_000,
+      }
+      const { status, output } = await runProbe(probe, t.signal)
       if (status !== 'passing') throw new Error(output)
     },
   }
@@ -123,7 +127,7 @@ for (const [name, each] of Object.entries(ACCEPTED)) {
   })
 }
 
-for (const [name, [each, reason]] of Object.entries(REFUSED)) {
+for (const [name, [each, reason]] of Object.entries(REJECTED)) {
   test(`rejects ${name}`, async (t) => {
     for (const [kind, verdict] of Object.entries(await verdicts(t, pemsOf(each)))) assert.match(verdict, reason, kind)
   })

@@ -14,7 +14,7 @@ import { seededRandom } from '../../../src/base/random.ts'
 import { CertificateError, makeTrustStore } from '../../../src/host/x509/trust-store.ts'
 import { GO_OFFLINE } from '../../support/programs.ts'
 import { build, type Spec, toPem } from './build.ts'
-import { ACCEPTED, type Case, REFUSED, randomCase } from './cases.ts'
+import { ACCEPTED, type Case, REJECTED, randomCase } from './cases.ts'
 
 export const NOW = Date.UTC(2026, 5, 1)
 const SEED = Number(process.env.X509_SEED ?? 1)
@@ -88,7 +88,7 @@ export function verdictTests(oracle: Oracle): void {
   test('named chains have the expected verdict, here and in Go', () => {
     const expected = [
       ...Object.values(ACCEPTED).map((each): [Case, RegExp] => [each, /^ok$/]),
-      ...Object.values(REFUSED),
+      ...Object.values(REJECTED),
     ]
     const verdicts = compare(
       'named',

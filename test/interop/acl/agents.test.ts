@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { runCommand } from '../../support/process.ts'
 import { type Kind, MANAGEMENT, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -35,7 +35,7 @@ for (const [serverKind, clientKind] of PAIRS) {
     before(async () => {
       cluster = secured()
       server = await cluster.start({ kind: serverKind, name: 'server', server: true })
-      await cluster.until('the server leads', async () => (await server.ask('PUT', '/v1/kv/x', 'x')).status === 200)
+      await cluster.until('the server leads', async () => (await server.request('PUT', '/v1/kv/x', 'x')).status === 200)
       const { SecretID: agent } = await makeToken(
         'agent',
         'node "client" { policy = "write" } service_prefix "" { policy = "read" } key_prefix "_rexec" { policy = "write" }',
@@ -52,12 +52,12 @@ for (const [serverKind, clientKind] of PAIRS) {
         acl: { token_ttl: TTL, policy_ttl: TTL, role_ttl: TTL, tokens: { agent, default: dnsToken } },
       })
       await cluster.until('the client is in the catalog', async () =>
-        (await server.ask('GET', '/v1/catalog/node/client')).body.includes('consul-network-segment'),
+        (await server.request('GET', '/v1/catalog/node/client')).body.includes('consul-network-segment'),
       )
       // A 1.8 client stays in legacy ACL mode until it has checked its servers' version.
       const { SecretID: first } = await makeToken('first', 'service "first" { policy = "write" }')
       await cluster.until('the client leaves legacy ACL mode', async () => {
-        return (await client.ask('PUT', '/v1/agent/service/register', { Name: 'first' }, first)).status === 200
+        return (await client.request('PUT', '/v1/agent/service/register', { Name: 'first' }, first)).status === 200
       })
       await client.must('PUT', '/v1/agent/service/deregister/first')
     })
@@ -76,7 +76,7 @@ for (const [serverKind, clientKind] of PAIRS) {
       await server.must('PUT', '/v1/kv/told', 'x')
       for (const target of agents()) {
         const status = async (method: string, path: string, token: string) =>
-          (await target.ask(method, path, method === 'PUT' ? 'x' : undefined, token)).status
+          (await target.request(method, path, method === 'PUT' ? 'x' : undefined, token)).status
         assert.equal(await status('PUT', '/v1/kv/own/a', SecretID), 200, target.name)
         assert.equal(await status('GET', '/v1/kv/own/a', SecretID), 200, target.name)
         assert.equal(await status('GET', '/v1/kv/told', SecretID), 200, target.name)
@@ -89,7 +89,7 @@ for (const [serverKind, clientKind] of PAIRS) {
     test('services are synced with their own tokens, and a denied one does not block the others', async () => {
       const { SecretID: web } = await makeToken('web', 'service "web" { policy = "write" }')
       const { SecretID: db, AccessorID } = await makeToken('db', 'service "db" { policy = "write" }')
-      assert.equal((await client.ask('PUT', '/v1/agent/service/register', { Name: 'db' }, web)).status, 403)
+      assert.equal((await client.request('PUT', '/v1/agent/service/register', { Name: 'db' }, web)).status, 403)
       await client.must('PUT', '/v1/agent/service/register', { Name: 'db' }, db)
       await server.must('DELETE', `/v1/acl/token/${AccessorID}`)
       await client.must('PUT', '/v1/agent/service/register', { Name: 'web', Port: 80 }, web)
@@ -100,9 +100,9 @@ for (const [serverKind, clientKind] of PAIRS) {
     })
 
     test("DNS uses the agent's default token", async () => {
-      const { answers } = await askDns(client.ports.dns, 'web.service.consul')
+      const { answers } = await queryDns(client.ports.dns, 'web.service.consul')
       assert.equal(answers?.length, 1)
-      assert.equal((await askDns(server.ports.dns, 'web.service.consul')).answers?.length, 0)
+      assert.equal((await queryDns(server.ports.dns, 'web.service.consul')).answers?.length, 0)
     })
 
     test('a deleted token is rejected by each agent within the TTL', async () => {
@@ -112,7 +112,7 @@ for (const [serverKind, clientKind] of PAIRS) {
       for (const target of agents()) {
         await cluster.until(
           `${target.name} refuses the token`,
-          async () => (await target.ask('GET', '/v1/agent/self', undefined, SecretID)).status === 403,
+          async () => (await target.request('GET', '/v1/agent/self', undefined, SecretID)).status === 403,
         )
       }
     })

@@ -49,20 +49,20 @@ for (const [serverKind, kind] of [
       server = await cluster.start({ kind: serverKind, name: 'server', server: true })
       await cluster.until('the server leads', async () => {
         return (
-          (await server.ask('GET', '/v1/acl/tokens')).status === 200 &&
-          (await server.ask('PUT', '/v1/kv/a', 'x')).status === 200
+          (await server.request('GET', '/v1/acl/tokens')).status === 200 &&
+          (await server.request('PUT', '/v1/kv/a', 'x')).status === 200
         )
       })
       client = await cluster.start({ kind, name: 'client', lan: [server], acl: { token_ttl: '1s', policy_ttl: '1s' } })
       await server.must('PUT', '/v1/agent/service/register', { Name: 'web' })
       await cluster.until('its node is in the catalog', async () => {
-        return (await server.ask('PUT', '/v1/session/create', { TTL: '600s' })).status === 200
+        return (await server.request('PUT', '/v1/session/create', { TTL: '600s' })).status === 200
       })
       await server.must('POST', '/v1/query', { Name: 'q', Service: { Service: 'web' } })
       await server.must('PUT', '/v1/config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
       await server.must('POST', '/v1/connect/intentions', { SourceName: 'a', DestinationName: 'web', Action: 'deny' })
       await cluster.until('the client answers', async () =>
-        (await client.ask('GET', '/v1/catalog/node/client')).body.includes('consul-network-segment'),
+        (await client.request('GET', '/v1/catalog/node/client')).body.includes('consul-network-segment'),
       )
     })
     after(() => cluster?.stop())
@@ -84,10 +84,10 @@ for (const [serverKind, kind] of [
       const waiting = await Promise.all(
         targets.map(async ({ at, path }) => {
           const join = path.includes('?') ? '&' : '?'
-          const first = await at.ask('GET', path, undefined, token)
+          const first = await at.request('GET', path, undefined, token)
           assert.equal(first.status, 200, `${at.name} ${path}: ${first.body}`)
           const index = first.headers['x-consul-index']
-          const response = at.ask('GET', `${path}${join}index=${index}&${WAIT}`, undefined, token)
+          const response = at.request('GET', `${path}${join}index=${index}&${WAIT}`, undefined, token)
           return { what: `${at.name} ${path}`, first, answer: response.then((later) => ({ later, at: Date.now() })) }
         }),
       )
@@ -140,7 +140,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
 
     test('applies its down policy', async () => {
       const server = await cluster.start({ kind: 'ours', name: 'server', server: true })
-      await cluster.until('the server leads', async () => (await server.ask('PUT', '/v1/kv/a', 'x')).status === 200)
+      await cluster.until('the server leads', async () => (await server.request('PUT', '/v1/kv/a', 'x')).status === 200)
       await server.must('PUT', '/v1/acl/policy', { Name: 'see', Rules: 'agent_prefix "" { policy = "read" }' })
       const { SecretID } = await server.must<Token>('PUT', '/v1/acl/token', { Policies: [{ Name: 'see' }] })
       const clients = await Promise.all(
@@ -152,7 +152,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
         ),
       )
       const statusAt = async (at: SecuredAgent, token: string) =>
-        (await at.ask('GET', '/v1/agent/self', undefined, token)).status
+        (await at.request('GET', '/v1/agent/self', undefined, token)).status
       for (const client of clients)
         await cluster.until(`${client.name} knows the token`, async () => (await statusAt(client, SecretID)) === 200)
       await server.agent.kill()

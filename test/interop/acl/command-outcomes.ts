@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs'
 import { gzipSync } from 'node:zlib'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import type { CliCommand } from '../cli/commands.ts'
-import { type Outcome, outcomeOf, seen } from '../cli/outcomes.ts'
+import { normalizeOutcome, type Outcome, outcomeOf } from '../cli/outcomes.ts'
 import { SECRET } from '../http/requests/acl.ts'
 import { ACL_COMMANDS } from './commands.ts'
 
@@ -22,7 +22,7 @@ const PATHS: Record<string, string> = {
 }
 
 /** Replaces the placeholders in a command line with IDs from the agent. */
-export async function filled(row: CliCommand, agent: AgentProcess): Promise<CliCommand> {
+export async function withIds(row: CliCommand, agent: AgentProcess): Promise<CliCommand> {
   const args = await Promise.all(
     row.args.map(async (word) => {
       const [placeholder, kind, name, length] = /<(\w+) (\S+?)(?: (\d+))?>/.exec(word) ?? []
@@ -36,8 +36,8 @@ export async function filled(row: CliCommand, agent: AgentProcess): Promise<CliC
 }
 
 /** Normalizes an outcome for comparison. */
-export function aclSeen(row: CliCommand, outcome: Outcome, agent: AgentProcess): Outcome {
-  const { stdout, stderr, code } = seen(row, outcome, agent)
+export function normalizeAclOutcome(row: CliCommand, outcome: Outcome, agent: AgentProcess): Outcome {
+  const { stdout, stderr, code } = normalizeOutcome(row, outcome, agent)
   const mask = (text: string) =>
     text
       .replace(/\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)? \+0000 UTC/g, '<moment>')
@@ -54,7 +54,7 @@ if (process.argv[1] === import.meta.filename) {
   try {
     const outcomes: Outcome[] = []
     for (const row of ACL_COMMANDS) {
-      outcomes.push(aclSeen(row, await outcomeOf(command, await filled(row, agent), agent), agent))
+      outcomes.push(normalizeAclOutcome(row, await outcomeOf(command, await withIds(row, agent), agent), agent))
     }
     writeFileSync(ACL_RECORDED, gzipSync(JSON.stringify(outcomes, null, 1), { level: 9 }))
   } finally {

@@ -13,7 +13,7 @@ import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import type { CliCommand } from '../cli/commands.ts'
 import { type Outcome, outcomeOf } from '../cli/outcomes.ts'
-import { ACL_AGENT, ACL_RECORDED, aclSeen, filled } from './command-outcomes.ts'
+import { ACL_AGENT, ACL_RECORDED, normalizeAclOutcome, withIds } from './command-outcomes.ts'
 import { ACL_COMMANDS } from './commands.ts'
 
 const real = process.env.REAL_CONSUL_1_16
@@ -57,7 +57,7 @@ suite('consul acl commands', () => {
     try {
       const different: string[] = []
       for (const [at, row] of ACL_COMMANDS.entries()) {
-        const ours = aclSeen(row, await runInProcess(await filled(row, agent), agent), agent)
+        const ours = normalizeAclOutcome(row, await runInProcess(await withIds(row, agent), agent), agent)
         different.push(...difference(row, ours, recorded[at]!))
       }
       assertSame(different)
@@ -73,8 +73,8 @@ suite('consul acl commands', () => {
     try {
       const different: string[] = []
       for (const row of ACL_COMMANDS) {
-        const one = aclSeen(row, await runInProcess(await filled(row, theirs), theirs), theirs)
-        const other = aclSeen(row, await outcomeOf(real!, await filled(row, ours), ours), ours)
+        const one = normalizeAclOutcome(row, await runInProcess(await withIds(row, theirs), theirs), theirs)
+        const other = normalizeAclOutcome(row, await outcomeOf(real!, await withIds(row, ours), ours), ours)
         different.push(...difference(row, one, other))
       }
       assertSame(different)

@@ -9,7 +9,7 @@ import { suite, test } from 'node:test'
 import { startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { DescribedAnswers } from '../harness/openapi-check.ts'
+import { OpenApiChecker } from '../harness/openapi-check.ts'
 import { Recording } from '../harness/recording.ts'
 import type { Request } from '../harness/request-table.ts'
 import { ACL_REQUESTS, randomAclRequests } from '../http/requests/acl.ts'
@@ -25,7 +25,7 @@ const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
 suite('ACL API compared with Consul', () => {
-  const described = new DescribedAnswers()
+  const described = new OpenApiChecker()
 
   for (const [table, requests, isRecorded] of [
     ['acl', ACL_REQUESTS, true],
@@ -39,12 +39,12 @@ suite('ACL API compared with Consul', () => {
   }
 
   test('every response matches the OpenAPI description', () => {
-    const problems = described.faults()
+    const problems = described.violations()
     assert.equal(problems.length, 0, `${problems.length} faults:\n${problems.join('\n')}`)
   })
 })
 
-async function compare(table: string, requests: readonly Request[], described: DescribedAnswers): Promise<string[]> {
+async function compare(table: string, requests: readonly Request[], described: OpenApiChecker): Promise<string[]> {
   const starts = [startAgentProcess([...ACL_AGENT, OUR_ID])]
   if (real !== undefined) {
     starts.push(startAgentProcess([...ACL_AGENT, REAL_ID, '-hcl=ports { grpc_tls = -1 }'], { command: real }))
@@ -54,8 +54,8 @@ async function compare(table: string, requests: readonly Request[], described: D
     const theirs = live ?? Recording.of(table)
     assert.ok(theirs, `${table} was never recorded`)
     const both = new SideBySide(ours!, theirs, ACL_EXPLAINED)
-    both.heard = (side, request, response) => {
-      if (side === 'ours') described.hear(request, response)
+    both.onResponse = (side, request, response) => {
+      if (side === 'ours') described.check(request, response)
     }
     await both.begin()
     const found = await both.differences(requests)

@@ -3,122 +3,123 @@
  * known-differences.ts.
  */
 import { isDeepStrictEqual } from 'node:util'
-import { EXPLAINED, type Explained } from '../harness/known-differences.ts'
-import type { RawAnswer } from '../harness/raw-http.ts'
+import { KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
+import type { RawResponse } from '../harness/raw-http.ts'
 
-const denies = ({ status, body }: RawAnswer) => status === 403 || /Permission denied|ACL not found/.test(String(body))
+const denies = ({ status, body }: RawResponse) => status === 403 || /Permission denied|ACL not found/.test(String(body))
 
 const READ_HEADERS = /^X-Consul-(Index|Knownleader|Lastcontact|Query-Backend): /
 const BARE = 'Permission denied'
-const isForbidden = (response: RawAnswer, text: string) =>
+const isForbidden = (response: RawResponse, text: string) =>
   response.status === 403 && response.body.toString().startsWith(text)
 const FILTERED = /^X-Consul-Results-Filtered-By-Acls: /
 
 /** The IDs of the listed checks, or undefined if the body is not JSON. */
-function checkIds({ body }: RawAnswer, keep = (_: { ServiceID: string }) => true): string[] | undefined {
+function checkIds({ body }: RawResponse, keep = (_: { ServiceID: string }) => true): string[] | undefined {
   if (!/^[[{]/.test(String(body))) return undefined
   const services: { Checks: { CheckID: string; ServiceID: string }[] | null }[] = [JSON.parse(String(body))].flat()
   return services.flatMap(({ Checks }) => (Checks ?? []).filter(keep).map(({ CheckID }) => CheckID)).sort()
 }
 
-export const OWN_EXPLANATIONS: readonly Explained[] = [
+export const OWN_EXPLANATIONS: readonly KnownDifference[] = [
   {
     request: /./,
     reason: 'a denial may or may not carry the query metadata headers',
-    holds: (ours) => denies(ours),
-    but: READ_HEADERS,
+    applies: (ours) => denies(ours),
+    exceptHeaders: READ_HEADERS,
   },
   {
     request: /./,
     reason:
       'Proconsul names the missing permission or the conflicting ID, even where Consul says only "Permission denied"',
-    holds: (ours, theirs) => isForbidden(ours, `${BARE}: `) && theirs.status === 403 && String(theirs.body) === BARE,
+    applies: (ours, theirs) => isForbidden(ours, `${BARE}: `) && theirs.status === 403 && String(theirs.body) === BARE,
   },
   {
     request: /^GET \/v1\/internal\/ui\/catalog-overview/,
     reason: 'Proconsul names the token here too',
-    holds: (ours, theirs) => isForbidden(ours, `${BARE}: `) && isForbidden(theirs, `${BARE}: token with AccessorID ''`),
+    applies: (ours, theirs) =>
+      isForbidden(ours, `${BARE}: `) && isForbidden(theirs, `${BARE}: token with AccessorID ''`),
   },
   {
     request: /^GET \/v1\/internal\/ui\/catalog-overview/,
     reason: 'Consul computes the overview periodically',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^PUT \/v1\/txn/,
     reason: 'for a denied transaction, Consul reports no known leader',
-    holds: (ours, theirs) => {
-      const errors = ({ status, body }: RawAnswer) => `${status} ${body.toString().split('"Index"')[0]}`
+    applies: (ours, theirs) => {
+      const errors = ({ status, body }: RawResponse) => `${status} ${body.toString().split('"Index"')[0]}`
       return denies(ours) && errors(ours) === errors(theirs)
     },
   },
   {
     request: /^GET \/v1\/operator\/usage/,
     reason: 'the indexes differ, and the body includes the index',
-    holds: (ours, theirs) => {
-      const usage = ({ status, body }: RawAnswer) => `${status} ${body.toString().split('"Index"')[0]}`
+    applies: (ours, theirs) => {
+      const usage = ({ status, body }: RawResponse) => `${status} ${body.toString().split('"Index"')[0]}`
       return usage(ours) === usage(theirs)
     },
   },
   {
     request: /^GET \/v1\/internal\/ui\/gateway-intentions/,
     reason: 'Consul returns only the first of the intentions without IDs, which are those in config entries',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
   },
   {
     request: /^GET \/v1\/(agent\/(version|connect\/ca\/(roots|leaf\/.*))|operator\/autopilot\/(state|health))/,
     reason: 'the versions and the CAs differ',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /\/v1\/(operator\/raft\/transfer-leader|peering)/,
     reason: 'Consul forwards the token in a gRPC header, which allows only ASCII',
-    holds: (ours, theirs) => isForbidden(ours, 'ACL not found') && theirs.body.includes('non-printable ASCII'),
+    applies: (ours, theirs) => isForbidden(ours, 'ACL not found') && theirs.body.includes('non-printable ASCII'),
   },
   {
     request: /^GET \/v1\/agent\/connect\/ca\/leaf/,
     reason: 'once a leaf certificate is cached, Consul returns it with its key to any token',
-    holds: (ours, theirs) => ours.status >= 400 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status >= 400 && theirs.status === 200,
   },
   {
     request: /^GET \/v1\/snapshot/,
     reason: 'the snapshot contents differ',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^GET \/debug\/pprof\//,
     reason: 'Proconsul says why the profiler request is denied',
-    holds: (ours, theirs) => denies(ours) && theirs.status === 403 && theirs.body.length === 0,
+    applies: (ours, theirs) => denies(ours) && theirs.status === 403 && theirs.body.length === 0,
   },
   {
     request: /^PUT \/v1\/event\/fire\//,
     reason: 'an unknown token is a 403, not a server error',
-    holds: (ours, theirs) => isForbidden(ours, 'ACL not found') && String(theirs.body) === 'ACL not found',
+    applies: (ours, theirs) => isForbidden(ours, 'ACL not found') && String(theirs.body) === 'ACL not found',
   },
   {
     request: /^GET \/v1\/catalog\/connect\//,
     reason: 'for a service that the token may not read, Consul reports no known leader',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
-    but: READ_HEADERS,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    exceptHeaders: READ_HEADERS,
   },
   {
     request: /^GET .*([?&](filter|tag|node-meta)=|\/health\/state\/|\/execute)/,
     reason:
       'Proconsul applies ACLs before it selects rows by content, so that the header does not reveal whether a hidden row matched',
-    holds: (ours, theirs) => ours.headers.some((line) => FILTERED.test(line)) && theirs.status === ours.status,
-    but: FILTERED,
+    applies: (ours, theirs) => ours.headers.some((line) => FILTERED.test(line)) && theirs.status === ours.status,
+    exceptHeaders: FILTERED,
   },
   {
     request: /^GET \/v1\/query\/.*\/execute/,
     reason: 'the anonymous secret counts as no token, to which Proconsul does not reveal that results were filtered',
-    holds: (ours, theirs, { headers }) =>
+    applies: (ours, theirs, { headers }) =>
       headers?.['X-Consul-Token'] === 'anonymous' &&
       ours.body.toString() === theirs.body.toString().replace(/("ResultsFilteredByACLs": ?)true/, '$1false'),
   },
   {
     request: /^GET \/v1\/agent\/health\/service\//,
     reason: "Proconsul lists the node's checks only to a token that may read the node; they still count for the status",
-    holds: (ours, theirs) =>
+    applies: (ours, theirs) =>
       ours.status === theirs.status &&
       checkIds(ours) !== undefined &&
       isDeepStrictEqual(
@@ -128,12 +129,12 @@ export const OWN_EXPLANATIONS: readonly Explained[] = [
   },
 ]
 
-export const EXPLAINED_PERMISSIONS: readonly Explained[] = [
+export const EXPLAINED_PERMISSIONS: readonly KnownDifference[] = [
   ...OWN_EXPLANATIONS,
   // The general differences never excuse a permission error: those must match exactly.
-  ...EXPLAINED.map((each) => ({
+  ...KNOWN_DIFFERENCES.map((each) => ({
     ...each,
-    holds: (...[ours, theirs, request]: Parameters<NonNullable<Explained['holds']>>) =>
-      !denies(ours) && !denies(theirs) && each.holds?.(ours, theirs, request) !== false,
+    applies: (...[ours, theirs, request]: Parameters<NonNullable<KnownDifference['applies']>>) =>
+      !denies(ours) && !denies(theirs) && each.applies?.(ours, theirs, request) !== false,
   })),
 ]

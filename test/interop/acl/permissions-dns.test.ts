@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import { describeAnswer, parseQuestion } from '../../../src/serve/dns-questions.testing.ts'
-import { askOver } from '../../support/dns-bytes.ts'
+import { queryRaw } from '../../support/dns-bytes.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { put } from '../harness/request-table.ts'
 import { Live } from '../harness/targets.ts'
@@ -51,13 +51,13 @@ suite("DNS with the agent's default token", () => {
           agents.map(async (agent) => {
             const side = new Live(agent, 'server', MANAGEMENT)
             await side.settle()
-            for (const request of randomPermissions(SEED, 0)) await side.ask(request)
+            for (const request of randomPermissions(SEED, 0)) await side.send(request)
             const answers: string[] = []
             for (const token of ['', MANAGEMENT, ...SECRETS]) {
               const headers = { 'X-Consul-Token': MANAGEMENT }
-              await side.ask(put('/v1/agent/token/default', { Token: token }, { headers }))
+              await side.send(put('/v1/agent/token/default', { Token: token }, { headers }))
               for (const question of QUESTIONS) {
-                const response = await askOver(`127.0.0.1:${agent.ports.dns}`, question)
+                const response = await queryRaw(`127.0.0.1:${agent.ports.dns}`, question)
                 answers.push(`${question.line} by ${token}: ${summarize(response, agent.ports.server)}`)
               }
             }

@@ -14,10 +14,10 @@ import { makeRouter } from '../../../src/serve/http/framework/router.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import type { Explained } from '../harness/known-differences.ts'
+import type { KnownDifference } from '../harness/known-differences.ts'
 import { Recording } from '../harness/recording.ts'
 import { EXPLAINED_PERMISSIONS, OWN_EXPLANATIONS } from './known-permission-differences.ts'
-import { MANAGEMENT, NOT_ASKED, NOT_THERE, randomPermissions } from './random-permissions.ts'
+import { MANAGEMENT, NOT_COMPARABLE, NOT_COVERED, randomPermissions } from './random-permissions.ts'
 import { startSecured } from './secured-agents.ts'
 
 const real = process.env.REAL_CONSUL_1_16
@@ -36,12 +36,12 @@ test('every endpoint is requested with a non-management token', () => {
   const all = ROUTES.flatMap(({ pattern, endpoint }) =>
     Object.keys(endpoint.methods).map((method) => `${method} ${pattern}`),
   )
-  const missing = all.filter((title) => !requested.has(title) && !NOT_THERE.test(title))
-  assert.deepEqual(missing.sort(), Object.keys(NOT_ASKED).sort())
+  const missing = all.filter((title) => !requested.has(title) && !NOT_COMPARABLE.test(title))
+  assert.deepEqual(missing.sort(), Object.keys(NOT_COVERED).sort())
 })
 
 suite('permissions compared with Consul', () => {
-  const used = new Set<Explained>()
+  const used = new Set<KnownDifference>()
   for (const defaultPolicy of ['allow', 'deny'] as const) {
     const table = `permissions-${defaultPolicy}`
     const requests = randomPermissions(SEED, COUNT)

@@ -29,8 +29,8 @@ async function startServers(cluster: Secured, kinds: readonly Kind[]): Promise<S
   for (const server of servers) {
     // 1.8 servers stay in legacy ACL mode until all servers advertise support for the new system.
     await cluster.until(`${server.name} takes the first token`, async () => {
-      const tokens = await server.ask('GET', '/v1/acl/tokens')
-      return tokens.status === 200 && (await server.ask('PUT', '/v1/kv/x', 'x')).status === 200
+      const tokens = await server.request('GET', '/v1/acl/tokens')
+      return tokens.status === 200 && (await server.request('PUT', '/v1/kv/x', 'x')).status === 200
     })
   }
   return servers
@@ -61,13 +61,13 @@ for (const kinds of [
         })
         const { SecretID, AccessorID } = await server.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
         const read = async (each: SecuredAgent) =>
-          (await each.ask('GET', '/v1/kv/app/a?stale', undefined, SecretID)).status
+          (await each.request('GET', '/v1/kv/app/a?stale', undefined, SecretID)).status
         for (const each of servers) {
           const what = `a token of ${server.name} at ${each.name}, ${mark}`
-          assert.equal((await each.ask('PUT', '/v1/kv/app/a', 'x', SecretID)).status, 200, what)
-          assert.equal((await each.ask('PUT', '/v1/kv/other', 'x', SecretID)).status, 403, what)
+          assert.equal((await each.request('PUT', '/v1/kv/app/a', 'x', SecretID)).status, 200, what)
+          assert.equal((await each.request('PUT', '/v1/kv/other', 'x', SecretID)).status, 403, what)
           await cluster.until(`${what}: counts`, async () => (await read(each)) === 200)
-          assert.equal((await each.ask('GET', '/v1/operator/raft/configuration?stale')).status, 200, what)
+          assert.equal((await each.request('GET', '/v1/operator/raft/configuration?stale')).status, 200, what)
         }
         await server.must('DELETE', `/v1/acl/token/${AccessorID}`)
         for (const each of servers) await cluster.until('it is gone', async () => (await read(each)) === 403)
@@ -88,7 +88,7 @@ for (const kinds of [
           (await peers(others[0]!)).some(({ Leader, Node }) => Leader && Node !== leader.Node),
         )
         leading.agent.child.kill('SIGCONT')
-        await cluster.until('it is back', async () => (await leading.ask('PUT', '/v1/kv/x', 'x')).status === 200)
+        await cluster.until('it is back', async () => (await leading.request('PUT', '/v1/kv/x', 'x')).status === 200)
       }
     })
   })
@@ -124,16 +124,16 @@ for (const before of ['1.8.7', '1.16.4'] as const) {
       })
       await cluster.until(
         'the client knows the token',
-        async () => (await client.ask('PUT', '/v1/kv/app/load', 'x', token.SecretID)).status === 200,
+        async () => (await client.request('PUT', '/v1/kv/app/load', 'x', token.SecretID)).status === 200,
       )
 
       for (const each of servers) {
-        const read = () => each.ask('GET', '/v1/kv/app/load?stale', undefined, token.SecretID)
+        const read = () => each.request('GET', '/v1/kv/app/load?stale', undefined, token.SecretID)
         await cluster.until(`${each.name} has the key`, async () => (await read()).status === 200)
       }
 
       await cluster.until('the leader has registered the servers', async () => {
-        const { body } = await client.ask('GET', '/v1/health/service/consul', undefined, token.SecretID)
+        const { body } = await client.request('GET', '/v1/health/service/consul', undefined, token.SecretID)
         return (JSON.parse(body) as unknown[]).length === servers.length
       })
 
@@ -143,7 +143,12 @@ for (const before of ['1.8.7', '1.16.4'] as const) {
       const load = Promise.all(
         ALLOWED.map(async ([method, path]) => {
           while (running) {
-            const { status, body } = await client.ask(method, path, method === 'PUT' ? 'x' : undefined, token.SecretID)
+            const { status, body } = await client.request(
+              method,
+              path,
+              method === 'PUT' ? 'x' : undefined,
+              token.SecretID,
+            )
             if (status === 200 && (method === 'PUT' ? body.trim() === 'true' : body.trim() !== '[]')) succeeded += 1
             // A write may have an unknown outcome when the leader leaves, which is not a denial.
             else if (!(method === 'PUT' && status === 500 && /leader/.test(body))) {
@@ -165,7 +170,7 @@ for (const before of ['1.8.7', '1.16.4'] as const) {
         for (const [n, old] of servers.entries()) {
           const goal = succeeded + 50
           await cluster.until('the application goes on', async () => succeeded > goal)
-          await old.ask('PUT', '/v1/agent/leave').catch(() => {})
+          await old.request('PUT', '/v1/agent/leave').catch(() => {})
           await old.agent.exited
           await cluster.until(`${old.name} is let go`, async () => (await voters()).length === 5 - n)
         }
@@ -178,11 +183,11 @@ for (const before of ['1.8.7', '1.16.4'] as const) {
       context.diagnostic(`${succeeded} requests succeeded`)
       assert.deepEqual(failures, [])
       // With no older server left, the management policy is upgraded to cover all resources.
-      const rules = async () => (await ours[0]!.ask('GET', '/v1/acl/policy/name/global-management')).body
+      const rules = async () => (await ours[0]!.request('GET', '/v1/acl/policy/name/global-management')).body
       await cluster.until('the built-in policy is the new one', async () => (await rules()).includes('mesh'))
       for (const each of ours) {
-        assert.equal((await each.ask('PUT', '/v1/kv/app/a', 'x', token.SecretID)).status, 200)
-        assert.equal((await each.ask('PUT', '/v1/kv/other', 'x', token.SecretID)).status, 403)
+        assert.equal((await each.request('PUT', '/v1/kv/app/a', 'x', token.SecretID)).status, 200)
+        assert.equal((await each.request('PUT', '/v1/kv/other', 'x', token.SecretID)).status, 403)
       }
     })
   })

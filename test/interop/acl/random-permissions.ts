@@ -35,7 +35,7 @@ const NAMED: Record<string, readonly string[]> = {
 const TOKENS = 16
 
 /** Endpoints that are not covered here, and why. */
-export const NOT_ASKED: Record<string, string> = {
+export const NOT_COVERED: Record<string, string> = {
   ...Object.fromEntries(
     ['PUT /v1/acl/bootstrap', 'POST /v1/acl/login', 'POST /v1/acl/logout'].map((title) => [
       title,
@@ -56,7 +56,7 @@ export const NOT_ASKED: Record<string, string> = {
   'POST /debug/pprof/symbol': 'specific to Go',
 }
 /** Endpoints that are Proconsul-only, not implemented yet, or part of the legacy ACL system. */
-export const NOT_THERE =
+export const NOT_COMPARABLE =
   /^\w+ \/v1\/(openapi\.json|follow|acl\/(oidc|explain|create|update|destroy|info|clone|list|rules)|internal\/(ui\/metrics-proxy|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
 
 /** The names under which generated IDs are saved. */

@@ -39,7 +39,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         settings: { primary_datacenter: 'first' },
         acl: { token_ttl: '1s', policy_ttl: '1s', role_ttl: '1s', ...acl },
       })
-    const write = async (at: SecuredAgent, token: string) => (await at.ask('PUT', '/v1/kv/x', 'x', token)).status
+    const write = async (at: SecuredAgent, token: string) => (await at.request('PUT', '/v1/kv/x', 'x', token)).status
 
     before(async () => {
       all = secured()
@@ -54,7 +54,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const { ID } = await primary.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'take', Rules: REPLICATION })
       const { SecretID: Token } = await primary.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
       await all.until('the replication token is taken', async () => {
-        return (await secondary.ask('PUT', '/v1/agent/token/replication', { Token })).status === 200
+        return (await secondary.request('PUT', '/v1/agent/token/replication', { Token })).status === 200
       })
       await all.until('the secondary has the tokens', async () => {
         const status = await secondary.must<Record<string, unknown>>('GET', '/v1/acl/replication')
@@ -73,7 +73,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         await primary.must('GET', `/v1/acl/policy/${policy.ID}`)
         await all.until(
           'the policy is in the secondary',
-          async () => (await secondary.ask('GET', `/v1/acl/policy/${policy.ID}`)).status === 200,
+          async () => (await secondary.request('GET', `/v1/acl/policy/${policy.ID}`)).status === 200,
         )
         const role = await at.must<{ ID: string }>('PUT', '/v1/acl/role', {
           Name: `role-${n}`,
@@ -117,7 +117,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         // Consul's blocking query keeps using the previous token, so it needs another change to wake up.
         const next = { Kind: 'service-defaults', Name: `next-${Name}` }
         if (secondaryKind !== 'ours') await primary.must('PUT', '/v1/config', next)
-        await all.until(`${path} is replicated`, async () => (await secondary.ask('GET', path)).status === 200)
+        await all.until(`${path} is replicated`, async () => (await secondary.request('GET', path)).status === 200)
       }
     })
 
@@ -125,7 +125,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const { ID } = await primary.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'local-keys', Rules: KEYS })
       await all.until(
         'the policy is in the secondary',
-        async () => (await secondary.ask('GET', `/v1/acl/policy/${ID}`)).status === 200,
+        async () => (await secondary.request('GET', `/v1/acl/policy/${ID}`)).status === 200,
       )
       const body = { Local: true, Policies: [{ ID }] }
       const secondaryToken = await secondary.must<Token>('PUT', '/v1/acl/token', body)
@@ -142,9 +142,9 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
     test('a datacenter without token replication has no local tokens, and resolves tokens through the primary', async () => {
       third = await start(secondaryKind, 'third', [primary], { tokens: { replication: MANAGEMENT } })
       await all.until('the primary’s token works', async () => (await write(third, MANAGEMENT)) === 200)
-      const refused = await third.ask('PUT', '/v1/acl/token', { Local: true })
+      const refused = await third.request('PUT', '/v1/acl/token', { Local: true })
       assert.deepEqual([refused.status, /Local tokens are disabled/.test(refused.body)], [500, true], refused.body)
-      const methods = await third.ask('GET', '/v1/acl/auth-methods')
+      const methods = await third.request('GET', '/v1/acl/auth-methods')
       assert.equal(methods.status, 500)
       assert.match(methods.body, /Token replication is required for auth methods to function/)
       const { ID } = await third.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'third', Rules: KEYS })
@@ -165,7 +165,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         // Consul 1.8.7 servers without token replication then accept any token.
         if (at.kind !== '1.8.7') assert.equal(await write(at, 'nobody-knows-it'), 403, at.name)
       }
-      assert.equal((await secondary.ask('PUT', '/v1/acl/policy', { Name: 'late', Rules: KEYS })).status, 500)
+      assert.equal((await secondary.request('PUT', '/v1/acl/policy', { Name: 'late', Rules: KEYS })).status, 500)
     })
   })
 }

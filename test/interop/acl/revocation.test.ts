@@ -10,7 +10,7 @@ suite('revocation with Consul servers', { skip: missing('1.8.7'), timeout: 120_0
   test('takes effect after the TTL, and neither side logs the missing RPC', async () => {
     const server = await all.start({ kind: '1.8.7', name: 'server', server: true })
     const client = await all.start({ kind: 'ours', name: 'client', lan: [server], acl: { token_ttl: '1s' } })
-    await all.until('ACLs work', async () => (await client.ask('GET', '/v1/acl/tokens')).status === 200)
+    await all.until('ACLs work', async () => (await client.request('GET', '/v1/acl/tokens')).status === 200)
     const rules = { Name: 'monitor', Rules: 'agent_prefix "" { policy = "read" }' }
     const { ID } = await server.must<{ ID: string }>('PUT', '/v1/acl/policy', rules)
     const token = await server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', {

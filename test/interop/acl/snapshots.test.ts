@@ -32,7 +32,7 @@ for (const [from, to] of PAIRS) {
       const server = await all.start({ kind, name, server: true, settings })
       await all.until(
         `${name} accepts the management token`,
-        async () => (await server.ask('GET', '/v1/acl/tokens')).status === 200,
+        async () => (await server.request('GET', '/v1/acl/tokens')).status === 200,
       )
       return server
     }
@@ -72,7 +72,7 @@ for (const [from, to] of PAIRS) {
       await first.must('PUT', '/v1/kv/a/1', 'x')
       await snapshot('save', first)
       await snapshot('restore', second)
-      await all.until('the state is there', async () => (await second.ask('GET', '/v1/kv/a/1')).status === 200)
+      await all.until('the state is there', async () => (await second.request('GET', '/v1/kv/a/1')).status === 200)
       for (const { AccessorID, SecretID } of tokens) {
         const readToken = (at: SecuredAgent) => at.must<Record<string, unknown>>('GET', `/v1/acl/token/${AccessorID}`)
         const [before, now] = [await readToken(first), await readToken(second)]
@@ -89,17 +89,17 @@ for (const [from, to] of PAIRS) {
           assert.deepEqual(now[name], before[name], `${before.Description}: ${name}`)
         }
         for (const path of ['/v1/kv/a/1', '/v1/kv/b']) {
-          const put = async (at: SecuredAgent) => (await at.ask('PUT', path, 'x', SecretID)).status
+          const put = async (at: SecuredAgent) => (await at.request('PUT', path, 'x', SecretID)).status
           assert.equal(await put(second), await put(first), `${before.Description}: ${path}`)
         }
       }
       if (legacy !== undefined) {
-        assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', legacy.ID)).status, 403)
+        assert.equal((await second.request('PUT', '/v1/kv/a/1', 'x', legacy.ID)).status, 403)
         await second.agent.printed(/legacy ACL tokens .* grant no permissions/)
         assert.ok(!second.agent.output().includes(legacy.ID))
       }
       const created = await second.must<Token>('PUT', '/v1/acl/token', { Roles: [{ Name: 'role' }] })
-      assert.equal((await second.ask('PUT', '/v1/kv/a/1', 'x', created.SecretID)).status, 200)
+      assert.equal((await second.request('PUT', '/v1/kv/a/1', 'x', created.SecretID)).status, 200)
     })
   })
 }
@@ -114,7 +114,8 @@ suite('persisted agent tokens', { skip: missing('1.16.4') }, () => {
     const kinds: Kind[] = ['1.16.4', 'ours', '1.16.4']
     for (const [n, kind] of kinds.entries()) {
       const client = await all.start({ kind, name: 'kept', lan: [server], home: 'kept', acl })
-      const statusFor = async (token: string) => (await client.ask('GET', '/v1/agent/self', undefined, token)).status
+      const statusFor = async (token: string) =>
+        (await client.request('GET', '/v1/agent/self', undefined, token)).status
       // A persisted token takes precedence over the configuration.
       const known = n === 0 ? 'recovery' : `kept-${n - 1}`
       await all.until(`the recovery token works, ${kind}`, async () => (await statusFor(known)) === 200)

@@ -5,11 +5,11 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { printable } from '../../../src/base/text.ts'
 import { probeOf } from '../../../src/core/local/probes.ts'
-import { tryProbe } from '../../../src/host/probes/probes.ts'
+import { runProbe } from '../../../src/host/probes/probes.ts'
 import { checkDefinitionBody } from '../../../src/serve/http/decode/definitions.ts'
 import { decodeJson } from '../../../src/wire/json/decode.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
-import { CASES, type Definition, RECORDED, realVerdicts, serveCases, type Verdict } from './check-targets.ts'
+import { CASES, consulVerdicts, type Definition, RECORDED, serveCases, type Verdict } from './check-targets.ts'
 
 const recorded = JSON.parse(readFileSync(RECORDED, 'utf8')) as Record<string, Verdict>
 const real = process.env.REAL_CONSUL_1_16
@@ -19,7 +19,7 @@ const OUTPUT_BYTES_MAX = 4096
 async function runCheck(definition: Definition): Promise<Verdict> {
   const bytes = new TextEncoder().encode(JSON.stringify({ Interval: '1s', Timeout: '30s', ...definition }))
   const probe = probeOf(decodeJson(bytes, checkDefinitionBody)!.run, OUTPUT_BYTES_MAX)!
-  const { status, output } = await tryProbe(probe, NEVER)
+  const { status, output } = await runProbe(probe, NEVER)
   return { status, output: printable(output) }
 }
 
@@ -34,5 +34,5 @@ test('every target gets the same result as from Consul', async (t) => {
 test('Consul still produces the recorded results', {
   skip: NO_CONSUL_1_16,
 }, async () => {
-  assert.deepEqual(await realVerdicts(real!, CASES), recorded)
+  assert.deepEqual(await consulVerdicts(real!, CASES), recorded)
 })

@@ -269,7 +269,7 @@ export async function serveCases(cases: Record<string, Case>) {
 }
 
 /** Returns Consul's result for each case. */
-export async function realVerdicts(command: string, cases: Record<string, Case>): Promise<Record<string, Verdict>> {
+export async function consulVerdicts(command: string, cases: Record<string, Case>): Promise<Record<string, Verdict>> {
   const { checks, comparable, stop } = await serveCases(cases)
   const settings = 'check_update_interval = "0s" ports { grpc_tls = -1 }'
   const args = ['-dev', '-node=x', '-log-level=err', `-hcl=${settings}`]
@@ -299,6 +299,6 @@ export async function realVerdicts(command: string, cases: Record<string, Case>)
 export const RECORDED = new URL('../testdata/checked-servers.json', import.meta.url)
 
 if (import.meta.main) {
-  const verdicts = await realVerdicts(process.argv[2]!, CASES)
+  const verdicts = await consulVerdicts(process.argv[2]!, CASES)
   writeFileSync(RECORDED, `${JSON.stringify(verdicts, null, 2)}\n`)
 }

@@ -10,7 +10,7 @@ import type { AgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { type Pair, startPair } from '../clients/differential.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { EXPLAINED } from '../harness/known-differences.ts'
+import { KNOWN_DIFFERENCES } from '../harness/known-differences.ts'
 import { ask, get, put, type Request } from '../harness/request-table.ts'
 import { QUERY_REQUESTS } from '../http/requests/query.ts'
 import { TXN_REQUESTS } from '../http/requests/txn.ts'
@@ -104,7 +104,7 @@ suite('metrics side by side', { skip }, () => {
   after(() => pair?.stop())
 
   test('the same requests produce the same metrics', async () => {
-    const both = new SideBySide(pair.ours, pair.theirs!, EXPLAINED)
+    const both = new SideBySide(pair.ours, pair.theirs!, KNOWN_DIFFERENCES)
     await both.begin()
     // Some metrics are recorded just after their response; wait for that of the last setup request.
     const deadline = Date.now() + SETTLE_MS

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { type Kind, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const LONG = process.env.PROCONSUL_LONG_TESTS !== undefined
@@ -31,7 +31,7 @@ function watch(client: SecuredAgent, secret: string): Watching {
   const watching = { shown: [] as number[], violations: [] as string[] }
   const done = (async () => {
     for (let index = 1; running; ) {
-      const response = await client.ask('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
+      const response = await client.request('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
       if (response.status !== 200) {
         // A request may fail during an election; only a wrong result counts.
         index = 1
@@ -75,13 +75,13 @@ for (const [before, clientKinds] of [
     let newest = 0
 
     const backend = async (client: SecuredAgent) => {
-      const { headers } = await client.ask('GET', '/v1/health/service/web?index=1', undefined, token.SecretID)
+      const { headers } = await client.request('GET', '/v1/health/service/web?index=1', undefined, token.SecretID)
       return headers['x-consul-query-backend']
     }
     /** Replaces the current instance with a new one. */
     async function replace(at: SecuredAgent): Promise<void> {
       const write = (path: string, body: unknown) =>
-        all.until(`${path} is done`, async () => (await at.ask('PUT', path, body)).status === 200)
+        all.until(`${path} is done`, async () => (await at.request('PUT', path, body)).status === 200)
       newest += 1
       const Service = { ID: String(newest), Service: 'web' }
       await write('/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service })
@@ -92,7 +92,7 @@ for (const [before, clientKinds] of [
     }
 
     test('return only what their token may read', async () => {
-      const authority = await makeAuthority()
+      const authority = await makeTestCa()
       settings = async (who, names) => {
         const pair = await authority.issue(names)
         const files = writeAll(join(all.folder, `tls-${who}`), { ca: authority.cert, cert: pair.cert, key: pair.key })
@@ -108,9 +108,9 @@ for (const [before, clientKinds] of [
       const [first] = servers as [SecuredAgent]
       await all.until(
         'the management token works',
-        async () => (await first.ask('GET', '/v1/acl/tokens')).status === 200,
+        async () => (await first.request('GET', '/v1/acl/tokens')).status === 200,
       )
-      await all.until('writes are taken', async () => (await first.ask('PUT', '/v1/kv/x', 'x')).status === 200)
+      await all.until('writes are taken', async () => (await first.request('PUT', '/v1/kv/x', 'x')).status === 200)
       policy = (await first.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'web', Rules: RULES })).ID
       token = await first.must<Token>('PUT', '/v1/acl/token', { Policies: [{ ID: policy }] })
       for (const kind of clientKinds) {
@@ -123,7 +123,7 @@ for (const [before, clientKinds] of [
       for (const client of clients) {
         const countInstances = async (service: string) => {
           const path = `/v1/health/service/${service}?index=1&wait=1s`
-          const { status, body } = await client.ask('GET', path, undefined, token.SecretID)
+          const { status, body } = await client.request('GET', path, undefined, token.SecretID)
           return status === 200 && (JSON.parse(body) as unknown[]).length
         }
         await all.until(`${client.name} shows the service`, async () => (await countInstances('web')) === 1)
@@ -138,7 +138,12 @@ for (const [before, clientKinds] of [
       await first.must('PUT', `/v1/acl/policy/${policy}`, { Name: 'web', Rules })
       for (const client of clients) {
         await all.until(`${client.name} shows the other service`, async () => {
-          const { body } = await client.ask('GET', '/v1/health/service/db?index=1&wait=1s', undefined, token.SecretID)
+          const { body } = await client.request(
+            'GET',
+            '/v1/health/service/db?index=1&wait=1s',
+            undefined,
+            token.SecretID,
+          )
           return (JSON.parse(body) as unknown[]).length === 1
         })
       }
@@ -161,7 +166,7 @@ for (const [before, clientKinds] of [
       }
       await all.until('ours vote, too', async () => (await voters()) === 6)
       for (const [n, old] of servers.entries()) {
-        await old.ask('PUT', '/v1/agent/leave').catch(() => {})
+        await old.request('PUT', '/v1/agent/leave').catch(() => {})
         await old.agent.exited
         await replace(ours[0]!)
         await all.until(`${old.name} is removed`, async () => (await voters()) === 5 - n)
@@ -179,7 +184,7 @@ for (const [before, clientKinds] of [
       await server.must('DELETE', `/v1/acl/token/${token.AccessorID}`)
       for (const client of clients) {
         await all.until(`${client.name} refuses`, async () => {
-          const { status } = await client.ask(
+          const { status } = await client.request(
             'GET',
             '/v1/health/service/web?index=1&wait=1s',
             undefined,

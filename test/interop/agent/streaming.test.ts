@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
@@ -103,7 +103,7 @@ suite('a 1.16.4 client agent with Proconsul servers', { skip, timeout: 580_000 }
     await deregister('a')
     await shows(watching, ['b'])
     assert.deepEqual(ids(await ok('GET', '/v1/health/service/web?cached')), ['b'])
-    const { answers } = await askDns(client.ports.dns, 'web.service.consul')
+    const { answers } = await queryDns(client.ports.dns, 'web.service.consul')
     assert.equal(answers?.length, 1)
     watching.running = false
     await watching.done

@@ -195,14 +195,14 @@ const AGENT: CliCommand[] = [
 ]
 
 /** The commands whose outcome depends on the agent. */
-export const ASKING_COMMANDS: readonly CliCommand[] = [
+export const AGENT_DEPENDENT_COMMANDS: readonly CliCommand[] = [
   ...KV,
   ...CATALOG,
   { args: ['info'], compare: 'names', reason: 'the values differ between agents' },
 ]
 
 export const CLI_COMMANDS: readonly CliCommand[] = [
-  ...ASKING_COMMANDS,
+  ...AGENT_DEPENDENT_COMMANDS,
   ...NEWER_COMMANDS,
   ...MESH_COMMANDS,
   ...ERRORS,

@@ -12,9 +12,9 @@ import { main } from '../../../src/cli/main.ts'
 import { TABLE } from '../../../src/cli/table.ts'
 import { type AgentProcess, CONSUL, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
-import { ASKING_COMMANDS, CLI_COMMANDS, type CliCommand } from './commands.ts'
+import { AGENT_DEPENDENT_COMMANDS, CLI_COMMANDS, type CliCommand } from './commands.ts'
 import { explain } from './known-differences.ts'
-import { agentArgs, keysOf, type Outcome, outcomeOf, RECORDED, type Recorded, seen } from './outcomes.ts'
+import { agentArgs, keysOf, normalizeOutcome, type Outcome, outcomeOf, RECORDED, type Recorded } from './outcomes.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 
@@ -88,21 +88,21 @@ suite('the commands side by side', () => {
     const keys = keysOf(CLI_COMMANDS)
     const different: string[] = []
     for (const [at, row] of CLI_COMMANDS.entries()) {
-      const ours = seen(row, await run(row, ourAgent), ourAgent)
+      const ours = normalizeOutcome(row, await run(row, ourAgent), ourAgent)
       different.push(...difference(row, ours, outcomes[keys[at]!]))
     }
     assertSame(different)
   })
 
   const skip = NO_CONSUL_1_16
-  test(`${ASKING_COMMANDS.length} command lines, each against the other's agent`, { skip }, async () => {
+  test(`${AGENT_DEPENDENT_COMMANDS.length} command lines, each against the other's agent`, { skip }, async () => {
     const theirAgent = await startAgentProcess(agentArgs(true), { command: real })
     try {
       await settled(theirAgent)
       const different: string[] = []
-      for (const row of ASKING_COMMANDS) {
-        const ours = seen(row, await run(row, theirAgent), theirAgent)
-        different.push(...difference(row, ours, seen(row, await outcomeOf(real!, row, ourAgent), ourAgent)))
+      for (const row of AGENT_DEPENDENT_COMMANDS) {
+        const ours = normalizeOutcome(row, await run(row, theirAgent), theirAgent)
+        different.push(...difference(row, ours, normalizeOutcome(row, await outcomeOf(real!, row, ourAgent), ourAgent)))
       }
       assertSame(different)
     } finally {

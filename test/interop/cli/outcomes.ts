@@ -39,7 +39,11 @@ export async function outcomeOf(command: string, row: CliCommand, agent: AgentPr
 }
 
 /** Reduces an outcome to the compared part, with agent-specific values replaced by placeholders. */
-export function seen({ compare }: CliCommand, { code, stdout, stderr }: Outcome, { ports }: AgentProcess): Outcome {
+export function normalizeOutcome(
+  { compare }: CliCommand,
+  { code, stdout, stderr }: Outcome,
+  { ports }: AgentProcess,
+): Outcome {
   const part = (text: string) => {
     const masked = mask(text, ports)
     switch (compare) {
@@ -97,7 +101,7 @@ async function record(command: string): Promise<void> {
     const recorded: Recorded = { outcomes: {}, flags: {} }
     const keys = keysOf(CLI_COMMANDS)
     for (const [at, row] of CLI_COMMANDS.entries()) {
-      recorded.outcomes[keys[at]!] = seen(row, await outcomeOf(command, row, agent), agent)
+      recorded.outcomes[keys[at]!] = normalizeOutcome(row, await outcomeOf(command, row, agent), agent)
     }
     for (const name of await commandsOf(command)) {
       // Some help texts omit flags, but the error for an unknown flag lists them all.

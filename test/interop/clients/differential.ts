@@ -46,7 +46,7 @@ const INTENDED_DIFFERENCES: Record<string, string> = {
  * @param scenario the name of the recording
  * @param live Consul's results, if it was run
  */
-export function assertToldAlike(scenario: string, ours: readonly Step[], live: readonly Step[] | undefined): void {
+export function assertSameSteps(scenario: string, ours: readonly Step[], live: readonly Step[] | undefined): void {
   const path = join(import.meta.dirname, '../testdata/consul-1.16.4', `client ${scenario.replaceAll('/', ' ')}.br`)
   if (live !== undefined && process.env.INTEROP_RECORD === 'clients') {
     writeFileSync(path, brotliCompressSync(JSON.stringify(live)))
@@ -71,7 +71,7 @@ const VARIABLE_FIELD = /^(Coord|Vec|Height|Adjustment|Error|version)$/
 /**
  * Returns a function that replaces agent-specific values with stable placeholders. Use a new one for each scenario run.
  */
-export function hider({ ports }: AgentProcess): (result: unknown) => unknown {
+export function makeMasker({ ports }: AgentProcess): (result: unknown) => unknown {
   const ids = new Map<string, string>()
   const text = (value: string): string => {
     let masked = value.replace(ID, (id) => {

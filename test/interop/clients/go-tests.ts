@@ -8,7 +8,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } fr
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { makeAuthority, type Pair } from '../../support/certificates.ts'
+import { makeTestCa, type Pair } from '../../support/certificates.ts'
 import { CONSUL, runCommand } from '../../support/process.ts'
 import { GO_OFFLINE, PROGRAMS } from '../../support/programs.ts'
 
@@ -69,7 +69,7 @@ export async function goTests(module: string): Promise<GoTests> {
 
 /** Writes the certificates under the names that the tests expect. */
 async function writeCertificates(folder: string): Promise<void> {
-  const ca = await makeAuthority()
+  const ca = await makeTestCa()
   const put = async (path: string, { cert, key }: Pair) => {
     mkdirSync(dirname(join(folder, path)), { recursive: true })
     writeFileSync(join(folder, `${path}.crt`), cert)

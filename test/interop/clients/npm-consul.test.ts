@@ -7,7 +7,7 @@ import { once } from 'node:events'
 import { after, before, suite, test } from 'node:test'
 import Consul from 'consul'
 import type { AgentProcess } from '../../support/process.ts'
-import { assertToldAlike, hider, type Pair, type Step, startPair } from './differential.ts'
+import { assertSameSteps, makeMasker, type Pair, type Step, startPair } from './differential.ts'
 
 /** Longer than any step takes. The package itself fails a blocking query that never wakes. */
 const TIMEOUT_MS = 180_000
@@ -23,7 +23,7 @@ type Scenario = (
 
 async function steps(agent: AgentProcess, scenario: Scenario): Promise<Step[]> {
   const consul = new Consul({ host: '127.0.0.1', port: agent.ports.http })
-  const mask = hider(agent)
+  const mask = makeMasker(agent)
   const found: Step[] = []
   try {
     await scenario(consul, async (name, promise) => {
@@ -224,7 +224,7 @@ suite('the npm package consul', { timeout: 400_000 }, () => {
     test(name, async () => {
       const [ours, theirs] = await Promise.all(pair.all().map((agent) => steps(agent, scenario)))
       assert.notEqual(ours!.length, 0)
-      assertToldAlike(`npm consul, ${name}`, ours!, theirs)
+      assertSameSteps(`npm consul, ${name}`, ours!, theirs)
     })
   }
 

@@ -21,7 +21,7 @@ import { tmpdir, userInfo } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 import { installed, needs } from '../../support/programs.ts'
 
@@ -186,9 +186,9 @@ class Pair {
   }
 
   /** Waits until DNS resolves a role to exactly this address. */
-  named(role: string, address: string): Promise<true> {
+  waitForDns(role: string, address: string): Promise<true> {
     return this.until(`${role}.${SCOPE} is ${address}`, async () => {
-      const { answers } = await askDns(this.#agent.ports.dns, `${role}.${SCOPE}.service.consul`)
+      const { answers } = await queryDns(this.#agent.ports.dns, `${role}.${SCOPE}.service.consul`)
       const found = answers?.flatMap((answer) => (answer.type === 'A' ? [answer.data] : [])) ?? []
       return found.join() === address ? true : undefined
     })
@@ -215,20 +215,20 @@ test('Patroni fails over between two PostgreSQL instances', {
     await pair.until('pg2 follows', async () =>
       (await pair.sql(second, 'SELECT sum(v) FROM t')) === '1' ? true : undefined,
     )
-    await pair.named('master', first.address)
-    await pair.named('replica', second.address)
+    await pair.waitForDns('master', first.address)
+    await pair.waitForDns('replica', second.address)
 
     pair.kill(first)
     await pair.until('pg2 leads', async () => ((await pair.leader()) === second ? true : undefined))
     await pair.until('pg2 takes writes', () => pair.sql(second, 'INSERT INTO t VALUES (10); SELECT 1'))
-    await pair.named('master', second.address)
+    await pair.waitForDns('master', second.address)
     assert.equal(await pair.sql(second, 'SELECT sum(v) FROM t'), '11')
 
     pair.start(first)
     await pair.until('pg1 follows', async () =>
       (await pair.sql(first, 'SELECT sum(v), pg_is_in_recovery() FROM t')) === '11|t' ? true : undefined,
     )
-    await pair.named('replica', first.address)
+    await pair.waitForDns('replica', first.address)
     assert.equal((await pair.leader()).name, 'pg2')
     // python3-consul 0.7.1 deregisters with GET, which Consul has rejected since 1.0.
     const errors = agent.output().match(/^.*\[ERROR\].*$/gm) ?? []

@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { type AgentProcess, runCommand } from '../../support/process.ts'
 import { installed, needs } from '../../support/programs.ts'
-import { assertToldAlike, hider, type Step, startPair } from './differential.ts'
+import { assertSameSteps, makeMasker, type Step, startPair } from './differential.ts'
 
 const SCENARIO = join(import.meta.dirname, 'python_consul.py')
 const PYTHON = existsSync('/usr/bin/python3') ? '/usr/bin/python3' : 'python3'
@@ -24,7 +24,7 @@ async function steps(agent: AgentProcess): Promise<Step[]> {
     ...{ command: PYTHON, env: { PYTHONPATH: modules!, PYTHONDONTWRITEBYTECODE: '1' }, timeoutMs: TIMEOUT_MS },
   })
   assert.equal(code, 0, `${stdout}\n${stderr}`)
-  const mask = hider(agent)
+  const mask = makeMasker(agent)
   return stdout
     .trim()
     .split('\n')
@@ -39,7 +39,7 @@ test("Debian's python3-consul gets the same results from Proconsul as from Consu
   try {
     const [ours, theirs] = await Promise.all(pair.all().map(steps))
     assert.equal(ours!.length > STEPS_MIN, true, `${ours!.length} steps`)
-    assertToldAlike('python3-consul', ours!, theirs)
+    assertSameSteps('python3-consul', ours!, theirs)
   } finally {
     await pair.stop()
   }

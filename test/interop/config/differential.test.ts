@@ -8,11 +8,11 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { BESIDE, readWholeFile, WHOLE_FILES } from '../../../src/agent/config/whole-files.testing.ts'
+import { readSampleFile, SAMPLE_FILES, TESTDATA } from '../../../src/agent/config/whole-files.testing.ts'
 import { commands } from '../../../src/cli/commands/validate.ts'
 import { CONFIG_CASES, type ConfigCase } from './cases.ts'
 import { generateCases } from './random-cases.ts'
-import { type Answer, keepAnswers, keysIn, realAnswer } from './validate-results.ts'
+import { consulResult, keysIn, saveRecording, type ValidateResult } from './validate-results.ts'
 
 /** Another seed generates other cases, which need Consul's binary. */
 const GENERATED = 100
@@ -21,18 +21,18 @@ const CONCURRENCY = 2
 /** Consul's validate does not check that certificate files exist, although its agent then fails to start. */
 const NO_CERTIFICATE = /: 1 error occurred:\n\t\* \S+: no such (?:file|folder)\s*$/
 
-const WHOLE: ConfigCase[] = WHOLE_FILES.map(({ name }) => ({ files: { [name]: readWholeFile(name) } }))
+const WHOLE: ConfigCase[] = SAMPLE_FILES.map(({ name }) => ({ files: { [name]: readSampleFile(name) } }))
 
 suite('consul validate compared with Consul', () => {
   let folder = ''
   before(() => {
     // The files refer to certificates relative to this directory.
-    process.chdir(BESIDE)
+    process.chdir(TESTDATA)
     folder = mkdtempSync(join(tmpdir(), 'proconsul-config-'))
   })
   after(() => {
     rmSync(folder, { recursive: true, force: true })
-    keepAnswers()
+    saveRecording()
   })
 
   test(`${WHOLE.length} complete files`, () => compare(WHOLE))
@@ -46,7 +46,7 @@ suite('consul validate compared with Consul', () => {
       for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
         const [i, one] = next
         const args = writeCase(mkdtempSync(join(folder, `${i}-`)), one)
-        const theirs = await realAnswer(one, args)
+        const theirs = await consulResult(one, args)
         if (theirs === undefined) {
           different.push(`no recorded result from Consul: ${JSON.stringify(one.files).slice(0, 80)}`)
           continue
@@ -70,7 +70,7 @@ function writeCase(folder: string, { files, flags = [] }: ConfigCase): string[] 
   return [...flags, folder]
 }
 
-async function runOurs(args: string[]): Promise<Answer & { text: string }> {
+async function runOurs(args: string[]): Promise<ValidateResult & { text: string }> {
   const out: string[] = []
   const io = {
     out: (line: string) => out.push(line),

@@ -12,7 +12,7 @@ import type { Shape } from '../../../src/agent/config/shapes.ts'
 import { runCommand } from '../../support/process.ts'
 import type { ConfigCase } from './cases.ts'
 
-export interface Answer {
+export interface ValidateResult {
   code: number
   /** Sorted by name. */
   keys: string[]
@@ -22,10 +22,10 @@ const RECORDED = join(import.meta.dirname, '../testdata/config-1.16.4.json')
 const TIMEOUT_MS = 60_000
 const real = process.env.REAL_CONSUL_1_16
 const recording = process.env.RECORD === '1' && real !== undefined
-const recorded = (recording ? {} : JSON.parse(readFileSync(RECORDED, 'utf8'))) as Record<string, Answer>
+const recorded = (recording ? {} : JSON.parse(readFileSync(RECORDED, 'utf8'))) as Record<string, ValidateResult>
 
 /** @returns undefined if there is no recorded result for the case */
-export async function realAnswer(one: ConfigCase, args: string[]): Promise<Answer | undefined> {
+export async function consulResult(one: ConfigCase, args: string[]): Promise<ValidateResult | undefined> {
   const id = createHash('sha256')
     .update(JSON.stringify([one.files, one.flags]))
     .digest('hex')
@@ -38,7 +38,7 @@ export async function realAnswer(one: ConfigCase, args: string[]): Promise<Answe
 }
 
 /** Writes the recording. Call after all cases have run. */
-export function keepAnswers(): void {
+export function saveRecording(): void {
   if (!recording) return
   const lines = Object.entries(recorded)
     .sort(([a], [b]) => (a < b ? -1 : 1))

@@ -7,9 +7,9 @@
  *     node test/interop/dns/compare.ts record http://127.0.0.1:8500 127.0.0.1:8600 answers.json
  */
 import { writeFileSync } from 'node:fs'
-import { explain, withoutBetter } from '../../../src/serve/dns-differences.testing.ts'
+import { explain, withoutImprovements } from '../../../src/serve/dns-differences.testing.ts'
 import { describeAnswer, parseQuestion, readCatalog, readQuestions } from '../../../src/serve/dns-questions.testing.ts'
-import { askOver } from '../../support/dns-bytes.ts'
+import { queryRaw } from '../../support/dns-bytes.ts'
 
 async function register(http: string): Promise<void> {
   for (const entry of readCatalog()) {
@@ -69,10 +69,10 @@ async function compare([httpA, dnsA, httpB, dnsB, version]: Compared): Promise<n
   for (const question of questions) {
     let [ours, theirs]: string[][] = []
     for (let tries = 0; tries < TRIES && (tries === 0 || ours!.join('\n') !== theirs!.join('\n')); tries++) {
-      const [a, b] = await Promise.all([askOver(dnsA, question), askOver(dnsB, question)])
+      const [a, b] = await Promise.all([queryRaw(dnsA, question), queryRaw(dnsB, question)])
       theirs = describeAnswer(b, question.random)
       ours = describeAnswer(a, question.random)
-      if (ours.join() !== theirs.join()) ours = withoutBetter(ours, theirs)
+      if (ours.join() !== theirs.join()) ours = withoutImprovements(ours, theirs)
     }
     if (ours!.join('\n') === theirs!.join('\n')) continue
     if (explain(question.line, { configuration: 'default', version }) !== undefined) continue
@@ -89,7 +89,7 @@ async function record(http: string, dns: string, file: string, newer = false): P
   await register(http)
   const answers: Record<string, string | null> = {}
   for (const question of readQuestions(newer)) {
-    const answer = await askOver(dns, question)
+    const answer = await queryRaw(dns, question)
     answers[question.line] = answer === undefined ? null : Buffer.from(answer).toString('base64')
   }
   writeFileSync(file, `${JSON.stringify(answers, null, 1)}\n`)

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { describeAnswer, parseQuestion } from '../../../src/serve/dns-questions.testing.ts'
-import { askOver } from '../../support/dns-bytes.ts'
+import { queryRaw } from '../../support/dns-bytes.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 import { fakeRecursor } from '../../support/recursor.ts'
@@ -95,9 +95,9 @@ test('external names resolve as in Consul', { skip }, async () => {
       }
     }
     const ask = async (agent: AgentProcess, line: string) => {
-      recursor.asked.length = 0
-      const answer = await askOver(`127.0.0.1:${agent.ports.dns}`, parseQuestion(line))
-      return { told: describeAnswer(answer, false), asked: [...recursor.asked] }
+      recursor.questions.length = 0
+      const answer = await queryRaw(`127.0.0.1:${agent.ports.dns}`, parseQuestion(line))
+      return { told: describeAnswer(answer, false), asked: [...recursor.questions] }
     }
     let asked = 0
     for (const line of QUESTIONS) {

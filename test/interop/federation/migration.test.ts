@@ -40,9 +40,9 @@ suite('migrating a federation server by server', { skip, timeout: 200_000 }, () 
       async function write(): Promise<void> {
         for (let n = 0; !finished; n++) {
           const Name = `n-${n}`
-          const policy = await current.first!.ask('PUT', '/v1/acl/policy', { Name }).catch(() => undefined)
+          const policy = await current.first!.request('PUT', '/v1/acl/policy', { Name }).catch(() => undefined)
           const entry = { Kind: 'service-defaults', Name }
-          const done = await current.first!.ask('PUT', '/v1/config', entry).catch(() => undefined)
+          const done = await current.first!.request('PUT', '/v1/config', entry).catch(() => undefined)
           if (policy?.status === 200 && done?.status === 200) written.push(Name)
           await new Promise((next) => setTimeout(next, PAUSE_MS))
         }
@@ -84,12 +84,12 @@ suite('migrating a federation server by server', { skip, timeout: 200_000 }, () 
           await all.until(`${fresh.name} leads`, async () => {
             const [own, other] = [(await peers()).get(fresh.name)!, (await peers()).get(old.name)!]
             if (!own.Leader) await old.must('POST', `/v1/operator/raft/transfer-leader?id=${own.ID}`)
-            return (await fresh.ask('DELETE', `/v1/operator/raft/peer?id=${other.ID}`)).status === 200
+            return (await fresh.request('DELETE', `/v1/operator/raft/peer?id=${other.ID}`)).status === 200
           })
           await old.agent.kill()
           await waitForReplication(`${old.name} left`)
           assert.equal(await rootOf(fresh), root)
-          const leaf = await fresh.ask('GET', `/v1/agent/connect/ca/leaf/of-${datacenter}`)
+          const leaf = await fresh.request('GET', `/v1/agent/connect/ca/leaf/of-${datacenter}`)
           assert.equal(leaf.status, 200, leaf.body)
         }
         finished = true
@@ -97,7 +97,7 @@ suite('migrating a federation server by server', { skip, timeout: 200_000 }, () 
         // Deletions replicate too, even of entries written before the migration.
         await current.first.must('DELETE', `/v1/config/service-defaults/${written[0]}`)
         await all.until('what is deleted goes', async () => {
-          return (await current.second!.ask('GET', `/v1/config/service-defaults/${written[0]}`)).status === 404
+          return (await current.second!.request('GET', `/v1/config/service-defaults/${written[0]}`)).status === 404
         })
       } finally {
         finished = true

@@ -11,9 +11,9 @@ import { after, before, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import type { DecodedPacket } from 'dns-packet'
 import type { Peering } from '../../../src/api/peering.ts'
-import { letLead } from '../../support/chaos.ts'
-import { askDns } from '../../support/dns-client.ts'
-import { meaningOf } from '../../support/normalize-json.ts'
+import { electLeader } from '../../support/chaos.ts'
+import { queryDns } from '../../support/dns-client.ts'
+import { normalizeJson } from '../../support/normalize-json.ts'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
@@ -83,7 +83,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
               Promise.all(
                 paths.map(async (path) => {
                   const { status, body } = await server.ask('GET', stale(path))
-                  return [path, status, status === 200 && meaningOf(body)]
+                  return [path, status, status === 200 && normalizeJson(body)]
                 }),
               ),
             ),
@@ -99,7 +99,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
   }
 
   test('a Proconsul follower keeps imported services separate from local ones', async () => {
-    await letLead(quorum, 'real')
+    await electLeader(quorum, 'real')
     const web = { Service: 'web', Port: 80 }
     await request('west', 'PUT', '/v1/catalog/register', {
       Node: 'n1',
@@ -127,7 +127,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     const names = ['web.service', 'n1.node'].map((name) => `${name}.west.peer.consul`)
     for (const name of [...names, 'none.service.west.peer.consul', 'web.service.none.peer.consul']) {
       for (const type of ['A', 'SRV'] as const) {
-        const [theirs, own] = await Promise.all([real(), ours()].map(({ host }) => askDns(24_001, name, type, host)))
+        const [theirs, own] = await Promise.all([real(), ours()].map(({ host }) => queryDns(24_001, name, type, host)))
         const summary = ({ answers, additionals, flags }: DecodedPacket) => [
           ...[flags! & 15, answers, additionals?.filter((record) => record.type !== 'OPT')],
         ]
@@ -211,7 +211,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
   })
 
   test('a Proconsul leader serves the peering to every server and deletes it with its imported data', async () => {
-    await letLead(quorum, 'ours')
+    await electLeader(quorum, 'ours')
     await sameEverywhere(COMPARED_PATHS)
     await quorum.until('real servers ask ours', async () => {
       const [theirs, own] = await Promise.all([peeringsAt(real()), peeringsAt(ours())])
@@ -227,7 +227,7 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     await sameEverywhere(COMPARED_PATHS)
     assert.match((await ours().ask('GET', '/v1/health/service/web')).body, /10\.0\.0\.1/)
     // The cluster keeps working with a Consul leader.
-    await letLead(quorum, 'real')
+    await electLeader(quorum, 'real')
     await sameEverywhere(COMPARED_PATHS)
   })
 })

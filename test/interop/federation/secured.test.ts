@@ -6,11 +6,11 @@ import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { type Authority, makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
-import { askDns } from '../../support/dns-client.ts'
+import { makeTestCa, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { newKey, sign } from '../../support/identity-providers.ts'
 import { type Kind, MANAGEMENT, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
-import { type Entry, entriesOfAllKinds, type Said } from '../mesh/sample-config-entries.ts'
+import { type Entry, entriesOfAllKinds, type Fields } from '../mesh/sample-config-entries.ts'
 
 const PAIRS: [primary: Kind, secondary: Kind][] = [
   ['1.16.4', 'ours'],
@@ -39,7 +39,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
     timeout: 200_000,
   }, () => {
     let all: Secured
-    let ca: Authority
+    let ca: TestCa
     let primary: SecuredAgent
     let secondary: SecuredAgent
     /** Every Consul leader runs controllers that set the status of gateways and routes. */
@@ -49,7 +49,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       kind: Kind,
       datacenter: string,
       wan: SecuredAgent[],
-      overrides: Said = {},
+      overrides: Fields = {},
     ): Promise<SecuredAgent> {
       const { cert, key } = await ca.issue(serverNames(datacenter))
       const files = writeAll(join(all.folder, 'papers', datacenter), { ca: ca.cert, cert, key })
@@ -65,13 +65,13 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         },
         ...overrides,
       })
-      await all.until('it has a root certificate', async () => (await agent.ask('GET', CA_ROOTS)).status === 200)
+      await all.until('it has a root certificate', async () => (await agent.request('GET', CA_ROOTS)).status === 200)
       return agent
     }
 
     before(async () => {
       all = secured()
-      ca = await makeAuthority()
+      ca = await makeTestCa()
       primary = await start(primaryKind, 'first', [])
       secondary = await start(secondaryKind, 'second', [primary])
     })
@@ -87,7 +87,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       return Object.fromEntries(fields.map(([key, each]) => [key, content(each)]))
     }
     const list = (at: SecuredAgent, kind: string) =>
-      at.must<(Said & { ModifyIndex: number })[]>('GET', `/v1/config/${kind}`)
+      at.must<(Fields & { ModifyIndex: number })[]>('GET', `/v1/config/${kind}`)
 
     async function waitForReplication(kinds: readonly string[]): Promise<void> {
       for (const kind of kinds) {
@@ -134,7 +134,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
     test('intentions with and without an ID are replicated and deleted', async () => {
       const path = '/v1/connect/intentions'
       const seen = async (at: SecuredAgent) => {
-        const rows = await at.must<Said[]>('GET', path)
+        const rows = await at.must<Fields[]>('GET', path)
         return rows.map((row) => `${row.SourceName} ${row.Action} ${row.DestinationName} ${row.ID ?? ''}`)
       }
       const same = () =>
@@ -177,7 +177,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       await all.until('certificates are trusted', bothTrusted)
       const before = (await rootsOf(primary)).ActiveRootID
       const Config = { LeafCertTTL: '72h', PrivateKeyType: 'ec', PrivateKeyBits: 384 }
-      await primary.ask('PUT', '/v1/connect/ca/configuration', { Provider: 'consul', Config })
+      await primary.request('PUT', '/v1/connect/ca/configuration', { Provider: 'consul', Config })
       assert.notEqual((await rootsOf(primary)).ActiveRootID, before)
       await all.until('the secondary has the new root, too', sameRoots)
       await all.until('certificates of the new root are trusted', bothTrusted)
@@ -187,7 +187,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const key = newKey()
       const Config = { JWTValidationPubKeys: [key.pem], BoundAudiences: ['us'] }
       const knows = async (at: SecuredAgent, token: string) => {
-        return (await at.ask('GET', '/v1/acl/token/self', undefined, token)).status === 200
+        return (await at.request('GET', '/v1/acl/token/self', undefined, token)).status === 200
       }
       for (const [at, TokenLocality] of [
         [primary, 'global'],
@@ -232,7 +232,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
           assert.equal((await find()).Datacenter, dc)
           await at.must('DELETE', `/v1/query/${ID}`)
         }
-        const { answers } = await askDns(at.ports.dns, `far.service.${dc}.consul`, 'SRV')
+        const { answers } = await queryDns(at.ports.dns, `far.service.${dc}.consul`, 'SRV')
         assert.equal(answers?.length, 1)
         await other.must('PUT', '/v1/agent/service/deregister/far')
       }
@@ -247,29 +247,29 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
         await at.must('PUT', '/v1/agent/service/register', gateway)
         for (const observer of [primary, secondary]) {
           await all.until(`${observer.name} knows ${gateway.Name}`, async () => {
-            const found = await observer.must<Record<string, { Service: Said }[]>>('GET', `${STATES}/mesh-gateways`)
+            const found = await observer.must<Record<string, { Service: Fields }[]>>('GET', `${STATES}/mesh-gateways`)
             return found[dc]?.[0]?.Service.ID === gateway.Name
           })
         }
       }
       const states = async (at: SecuredAgent) => {
-        const rows = await at.must<Said[]>('GET', STATES)
+        const rows = await at.must<Fields[]>('GET', STATES)
         return rows.map(({ Datacenter, PrimaryModifyIndex }) => [Datacenter, PrimaryModifyIndex])
       }
       assert.deepEqual(await states(secondary), await states(primary))
       // The responses must be identical except for indexes.
       const one = '/v1/internal/federation-state/'
       for (const path of [STATES, `${STATES}/mesh-gateways`, `${one}first`, `${one}second`, `${one}third`, one]) {
-        const [here, there] = [await primary.ask('GET', path), await secondary.ask('GET', path)]
+        const [here, there] = [await primary.request('GET', path), await secondary.request('GET', path)]
         const normalized = ({ body }: { body: string }) => body.replace(/Index":\d+/g, 'Index":0')
         assert.deepEqual([there.status, normalized(there)], [here.status, normalized(here)], path)
       }
-      assert.equal((await secondary.ask('GET', STATES, undefined, UNKNOWN)).status, 403)
-      assert.equal((await secondary.ask('GET', `${one}third`)).status, 404)
+      assert.equal((await secondary.request('GET', STATES, undefined, UNKNOWN)).status, 403)
+      assert.equal((await secondary.request('GET', `${one}third`)).status, 404)
     })
 
     test('an invalid replication token is reported, and replication resumes with a valid one', async () => {
-      const status = () => secondary.must<Said & { LastErrorMessage: string }>('GET', '/v1/acl/replication')
+      const status = () => secondary.must<Fields & { LastErrorMessage: string }>('GET', '/v1/acl/replication')
       const use = (Token: string) => secondary.must('PUT', '/v1/agent/token/replication', { Token })
       await use(UNKNOWN)
       // Wake the blocking query that still uses the previous token.
@@ -279,22 +279,23 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       await use(MANAGEMENT)
       await primary.must('PUT', '/v1/acl/policy', { Name: 'two' })
       await all.until('policies come again', async () => {
-        return (await secondary.ask('GET', '/v1/acl/policy/name/two')).status === 200
+        return (await secondary.request('GET', '/v1/acl/policy/name/two')).status === 200
       })
     })
 
     test('the federation recovers from an outage of the primary', async () => {
       await primary.agent.kill()
-      const write = (at: SecuredAgent, Name: string) => at.ask('PUT', '/v1/config', { Kind: 'service-defaults', Name })
+      const write = (at: SecuredAgent, Name: string) =>
+        at.request('PUT', '/v1/config', { Kind: 'service-defaults', Name })
       await all.until('the secondary misses it', async () => (await write(secondary, 'x')).status === 500)
-      assert.equal((await secondary.ask('PUT', '/v1/kv/own', 'x')).status, 200)
-      assert.equal((await secondary.ask('GET', '/v1/agent/connect/ca/leaf/another')).status, 200)
+      assert.equal((await secondary.request('PUT', '/v1/kv/own', 'x')).status, 200)
+      assert.equal((await secondary.request('GET', '/v1/agent/connect/ca/leaf/another')).status, 200)
       primary = await start(primaryKind, 'first', [secondary], { after: primary })
       await all.until('it is back', async () => (await write(primary, 'late')).status === 200)
       await primary.must('PUT', '/v1/acl/policy', { Name: 'late' })
       await waitForReplication(['service-defaults'])
       await all.until('policies come again', async () => {
-        return (await secondary.ask('GET', '/v1/acl/policy/name/late')).status === 200
+        return (await secondary.request('GET', '/v1/acl/policy/name/late')).status === 200
       })
       assert.equal((await write(secondary, 'later')).status, 200)
       await waitForReplication(['service-defaults'])

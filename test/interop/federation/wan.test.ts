@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
 import { missingConsul } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -186,7 +186,7 @@ function defineTests(version: string, real: string | undefined): void {
 
   test('DNS names with a datacenter are resolved there', async () => {
     for (const { agent, other, who } of callers()) {
-      const query = (name: string) => askDns(agent.ports.dns, name, 'A')
+      const query = (name: string) => queryDns(agent.ports.dns, name, 'A')
       for (const name of [`client-${other.name}.node.${other.name}.consul`, `consul.service.${other.name}.consul`]) {
         const { answers } = await query(name)
         assert.deepEqual(

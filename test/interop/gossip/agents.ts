@@ -45,7 +45,7 @@ export interface TestAgent {
   exited(): Promise<number | null>
   kill(signal: NodeJS.Signals): Promise<void>
   get<T>(path: string): Promise<T>
-  ask(method: string, path: string, body?: string): Promise<{ status: number; body: string }>
+  request(method: string, path: string, body?: string): Promise<{ status: number; body: string }>
   put(path: string, body?: string): Promise<{ status: number; body: string }>
   members(): Promise<Record<string, string>>
 }
@@ -61,9 +61,9 @@ export type Kind = 'ours' | 'real' | 'ours-client' | 'real-client' | 'ours-durab
 
 export interface StartOptions {
   /** A killed agent to restart with the same address, ports and data directory. */
-  again?: TestAgent
+  restart?: TestAgent
   /** Do not wait for startup, because the agent may exit before it is polled. */
-  brief?: boolean
+  noWait?: boolean
 }
 
 /** @param kind the implementation, and whether it is a dev-mode server, a client, or a server with a data directory */
@@ -71,12 +71,12 @@ export async function start(
   kind: Kind,
   name: string,
   extra: string[] = [],
-  { again, brief = false }: StartOptions = {},
+  { restart, noWait = false }: StartOptions = {},
 ): Promise<TestAgent> {
-  const host = again?.host ?? `${NETWORK}.${nextHost++}`
+  const host = restart?.host ?? `${NETWORK}.${nextHost++}`
   const ports = { http: PORT_BASE, dns: PORT_BASE + 1, server: PORT_BASE + 2, lan: PORT_BASE + 3, wan: PORT_BASE + 4 }
   const dev = kind === 'ours' || kind === 'real'
-  const folder = dev ? '' : (again?.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-gossip-')))
+  const folder = dev ? '' : (restart?.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-gossip-')))
   // Bootstrapped servers do not add each other as Raft peers, so each keeps leading its own cluster.
   const server = [`-serf-wan-port=${ports.wan}`, '-bootstrap', ...(dev ? ['-dev', '-grpc-port=-1'] : ['-server'])]
   const args = [
@@ -131,7 +131,7 @@ export async function start(
       await exited
     },
     get: async (path) => JSON.parse((await ask('GET', path)).body),
-    ask,
+    request: ask,
     put: (path, body) => ask('PUT', path, body),
     async members() {
       const members: Member[] = await this.get('/v1/agent/members')
@@ -139,7 +139,7 @@ export async function start(
     },
   }
   started.push(agent)
-  if (!brief) await eventually(`${name} to come up`, async () => 'alive' === (await agent.members())[name])
+  if (!noWait) await eventually(`${name} to come up`, async () => 'alive' === (await agent.members())[name])
   return agent
 }
 
@@ -157,7 +157,7 @@ export async function eventually(what: string, condition: () => Promise<boolean>
 }
 
 /** Waits for a log line, which may arrive later than the HTTP responses. */
-export async function says(agent: TestAgent, pattern: RegExp): Promise<void> {
+export async function waitForLog(agent: TestAgent, pattern: RegExp): Promise<void> {
   await eventually(`${agent.name} to log ${pattern}`, async () => pattern.test(agent.output()))
 }
 
@@ -175,7 +175,7 @@ export interface UserEvent {
   Payload: string | null
 }
 
-export async function hears(agent: TestAgent, name: string, payload: string): Promise<void> {
+export async function waitForEvent(agent: TestAgent, name: string, payload: string): Promise<void> {
   await eventually(`${agent.name} to hear ${name}`, async () => {
     const events = await agent.get<UserEvent[]>(`/v1/event/list?name=${name}`)
     return events.some(({ Payload }) => Payload === Buffer.from(payload).toString('base64'))

@@ -8,7 +8,7 @@ import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterEach, suite, test } from 'node:test'
 import { NO_CONSUL } from '../../support/real-consul.ts'
-import { allSee, eventually, KEY, says, start, stopAll, type TestAgent } from './agents.ts'
+import { allSee, eventually, KEY, start, stopAll, type TestAgent, waitForLog } from './agents.ts'
 
 const NEW_KEY = 'MTIzNDU2Nzg5MGFiY2RlZg=='
 /** Size and duration of the steady-state test. Raise them for manual runs. */
@@ -56,7 +56,7 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
       })
     const change = (agent: TestAgent, method: string, text: string) =>
       eventually(`all to follow a ${method} by ${agent.name}`, async () => {
-        return (await agent.ask(method, '/v1/operator/keyring', key(text))).status === 200
+        return (await agent.request(method, '/v1/operator/keyring', key(text))).status === 200
       })
     await expectKeys(ours, before)
     await expectKeys(real, before)
@@ -69,8 +69,8 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
     ]
     await expectKeys(real, after)
     await expectKeys(ours, after)
-    const refused = await ourClient.ask('GET', '/v1/operator/keyring')
-    assert.deepEqual(refused, await client.ask('GET', '/v1/operator/keyring'))
+    const refused = await ourClient.request('GET', '/v1/operator/keyring')
+    assert.deepEqual(refused, await client.request('GET', '/v1/operator/keyring'))
     // The keyring file has Consul's format and takes precedence over -encrypt.
     const file = join('serf', 'local.keyring')
     await eventually('our file to be the same', async () => {
@@ -82,9 +82,9 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
       return (JSON.parse(readFileSync(wan, 'utf8')) as string[]).join() === NEW_KEY
     })
     await ours.kill('SIGKILL')
-    const back = await start('ours-durable', 'ours', encryptFlags, { again: ours })
+    const back = await start('ours-durable', 'ours', encryptFlags, { restart: ours })
     await allSee([back, real, client], { ours: 'alive', real: 'alive', client: 'alive' })
-    await says(back, /keyring doesn't include key provided with -encrypt, using keyring: keyring=LAN/)
+    await waitForLog(back, /keyring doesn't include key provided with -encrypt, using keyring: keyring=LAN/)
   })
 
   test('a killed agent rejoins automatically, and one that left only with -rejoin', async () => {
@@ -104,11 +104,11 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
       )
     })
     await ours.kill('SIGKILL')
-    const back = await start('ours-durable', 'ours', [], { again: ours })
+    const back = await start('ours-durable', 'ours', [], { restart: ours })
     await allSee([back, real, ...clients], expected)
-    await says(back, /serf: Re-joined to previously known node: /)
+    await waitForLog(back, /serf: Re-joined to previously known node: /)
     await real.kill('SIGKILL')
-    const realBack = await start('real-durable', 'real', [], { again: real })
+    const realBack = await start('real-durable', 'real', [], { restart: real })
     await allSee([back, realBack], expected)
 
     // A client leaves gracefully on SIGINT.
@@ -116,25 +116,25 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
     await client.kill('SIGINT')
     await allSee([back, realBack], { 'our-client': 'left' })
     assert.match(readFileSync(join(client.folder, 'serf', 'local.snapshot'), 'utf8'), /leave\n$/)
-    const alone = await start('ours-client', 'our-client', [], { again: client })
+    const alone = await start('ours-client', 'our-client', [], { restart: client })
     assert.deepEqual(await alone.members(), { 'our-client': 'alive' })
     // Rejoining from the snapshot happens before the listeners open.
-    await says(alone, /agent: Consul agent running!/)
+    await waitForLog(alone, /agent: Consul agent running!/)
     assert.doesNotMatch(alone.output(), /Attempting re-join/)
     await alone.kill('SIGKILL')
-    const rejoining = await start('ours-client', 'our-client', ['-rejoin', `-join=${back.lan}`], { again: alone })
+    const rejoining = await start('ours-client', 'our-client', ['-rejoin', `-join=${back.lan}`], { restart: alone })
     await allSee([rejoining, realBack], expected)
     await rejoining.kill('SIGINT')
     await allSee([back], { 'our-client': 'left' })
-    const again = await start('ours-client', 'our-client', ['-rejoin'], { again: rejoining })
+    const again = await start('ours-client', 'our-client', ['-rejoin'], { restart: rejoining })
     await allSee([again, back, realBack], expected)
-    await says(again, /serf: Ignoring previous leave in snapshot/)
+    await waitForLog(again, /serf: Ignoring previous leave in snapshot/)
   })
 
   test('retry-join gives up after -retry-max attempts and exits with an error', async () => {
     const args = ['-retry-join=127.0.0.1:1', '-retry-interval=500ms', '-retry-max=2']
     for (const kind of ['ours', 'real'] as const) {
-      const agent = await start(kind, 'lonely', args, { brief: true })
+      const agent = await start(kind, 'lonely', args, { noWait: true })
       assert.equal(await agent.exited(), 1)
       assert.match(agent.output(), /Joining cluster\.\.\.: cluster=LAN/)
       assert.match(agent.output(), /Join cluster failed, will retry: cluster=LAN retry_interval=500ms/)
@@ -150,8 +150,8 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
       `-retry-join=real/${real.lan}`,
     ])
     await allSee([ours, real], { ours: 'alive', real: 'alive' })
-    await says(ours, /Cannot discover address: cluster=LAN address="provider=aws tag_key=hidden" error=/)
-    await says(ours, /Failed to resolve no-such-host\.invalid: lookup no-such-host\.invalid: /)
+    await waitForLog(ours, /Cannot discover address: cluster=LAN address="provider=aws tag_key=hidden" error=/)
+    await waitForLog(ours, /Failed to resolve no-such-host\.invalid: lookup no-such-host\.invalid: /)
   })
 
   test(`a pool of ${MANY} agents, half of each kind, is stable for ${STEADY_MS / 1000} s`, async () => {
@@ -164,10 +164,11 @@ suite('mixed gossip pool lifecycle', { skip: NO_CONSUL }, () => {
     const expected = Object.fromEntries(all.map(({ name }) => [name, 'alive']))
     await allSee(all, expected)
     // Log output may arrive later than the HTTP responses.
-    for (const agent of all) for (const { name } of all) await says(agent, new RegExp(`EventMemberJoin: ${name} `))
+    for (const agent of all)
+      for (const { name } of all) await waitForLog(agent, new RegExp(`EventMemberJoin: ${name} `))
     // The servers also flood-join each other into the WAN pool.
     for (const agent of all.slice(0, 2)) {
-      for (const name of ['a0.dc1', 'a1.dc1']) await says(agent, new RegExp(`EventMemberJoin: ${name} `))
+      for (const name of ['a0.dc1', 'a1.dc1']) await waitForLog(agent, new RegExp(`EventMemberJoin: ${name} `))
     }
     const before = all.map(({ output }) => output().length)
     await new Promise((done) => setTimeout(done, STEADY_MS))

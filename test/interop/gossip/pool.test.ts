@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { NO_CONSUL } from '../../support/real-consul.ts'
-import { allSee, eventually, hears, KEY, type Member, says, start, stopAll } from './agents.ts'
+import { allSee, eventually, KEY, type Member, start, stopAll, waitForEvent, waitForLog } from './agents.ts'
 
 suite('mixed gossip pool', { skip: NO_CONSUL }, () => {
   after(stopAll)
@@ -38,9 +38,9 @@ suite('mixed gossip pool', { skip: NO_CONSUL }, () => {
       })
 
       await ours.put('/v1/event/fire/from-ours', 'some words')
-      for (const agent of all) await hears(agent, 'from-ours', 'some words')
+      for (const agent of all) await waitForEvent(agent, 'from-ours', 'some words')
       assert.equal((await real.put('/v1/event/fire/from-real', 'more words')).status, 200)
-      for (const agent of all) await hears(agent, 'from-real', 'more words')
+      for (const agent of all) await waitForEvent(agent, 'from-real', 'more words')
 
       // A failure is seen by both, and Proconsul's leader writes it to the catalog.
       await client.kill('SIGKILL')
@@ -55,7 +55,7 @@ suite('mixed gossip pool', { skip: NO_CONSUL }, () => {
 
       // No other member was ever marked as failed.
       for (const agent of [ours, real]) {
-        await says(agent, /EventMemberFailed: client /)
+        await waitForLog(agent, /EventMemberFailed: client /)
         const failures = agent.output().match(/EventMemberFailed: \S+/g) ?? []
         assert.deepEqual([...new Set(failures)], ['EventMemberFailed: client'], agent.output())
         // A slow member may be suspected and refute that, but none may be declared dead.

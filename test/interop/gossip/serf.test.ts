@@ -99,7 +99,7 @@ interface OurPool {
   name: string
   address: string
   pool: GossipPool
-  heard: string[]
+  events: string[]
   stop(): Promise<void>
 }
 
@@ -124,7 +124,7 @@ async function startPool(name: string, keys: readonly Uint8Array[]): Promise<Our
     keyring: { keys, save: async () => {} },
     verifyIncoming: true,
     verifyOutgoing: true,
-    refusal: () => undefined,
+    rejectionReason: () => undefined,
     onMember: (event, member) => events.push(`${event} ${member.name}`),
     onUserEvent: (event, payload) => events.push(`event ${event} ${Buffer.from(payload ?? []).toString()}`),
     onQuery: (_name, _payload, respond) => respond(Buffer.from(`hello from ${name}`)),
@@ -134,7 +134,7 @@ async function startPool(name: string, keys: readonly Uint8Array[]): Promise<Our
     name,
     address: `${host}:${PORT}`,
     pool,
-    heard: events,
+    events,
     async stop() {
       pools.delete(pool)
       await pool.stop()
@@ -190,7 +190,7 @@ suite('gossip pool with the Serf agent', { skip: SERF === undefined && needs('se
           await eventually(`${agent.name} to hear "${line}"`, () => agent.output().includes(line))
         }
       }
-      for (const { heard: events } of [a, b]) {
+      for (const { events } of [a, b]) {
         await eventually('us to hear both', () =>
           ['event from-ours some words', 'event from-theirs more words'].every((line) => events.includes(line)),
         )
@@ -276,7 +276,7 @@ suite('gossip pool with the Serf agent', { skip: SERF === undefined && needs('se
         await eventually('them to see us leave', async () => (await statuses(witness)).a === 'left')
       }
       // No live member was ever marked as failed.
-      const failed = a.heard.filter((line) => line.startsWith('failed'))
+      const failed = a.events.filter((line) => line.startsWith('failed'))
       assert.deepEqual([...new Set(failed)].sort(), encrypted ? [] : ['failed b', 'failed first'])
       await stopAll()
     })

@@ -5,18 +5,10 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AgentProcess } from '../../support/process.ts'
-import { type Smooth, smoothed } from './ignored-fields.ts'
-import type { Explained } from './known-differences.ts'
-import {
-  type Atom,
-  type Comparable,
-  comparable,
-  refusedByChance,
-  sameText,
-  shuffledByChance,
-  without,
-} from './normalize.ts'
-import type { RawAnswer } from './raw-http.ts'
+import { type IgnoredField, withoutIgnoredFields } from './ignored-fields.ts'
+import type { KnownDifference } from './known-differences.ts'
+import { type Atom, type Comparable, comparable, isRandomError, isShuffled, sameText, without } from './normalize.ts'
+import type { RawResponse } from './raw-http.ts'
 import { Recorder, Recording } from './recording.ts'
 import { type Request, titleOf } from './request-table.ts'
 import { Live } from './targets.ts'
@@ -44,19 +36,19 @@ const OWN_INDEX =
 export class SideBySide {
   readonly #ours: Live
   readonly #theirs: Live | Recording
-  readonly #explained: readonly Explained[]
+  readonly #explained: readonly KnownDifference[]
   readonly #recorder = new Recorder()
   /** The ignored fields that occurred. */
-  readonly smoothed = new Set<Smooth>()
+  readonly smoothed = new Set<IgnoredField>()
   /** The known differences that occurred. */
-  readonly used = new Set<Explained>()
+  readonly used = new Set<KnownDifference>()
   /** Maps Proconsul's IDs and hashes to Consul's, and back. */
   readonly #pairs = new Map<string, string>()
   readonly #reversePairs = new Map<string, string>()
   /** Corresponding indexes, which must be ordered alike on both sides. */
   readonly #indexes: { ours: number; theirs: number }[] = [{ ours: 1, theirs: 1 }]
   /** Called with every response of both sides. */
-  heard: (sideName: 'ours' | 'theirs', sent: Request, response: RawAnswer) => void = () => {}
+  onResponse: (sideName: 'ours' | 'theirs', sent: Request, response: RawResponse) => void = () => {}
 
   /**
    * @param kind the role of both agents
@@ -65,7 +57,7 @@ export class SideBySide {
   constructor(
     ours: AgentProcess,
     theirs: AgentProcess | Recording,
-    explained: readonly Explained[],
+    explained: readonly KnownDifference[],
     kind: 'server' | 'client' = 'server',
     token?: string,
   ) {
@@ -104,7 +96,7 @@ export class SideBySide {
       ]
     }
     /** Consul's distinct responses. */
-    const seen = new Map<string, RawAnswer>()
+    const seen = new Map<string, RawResponse>()
     for (let retries = 0; ; ) {
       const found: string[] = []
       const [ours, responses] = await Promise.all([
@@ -117,28 +109,28 @@ export class SideBySide {
         await delay(SETTLE_POLL_MS)
         continue
       }
-      const isRandom = refusedByChance(request, ours, theirs) || shuffledByChance(request, ours, theirs)
+      const isRandom = isRandomError(request, ours, theirs) || isShuffled(request, ours, theirs)
       if (isRandom) seen.set(comparable(request, theirs, this.#theirs.ports).text, theirs)
       if (isRandom && ++retries < RANDOM_RETRIES_MAX && !same) continue
-      if (recorded !== undefined) this.heard('theirs', request, theirs)
+      if (recorded !== undefined) this.onResponse('theirs', request, theirs)
       this.#recorder.add(request, isRandom ? [...seen.values()] : [theirs])
       found.push(...this.#compare(request, ours, theirs))
       return found
     }
   }
 
-  async #responseOf(sideName: 'ours' | 'theirs', side: Live, request: Request, found: string[]): Promise<RawAnswer> {
-    const { asked: sent, answer: response, faults: problems } = await side.ask(request)
-    this.heard(sideName, sent, response)
+  async #responseOf(sideName: 'ours' | 'theirs', side: Live, request: Request, found: string[]): Promise<RawResponse> {
+    const { sent, response, problems } = await side.send(request)
+    this.onResponse(sideName, sent, response)
     found.push(...problems.map((problem) => `${titleOf(sent)}\n  ${sideName} ${problem}`))
     return response
   }
 
-  #comparable(request: Request, ours: RawAnswer, theirs: RawAnswer): [Comparable, Comparable] {
+  #comparable(request: Request, ours: RawResponse, theirs: RawResponse): [Comparable, Comparable] {
     return [comparable(request, ours, this.#ours.ports), comparable(request, theirs, this.#theirs.ports)]
   }
 
-  #compare(request: Request, ours: RawAnswer, theirs: RawAnswer): string[] {
+  #compare(request: Request, ours: RawResponse, theirs: RawResponse): string[] {
     const [one, other] = this.#comparable(request, ours, theirs)
     const same = sameText([one, other])
     const mismatches = same
@@ -147,7 +139,7 @@ export class SideBySide {
     if (same && mismatches.length === 0) return []
     if (!same && this.#equivalent(request, [one, other])) return []
     if (this.#explain(request, ours, theirs)) return []
-    const display = ({ text }: Comparable) => smoothed(`${request.method} ${request.url}`, text, new Set())
+    const display = ({ text }: Comparable) => withoutIgnoredFields(`${request.method} ${request.url}`, text, new Set())
     return [formatDifference(request, display(one), display(other), mismatches)]
   }
 
@@ -155,18 +147,21 @@ export class SideBySide {
   #equivalent(request: Request, [one, other]: [Comparable, Comparable]): boolean {
     if (one.text === other.text) return true
     const title = `${request.method} ${request.url}`
-    const used = new Set<Smooth>()
-    if (smoothed(title, one.text, used) !== smoothed(title, other.text, used)) return false
+    const used = new Set<IgnoredField>()
+    if (withoutIgnoredFields(title, one.text, used) !== withoutIgnoredFields(title, other.text, used)) return false
     for (const each of used) this.smoothed.add(each)
     return true
   }
 
-  #explain(request: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
-    const found = this.#explained.find(({ request: sent, holds, but }) => {
-      if (!sent.test(`${request.method} ${request.url}`) || holds?.(ours, theirs, request) === false) return false
+  #explain(request: Request, ours: RawResponse, theirs: RawResponse): boolean {
+    const found = this.#explained.find(({ request: sent, applies, exceptHeaders }) => {
+      if (!sent.test(`${request.method} ${request.url}`) || applies?.(ours, theirs, request) === false) return false
       return (
-        but === undefined ||
-        this.#equivalent(request, this.#comparable(request, without(ours, but), without(theirs, but)))
+        exceptHeaders === undefined ||
+        this.#equivalent(
+          request,
+          this.#comparable(request, without(ours, exceptHeaders), without(theirs, exceptHeaders)),
+        )
       )
     })
     if (found !== undefined) this.used.add(found)

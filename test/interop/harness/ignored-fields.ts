@@ -3,7 +3,7 @@
  * before comparing; all other fields must still be equal and in the same order.
  */
 
-export interface Smooth {
+export interface IgnoredField {
   /** Matched against `METHOD url`. */
   request: RegExp
   reason: string
@@ -13,7 +13,7 @@ export interface Smooth {
 
 const isEmpty = (value: unknown) => typeof value === 'object' && value !== null && Object.keys(value).length === 0
 
-export const SMOOTHED: readonly Smooth[] = [
+export const IGNORED_FIELDS: readonly IgnoredField[] = [
   {
     request: /./,
     reason: 'Proconsul keeps a zero Port, which clients read',
@@ -70,8 +70,8 @@ export const SMOOTHED: readonly Smooth[] = [
  * @param text as produced by normalize.ts: head, empty line, body
  * @param used collects the rules that removed a field
  */
-export function smoothed(request: string, text: string, used: Set<Smooth>): string {
-  const rules = SMOOTHED.filter((each) => each.request.test(request))
+export function withoutIgnoredFields(request: string, text: string, used: Set<IgnoredField>): string {
+  const rules = IGNORED_FIELDS.filter((each) => each.request.test(request))
   const end = text.indexOf('\n\n')
   let body: unknown
   try {

@@ -2,192 +2,192 @@
  * Known differences between Proconsul's and Consul's responses. Each entry gives the reason and the condition under
  * which it applies.
  */
-import type { RawAnswer } from './raw-http.ts'
+import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
-export interface Explained {
+export interface KnownDifference {
   /** Matched against `METHOD url`, before placeholders are filled in. */
   request: RegExp
   reason: string
   /** The condition under which the entry applies. */
-  holds?(ours: RawAnswer, theirs: RawAnswer, request: Request): boolean
+  applies?(ours: RawResponse, theirs: RawResponse, request: Request): boolean
   /** Headers that may differ or be missing; everything else must be equal. If absent, `holds` alone decides. */
-  but?: RegExp
+  exceptHeaders?: RegExp
 }
 
-const isErrorResponse = ({ status, headers }: RawAnswer) => {
+const isErrorResponse = ({ status, headers }: RawResponse) => {
   return status >= 400 && headers.includes('Content-Type: text/plain; charset=utf-8')
 }
 
 /** The indexes of a transaction's failed operations. */
-const failed = ({ body }: RawAnswer) => [...body.toString().matchAll(/"OpIndex": ?(\d+)/g)].map(([, at]) => at).join()
+const failed = ({ body }: RawResponse) => [...body.toString().matchAll(/"OpIndex": ?(\d+)/g)].map(([, at]) => at).join()
 
-export const EXPLAINED: readonly Explained[] = [
+export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /./,
     reason: 'errors have the same status, but their text and query metadata headers may differ',
-    holds: (ours, theirs) => ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs),
+    applies: (ours, theirs) => ours.status === theirs.status && isErrorResponse(ours) && isErrorResponse(theirs),
   },
   {
     request: /^GET \/v1\/health\/\w+\/.*(cached|index)/,
     reason: 'Consul’s streaming backend reports no known leader although there is one',
-    but: /^X-Consul-Knownleader: /,
+    exceptHeaders: /^X-Consul-Knownleader: /,
   },
   {
     request: /./,
     reason: 'the endpoint is not implemented yet, and says so',
-    holds: (ours) => ours.status === 501 && ours.body.includes('is not built yet in Proconsul'),
+    applies: (ours) => ours.status === 501 && ours.body.includes('is not built yet in Proconsul'),
   },
   {
     request: /./,
     reason: 'Proconsul explains why a path with a non-printable character is rejected',
-    holds: (ours, theirs) =>
+    applies: (ours, theirs) =>
       ours.body.includes('unprintable character') && theirs.status === 400 && theirs.body.length === 0,
   },
   {
     request: /^\w+ [^?]*\/(\.|%2e){2}(\/|\?|$)/i,
     reason: 'a path whose ".." leaves its endpoint is rejected, while Consul redirects it to the other endpoint',
-    holds: (ours, theirs) => theirs.status === 301 && ours.status === 400,
+    applies: (ours, theirs) => theirs.status === 301 && ours.status === 400,
   },
   {
     request: /^(PUT|POST|DELETE) [^?]*\/(\/|\.)/,
     reason: 'Proconsul performs the write, while Consul redirects it and it is lost',
-    holds: (ours, theirs) => theirs.status === 301 && ours.status !== 301,
+    applies: (ours, theirs) => theirs.status === 301 && ours.status !== 301,
   },
   {
     request: /./,
     reason: 'Consul does not compress short responses',
-    but: /^Content-Encoding: gzip$/,
+    exceptHeaders: /^Content-Encoding: gzip$/,
   },
   {
     request: /^\w+ \/v1\/acl\//,
     reason: 'the removed legacy ACL routes still report that ACLs are disabled',
-    holds: (ours, theirs) => ours.status === 401 && theirs.status === 404,
+    applies: (ours, theirs) => ours.status === 401 && theirs.status === 404,
   },
   {
     request: /^GET \/v1\/agent\/metrics\?format=prometheus/,
     reason: 'Proconsul also reports by the status code that Prometheus is disabled',
-    holds: (ours, theirs) =>
+    applies: (ours, theirs) =>
       ours.status === 415 && theirs.headers.some((line) => line.startsWith('X-Consul-Reason: Prom')),
   },
   {
     request: /^GET \/v1\/connect\/ca\/roots/,
     reason: 'each agent has its own CA',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^\w+ [^?]*\?.*;/,
     reason: 'a semicolon still separates query parameters, as in older versions',
-    holds: (ours, theirs) => theirs.status === 500 && theirs.body.length === 0 && ours.status < 500,
+    applies: (ours, theirs) => theirs.status === 500 && theirs.body.length === 0 && ours.status < 500,
   },
   {
     request: /^PUT \/v1\/agent\/(service|check)\/deregister\/./,
     reason: 'deregistering an unknown service or check still succeeds',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 404,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 404,
   },
   {
     request: /^(PUT|POST) /,
     reason: 'unknown fields with zero values are ignored, because newer clients send them',
-    holds: (ours, theirs) =>
+    applies: (ours, theirs) =>
       ours.status < 300 && theirs.status === 400 && /unknown field|invalid config key/.test(String(theirs.body)),
   },
   {
     request: /^PUT \/v1\/txn/,
     reason: 'transaction errors are worded differently',
-    holds: (ours, theirs) => ours.status === 409 && theirs.status === 409 && failed(ours) === failed(theirs),
+    applies: (ours, theirs) => ours.status === 409 && theirs.status === 409 && failed(ours) === failed(theirs),
   },
   {
     request: /^GET .*cached.*dc=|^GET .*dc=.*cached/,
     reason: 'for an unknown datacenter, Consul returns the status of its streaming backend',
-    holds: (ours, theirs) => ours.status === 500 && theirs.status === 503,
+    applies: (ours, theirs) => ours.status === 500 && theirs.status === 503,
   },
   {
     request: /^GET \/v1\/.*filter=.*TaggedAddresses%20is%20/,
     reason: 'Consul adds virtual IPs to the tagged addresses of instances, and Proconsul does not',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^GET \/v1\/discovery-chain\/.*cached&index=1/,
     reason: 'Consul writes config entries at startup, so index 1 is already outdated there',
-    but: /^(X-Cache|Age): /,
+    exceptHeaders: /^(X-Cache|Age): /,
   },
   {
     request: /^GET .*\(%3F%3C/,
     reason: 'this Consul binary was built with a newer Go, which accepts more regular expressions',
-    holds: (ours, theirs) => ours.status === 500 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 500 && theirs.status === 200,
   },
   {
     request: /^GET \/v1\/((catalog|internal\/ui)\/gateway-services|health\/ingress|(catalog|health)\/connect)/,
     reason: 'in Consul, the "*" of a gateway matches services by mesh membership, which is not implemented yet',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
   },
   {
     request: /^PUT \/v1\/config/,
     reason: 'proxy-defaults under another name than "global" are accepted with a warning',
-    holds: (ours, theirs) => ours.status === 200 && theirs.body.includes('only "global" is supported'),
+    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('only "global" is supported'),
   },
   {
     request: /./,
     reason: 'Consul panics on a null and closes the connection, while Proconsul responds',
-    holds: (ours, theirs, { body }) => theirs.status === 0 && ours.status > 0 && String(body).includes('null'),
+    applies: (ours, theirs, { body }) => theirs.status === 0 && ours.status > 0 && String(body).includes('null'),
   },
   {
     request: /^GET \/v1\/(health\/(ingress|connect)|catalog\/connect)\/.*cached/,
     reason: "Consul's cache confuses Connect and ingress queries with plain service queries",
-    holds: (ours, theirs) =>
+    applies: (ours, theirs) =>
       theirs.body.includes('response type not correct') ||
       (ours.status === 200 && ours.body.length < 4 && theirs.headers.includes('X-Cache: HIT')),
   },
   {
     request: /^GET \/v1\/(health|catalog)\/.*(cached.*near|near.*cached)/,
     reason: 'Consul’s cache serves a response sorted for one node to requests near another',
-    but: /^(X-Cache|Age): /,
+    exceptHeaders: /^(X-Cache|Age): /,
   },
   {
     request: /^PUT \/v1\/coordinate\/update/,
     reason: 'Consul panics on a missing coordinate and closes the connection, while Proconsul returns an error',
-    holds: (ours, theirs, { body }) => theirs.status === 0 && ours.status === 500 && !String(body).includes('Coord'),
+    applies: (ours, theirs, { body }) => theirs.status === 0 && ours.status === 500 && !String(body).includes('Coord'),
   },
   {
     request: /^PUT /,
     reason: 'Proconsul drains an oversized body and keeps the connection open',
-    holds: (_ours, _theirs, { body }) => (body?.length ?? 0) > 512 * 1024,
-    but: /^Connection: close$/,
+    applies: (_ours, _theirs, { body }) => (body?.length ?? 0) > 512 * 1024,
+    exceptHeaders: /^Connection: close$/,
   },
   {
     request: /^(PUT|POST) \/v1\//,
     reason: 'for a wrong type, Proconsul names the expected type, while Consul prints an anonymous type of its decoder',
-    holds: (ours, theirs) => {
-      const upTo = (response: RawAnswer) => response.body.toString().split(' of type ')[0]
+    applies: (ours, theirs) => {
+      const upTo = (response: RawResponse) => response.body.toString().split(' of type ')[0]
       return ours.status === theirs.status && theirs.body.includes('; *structs.Alias }') && upTo(ours) === upTo(theirs)
     },
   },
   {
     request: /^GET \/v1\/catalog\/datacenters/,
     reason: 'after rejecting a header or parameter, Consul still appends the datacenters',
-    holds: (ours, theirs) => ours.status === 400 && theirs.body.toString().startsWith(ours.body.toString()),
+    applies: (ours, theirs) => ours.status === 400 && theirs.body.toString().startsWith(ours.body.toString()),
   },
   {
     request: /^\w+ \/v1\/catalog\/node(-services)?\/sidecars$/,
     reason: 'Consul returns the sidecar definition nested in a service',
-    holds: (_, theirs) => theirs.body.includes('"SidecarService"'),
+    applies: (_, theirs) => theirs.body.includes('"SidecarService"'),
   },
   {
     request: /^\w+ \/(\?x|ui\/?)?$/,
     reason: 'the web UIs differ, and Proconsul’s redirect also works behind a proxy',
-    holds: (_, theirs) =>
+    applies: (_, theirs) =>
       theirs.headers.includes('Location: /ui/') || theirs.body.includes('<title>') || theirs.status === 200,
   },
   {
     request: /^\w+ \/debug\/pprof\/(block|mutex|threadcreate|trace)/,
     reason: 'these Go profiles have no equivalent in Node',
-    holds: (ours, theirs) => ours.status === 501 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 501 && theirs.status === 200,
   },
   {
     request: /^\w+ \/debug\/pprof\//,
     reason: 'profiles of different runtimes: only the status and content type are compared',
-    holds: (ours, theirs) => {
-      const head = ({ status, headers }: RawAnswer) => [
+    applies: (ours, theirs) => {
+      const head = ({ status, headers }: RawResponse) => [
         status,
         ...headers.filter((line) => /^(content-(type|disposition|encoding)|vary|x-(?!consul-default))/i.test(line)),
       ]
@@ -197,11 +197,11 @@ export const EXPLAINED: readonly Explained[] = [
   {
     request: /^GET \/(v1|%76%31)\/agent\/(host|metrics)/,
     reason: 'host data and metrics change constantly; a separate test compares their shapes',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
   {
     request: /^GET \/(v1|%76%31)\/agent\/self/,
     reason: 'DebugConfig and Stats are implementation-specific; a separate test compares their names and shapes',
-    holds: (ours, theirs) => ours.status === 200 && theirs.status === 200,
+    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
   },
 ]

@@ -3,7 +3,7 @@
  * correspond (IDs, indexes, hashes) in order of appearance.
  */
 import type { Ports } from '../../support/process.ts'
-import type { RawAnswer } from './raw-http.ts'
+import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
 export interface Comparable {
@@ -20,18 +20,18 @@ export interface Atom {
  * Date and framing headers are not compared. Go's server uses chunked encoding for bodies over 2 KB of unknown length,
  * and the framing has already been verified by reading the body.
  */
-export const PASSED_OVER = /^(Date|Content-Length|Transfer-Encoding): /
+export const IGNORED_HEADERS = /^(Date|Content-Length|Transfer-Encoding): /
 
 const ATOMS =
   /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b|(?<="(?:Create|Modify|Last)Index": ?)[1-9]\d*|(?<=^X-Consul-Index: )\d+|(?<=^Conflicting flags: .*\bcas=)[1-9]\d*|(?<="ContentHash": ?")\w+|(?<=^X-Consul-Contenthash: )\w+/gm
 
 export function comparable(
   request: Request,
-  { status, reason, headers, body }: RawAnswer,
+  { status, reason, headers, body }: RawResponse,
   ports: Partial<Ports>,
 ): Comparable {
   const url = request.url.replace('/%76%31/', '/v1/')
-  const compared = headers.filter((header) => !PASSED_OVER.test(header)).sort()
+  const compared = headers.filter((header) => !IGNORED_HEADERS.test(header)).sort()
   let text = `${status} ${reason}\n${compared.join('\n')}\n\n${body.toString('latin1')}`
   for (const [name, port] of Object.entries(ports))
     text = text.replaceAll(new RegExp(`\\b${port}\\b`, 'g'), `<${name}>`)
@@ -59,7 +59,7 @@ export function comparable(
   return { text, atoms }
 }
 
-export function without(response: RawAnswer, headers: RegExp): RawAnswer {
+export function without(response: RawResponse, headers: RegExp): RawResponse {
   return { ...response, headers: response.headers.filter((header) => !headers.test(header)) }
 }
 
@@ -147,12 +147,12 @@ export function sameText([one, other]: [Comparable, Comparable]): boolean {
  * A config entry that breaks the chains of several services is rejected with an error that names one of them, which
  * Consul picks from a Go map. A rejected write changes nothing, so it can be retried.
  */
-export function refusedByChance({ url }: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
+export function isRandomError({ url }: Request, ours: RawResponse, theirs: RawResponse): boolean {
   return url.startsWith('/v1/config') && ours.status === 500 && theirs.status === 500
 }
 
 /** Without `near`, both implementations shuffle the results of a prepared query. */
-export function shuffledByChance({ url }: Request, ours: RawAnswer, theirs: RawAnswer): boolean {
-  const instances = ({ body }: RawAnswer) => body.toString().split(/"Node": ?\{/).length - 1
+export function isShuffled({ url }: Request, ours: RawResponse, theirs: RawResponse): boolean {
+  const instances = ({ body }: RawResponse) => body.toString().split(/"Node": ?\{/).length - 1
   return /^\/v1\/query\/.*\/execute/.test(url) && instances(ours) > 1 && instances(ours) === instances(theirs)
 }

@@ -5,9 +5,9 @@
  */
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
-import { saysNothing } from '../../../src/wire/json/unset.ts'
-import { describedBy } from '../../support/openapi-responses.ts'
-import type { RawAnswer } from './raw-http.ts'
+import { isZeroValue } from '../../../src/wire/json/unset.ts'
+import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
+import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 
 /** Operations that ignore unknown fields. */
@@ -17,19 +17,19 @@ const LENIENT = new Set(['PUT /v1/session/create', 'POST /v1/discovery-chain/{se
 export const ELSEWHERE =
   /^\w+ \/v1\/(acl\/|agent\/(token|reload|monitor|join|leave|connect\/authorize)|connect\/ca\/configuration|coordinate\/update|internal\/(federation-state\/|acl\/)|operator\/(keyring|raft\/peer)|snapshot|openapi)/
 
-export class DescribedAnswers {
-  readonly #described = describedBy(openApi(ROUTES))
+export class OpenApiChecker {
+  readonly #described = makeOpenApiValidator(openApi(ROUTES))
   readonly #violations = new Map<string, string>()
   readonly #covered = new Set<string>()
 
-  hear({ method, url, body }: Request, { status, headers, body: response }: RawAnswer): void {
+  check({ method, url, body }: Request, { status, headers, body: response }: RawResponse): void {
     const operation = this.#described.operationOf(method, url)
     if (operation === undefined) return
-    if (this.#described.tells(operation, status)) this.#covered.add(operation)
-    const problem = this.#described.answerFault({ method, url, status, headers: headers.map(pairOf), body: response })
+    if (this.#described.documentsStatus(operation, status)) this.#covered.add(operation)
+    const problem = this.#described.responseError({ method, url, status, headers: headers.map(pairOf), body: response })
     if (problem !== undefined) this.#note(`${operation}: ${problem}`, `${method} ${url} ${status}`)
     if (status === 200 && isObject(body) && !LENIENT.has(operation)) {
-      for (const name of this.#described.unknownIn(method, url, withoutEmptyFields(String(body)))) {
+      for (const name of this.#described.unknownFields(method, url, withoutEmptyFields(String(body)))) {
         // Names with underscores are legacy spellings, which are accepted but not described.
         if (!name.includes('_')) this.#note(`body of ${operation}: ${name} is not described`, String(body))
       }
@@ -41,12 +41,12 @@ export class DescribedAnswers {
   }
 
   /** The violations, with one example each. */
-  faults(): string[] {
+  violations(): string[] {
     return [...this.#violations].map(([problem, request]) => `${problem}\n  ${request.slice(0, 300)}`)
   }
 
   /** Operations for which no successful response was seen. */
-  unanswered(): string[] {
+  uncovered(): string[] {
     return this.#described.operations().filter((operation) => !this.#covered.has(operation))
   }
 }
@@ -58,7 +58,7 @@ function pairOf(line: string): [string, string] {
 
 /** Removes the fields with zero values. */
 function withoutEmptyFields(body: string): string {
-  return JSON.stringify(JSON.parse(body), (_, value: unknown) => (saysNothing(value) ? undefined : value)) ?? '{}'
+  return JSON.stringify(JSON.parse(body), (_, value: unknown) => (isZeroValue(value) ? undefined : value)) ?? '{}'
 }
 
 function isObject(body: Request['body']): boolean {

@@ -13,7 +13,7 @@ export interface RawRequest {
   headers?: Record<string, string>
 }
 
-export interface RawAnswer {
+export interface RawResponse {
   /** 0 if the server closed the connection without responding, as Go does when a handler panics. */
   status: number
   /** The reason phrase of the status line. */
@@ -40,7 +40,7 @@ export class RawHttp {
   }
 
   /** @throws Error naming the request if the response is incomplete or times out */
-  async ask(request: RawRequest): Promise<RawAnswer> {
+  async send(request: RawRequest): Promise<RawResponse> {
     try {
       return await this.#send(request)
     } catch (cause) {
@@ -48,7 +48,7 @@ export class RawHttp {
     }
   }
 
-  async #send(request: RawRequest): Promise<RawAnswer> {
+  async #send(request: RawRequest): Promise<RawResponse> {
     if (this.#socket === undefined || this.#ended) await this.#connect()
     this.#socket!.write(requestBytes(request))
     if (!(await this.#some())) return { status: 0, reason: 'hung up', headers: [], body: Buffer.alloc(0) }
@@ -132,7 +132,7 @@ export class RawHttp {
     return taken
   }
 
-  async #readResponse(method: string): Promise<RawAnswer> {
+  async #readResponse(method: string): Promise<RawResponse> {
     const first = await this.#line()
     const found = /^HTTP\/1\.1 (\d{3}) (.*)$/.exec(first)
     if (found === null) throw new Error(`invalid HTTP/1.1 status line: ${first}`)

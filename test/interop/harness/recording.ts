@@ -7,8 +7,8 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 import type { Ports } from '../../support/process.ts'
-import { PASSED_OVER } from './normalize.ts'
-import type { RawAnswer } from './raw-http.ts'
+import { IGNORED_HEADERS } from './normalize.ts'
+import type { RawResponse } from './raw-http.ts'
 import type { Request } from './request-table.ts'
 import type { Side } from './targets.ts'
 
@@ -50,7 +50,7 @@ export class Recording implements Side {
   }
 
   /** The responses to the next request; undefined if a different request was recorded. */
-  next(request: Request): RawAnswer[] | undefined {
+  next(request: Request): RawResponse[] | undefined {
     const [check, ...responses] = this.#lines[this.#next++] ?? []
     if (check !== checkOf(request)) return undefined
     return responses.map(([status, reason, headers, body]) => ({
@@ -68,13 +68,13 @@ const SECRETS = /^\/v1\/(agent\/connect\/ca\/leaf\/|snapshot$)/
 export class Recorder {
   readonly #lines: Line[] = []
 
-  add(request: Request, responses: readonly RawAnswer[]): void {
+  add(request: Request, responses: readonly RawResponse[]): void {
     this.#lines.push([
       checkOf(request),
       ...responses.map(({ status, reason, headers, body }): Line[1] & {} => [
         status,
         reason,
-        headers.filter((header) => !PASSED_OVER.test(header)),
+        headers.filter((header) => !IGNORED_HEADERS.test(header)),
         status === 200 && SECRETS.test(request.url) ? '' : body.toString('latin1'),
       ]),
     ])

@@ -4,7 +4,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises'
 import type { AgentProcess, Ports } from '../../support/process.ts'
-import { type RawAnswer, RawHttp } from './raw-http.ts'
+import { RawHttp, type RawResponse } from './raw-http.ts'
 import { type Request, titleOf } from './request-table.ts'
 
 export interface Side {
@@ -40,18 +40,18 @@ export class Live implements Side {
   }
 
   /** @returns the request as sent, its response, and any violations of the expected blocking behavior */
-  async ask(request: Request): Promise<{ asked: Request; answer: RawAnswer; faults: string[] }> {
+  async send(request: Request): Promise<{ sent: Request; response: RawResponse; problems: string[] }> {
     const sent = filledIn(request, this.#names)
     const problems: string[] = []
-    let response: RawAnswer
-    if (request.wokenBy === undefined) response = await this.#http.ask(sent)
+    let response: RawResponse
+    if (request.wokenBy === undefined) response = await this.#http.send(sent)
     else {
       let returned = false
-      const waiting = this.#http.ask(sent).finally(() => {
+      const waiting = this.#http.send(sent).finally(() => {
         returned = true
       })
       for (const [i, meanwhile] of request.wokenBy.entries()) {
-        await this.#aside.ask(filledIn(meanwhile, this.#names))
+        await this.#aside.send(filledIn(meanwhile, this.#names))
         const last = i === request.wokenBy.length - 1
         if (returned && !last) problems.push(`did not wait for what follows ${titleOf(meanwhile)}`)
       }
@@ -59,7 +59,7 @@ export class Live implements Side {
     }
     if (request.saveId !== undefined) this.#names[request.saveId] = idIn(response)
     if (request.saveIndex !== undefined) this.#names[request.saveIndex] = headerOf(response, 'X-Consul-Index') ?? ''
-    return { asked: sent, answer: response, faults: problems }
+    return { sent, response, problems }
   }
 
   /**
@@ -74,7 +74,7 @@ export class Live implements Side {
     while (!(await hasCoordinate())) await delay(POLL_MS)
     await this.#put('/v1/kv/begin', '')
     this.begin = Number(headerOf(await this.#get('/v1/kv/begin'), 'X-Consul-Index'))
-    await this.#http.ask({ method: 'DELETE', url: '/v1/kv/begin', headers: this.#headers })
+    await this.#http.send({ method: 'DELETE', url: '/v1/kv/begin', headers: this.#headers })
   }
 
   close(): void {
@@ -92,12 +92,12 @@ export class Live implements Side {
     return service && /"lan_ipv4".*"consul-network-segment"/s.test(found) && checks.body.includes(`"${node}"`)
   }
 
-  #get(url: string): Promise<RawAnswer> {
-    return this.#http.ask({ method: 'GET', url, headers: this.#headers })
+  #get(url: string): Promise<RawResponse> {
+    return this.#http.send({ method: 'GET', url, headers: this.#headers })
   }
 
-  #put(url: string, body: string): Promise<RawAnswer> {
-    return this.#http.ask({ method: 'PUT', url, body, headers: this.#headers })
+  #put(url: string, body: string): Promise<RawResponse> {
+    return this.#http.send({ method: 'PUT', url, body, headers: this.#headers })
   }
 }
 
@@ -107,11 +107,11 @@ function filledIn(request: Request, names: Record<string, string>): Request {
   return { ...request, url: fill(request.url), body: typeof body === 'string' ? fill(body) : body }
 }
 
-function idIn(response: RawAnswer): string {
+function idIn(response: RawResponse): string {
   const found = /"ID": ?"([^"]+)"/.exec(response.body.toString())
   return found?.[1] ?? ''
 }
 
-export function headerOf(response: RawAnswer, name: string): string | undefined {
+export function headerOf(response: RawResponse, name: string): string | undefined {
   return response.headers.find((header) => header.startsWith(`${name}: `))?.slice(name.length + 2)
 }

@@ -8,11 +8,11 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { HTTP_QUESTIONS } from '../../support/http-requests.ts'
+import { GOLDEN_REQUESTS } from '../../support/http-requests.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { EXPLAINED } from '../harness/known-differences.ts'
+import { KNOWN_DIFFERENCES } from '../harness/known-differences.ts'
 import type { Request } from '../harness/request-table.ts'
 import { randomRequests } from './random-requests.ts'
 import { AGENT_REQUESTS } from './requests/agent.ts'
@@ -32,7 +32,7 @@ const SEED = Number(process.env.INTEROP_SEED ?? 2)
 const RANDOM_REQUESTS = 300
 
 const TABLES: Record<string, readonly Request[]> = {
-  'the requests of the golden responses': HTTP_QUESTIONS.map(({ save, ...rest }) => ({
+  'the requests of the golden responses': GOLDEN_REQUESTS.map(({ save, ...rest }) => ({
     ...rest,
     saveId: save,
   })),
@@ -103,7 +103,7 @@ for (const kind of ['ours', 'theirs'] as const) {
           return { ...agent, ports: { ...agent.ports, server: rpc, serverLan, serverWan } }
         }),
       )
-      both = new SideBySide(sides[0]!, sides[1]!, EXPLAINED, 'client')
+      both = new SideBySide(sides[0]!, sides[1]!, KNOWN_DIFFERENCES, 'client')
       await both.begin()
     })
     after(async () => {

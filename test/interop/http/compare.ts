@@ -9,14 +9,14 @@ import { writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import {
   comparable,
-  filledIn,
-  HTTP_QUESTIONS,
-  type HttpAnswer,
-  type HttpQuestion,
+  GOLDEN_REQUESTS,
+  type GoldenRequest,
+  type GoldenResponse,
+  withSavedIds,
 } from '../../support/http-requests.ts'
 
 /** Uses a raw socket, so that nothing is escaped, followed or added. */
-function sendRaw(address: string, request: HttpQuestion): Promise<HttpAnswer> {
+function sendRaw(address: string, request: GoldenRequest): Promise<GoldenResponse> {
   const colon = address.lastIndexOf(':')
   const { method, url, body, headers = {} } = request
   return new Promise((resolve, reject) => {
@@ -33,7 +33,7 @@ function sendRaw(address: string, request: HttpQuestion): Promise<HttpAnswer> {
   })
 }
 
-function parseResponse(bytes: Buffer): HttpAnswer {
+function parseResponse(bytes: Buffer): GoldenResponse {
   const split = bytes.indexOf('\r\n\r\n')
   if (split < 0) return { status: 0, headers: [], body: '' }
   const [first, ...headers] = bytes.subarray(0, split).toString('latin1').split('\r\n')
@@ -54,11 +54,11 @@ function withoutChunks(bytes: Buffer): Buffer {
   }
 }
 
-async function sendAll(address: string): Promise<HttpAnswer[]> {
+async function sendAll(address: string): Promise<GoldenResponse[]> {
   const ids: Record<string, string> = {}
-  const responses: HttpAnswer[] = []
-  for (const request of HTTP_QUESTIONS) {
-    const url = filledIn(request.url, ids)!
+  const responses: GoldenResponse[] = []
+  for (const request of GOLDEN_REQUESTS) {
+    const url = withSavedIds(request.url, ids)!
     const response = await sendRaw(address, { ...request, url })
     if (request.save !== undefined) ids[request.save] = (JSON.parse(response.body) as { ID: string }).ID
     responses.push(comparable(response))
@@ -69,20 +69,20 @@ async function sendAll(address: string): Promise<HttpAnswer[]> {
 async function compare(a: string, b: string): Promise<number> {
   const [ours, theirs] = await Promise.all([sendAll(a), sendAll(b)])
   let different = 0
-  for (const [i, { method, url, body }] of HTTP_QUESTIONS.entries()) {
+  for (const [i, { method, url, body }] of GOLDEN_REQUESTS.entries()) {
     const [one, other] = [JSON.stringify(ours[i], null, 1), JSON.stringify(theirs[i], null, 1)]
     if (one === other) continue
     different += 1
     console.log(`${method} ${url} ${body ?? ''}\n  - ${one}\n  + ${other}`)
   }
-  console.log(`${HTTP_QUESTIONS.length} requests, ${different} answered differently`)
+  console.log(`${GOLDEN_REQUESTS.length} requests, ${different} answered differently`)
   return different === 0 ? 0 : 1
 }
 
 async function record(address: string, file: string): Promise<number> {
   const responses = await sendAll(address)
   const lines = responses.map((response, i) => {
-    const { method, url, body } = HTTP_QUESTIONS[i]!
+    const { method, url, body } = GOLDEN_REQUESTS[i]!
     return JSON.stringify({ asked: [method, url, body ?? null], ...response })
   })
   writeFileSync(file, `[\n${lines.join(',\n')}\n]\n`)

@@ -15,9 +15,9 @@ import { suite, test } from 'node:test'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { SMOOTHED, type Smooth } from '../harness/ignored-fields.ts'
-import { EXPLAINED, type Explained } from '../harness/known-differences.ts'
-import { DescribedAnswers, ELSEWHERE } from '../harness/openapi-check.ts'
+import { IGNORED_FIELDS, type IgnoredField } from '../harness/ignored-fields.ts'
+import { KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
+import { ELSEWHERE, OpenApiChecker } from '../harness/openapi-check.ts'
 import { Recording } from '../harness/recording.ts'
 import { get, type Request } from '../harness/request-table.ts'
 import { missing } from './random-routes.ts'
@@ -33,8 +33,8 @@ const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
 suite('HTTP API compared with Consul', () => {
-  const described = new DescribedAnswers()
-  const used = new Set<Explained | Smooth>()
+  const described = new OpenApiChecker()
+  const used = new Set<KnownDifference | IgnoredField>()
 
   for (const [table, requests] of Object.entries({ ...TABLES, ...RANDOM_TABLES })) {
     const isRecorded = Recording.exists(table) && !(table in RANDOM_TABLES && SEED !== 1)
@@ -55,9 +55,9 @@ suite('HTTP API compared with Consul', () => {
       const [ours, live] = await Promise.all(starts)
       const theirs = live ?? Recording.of(table)
       assert.ok(theirs, `${table} was never recorded`)
-      const both = new SideBySide(ours!, theirs, EXPLAINED)
-      both.heard = (side, request, response) => {
-        if (side === 'ours') described.hear(request, response)
+      const both = new SideBySide(ours!, theirs, KNOWN_DIFFERENCES)
+      both.onResponse = (side, request, response) => {
+        if (side === 'ours') described.check(request, response)
       }
       await both.begin()
       const found = await both.differences(requests)
@@ -71,7 +71,7 @@ suite('HTTP API compared with Consul', () => {
   }
 
   test('every response matches the OpenAPI description', { skip: tablesToRecord !== undefined }, () => {
-    const problems = described.faults()
+    const problems = described.violations()
     assert.equal(problems.length, 0, `${problems.length} faults:\n${problems.join('\n')}`)
   })
 
@@ -79,7 +79,7 @@ suite('HTTP API compared with Consul', () => {
   test('every described operation was requested', {
     skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
-    const uncovered = described.unanswered()
+    const uncovered = described.uncovered()
     assert.deepEqual(
       uncovered.filter((operation) => !ELSEWHERE.test(operation)),
       [],
@@ -91,7 +91,7 @@ suite('HTTP API compared with Consul', () => {
     skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
     assert.deepEqual(
-      [...EXPLAINED, ...SMOOTHED].filter((each) => !used.has(each)).map(({ reason }) => reason),
+      [...KNOWN_DIFFERENCES, ...IGNORED_FIELDS].filter((each) => !used.has(each)).map(({ reason }) => reason),
       [],
     )
   })

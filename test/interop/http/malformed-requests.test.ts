@@ -5,7 +5,7 @@
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import type { AgentProcess } from '../../support/process.ts'
-import { assertToldAlike, type Step, startPair } from '../clients/differential.ts'
+import { assertSameSteps, type Step, startPair } from '../clients/differential.ts'
 
 const LAST = 'GET /v1/catalog/datacenters HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
 
@@ -109,7 +109,7 @@ test('malformed requests get the same responses as from Consul', async () => {
     return steps
   }
   try {
-    assertToldAlike(
+    assertSameSteps(
       'requests byte for byte',
       await transcriptOf(pair.ours),
       pair.theirs && (await transcriptOf(pair.theirs)),

@@ -10,7 +10,7 @@ import { suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
-import { describedBy } from '../../support/openapi-responses.ts'
+import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
 import { type AgentProcess, realConsul, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 import { ELSEWHERE } from '../harness/openapi-check.ts'
@@ -24,7 +24,7 @@ const MASTER = '5d3b1ca4-0f5f-4d5e-8b0a-7b4c0c3e2a11'
 const POLL_MS = 50
 /** Headers that Consul 1.8 does not send. */
 const SINCE_1_8 = /^header X-Consul-(Default-ACL-Policy|Query-Backend) is missing$/
-const described = describedBy(openApi(ROUTES))
+const described = makeOpenApiValidator(openApi(ROUTES))
 
 /** Sends requests, validates each response against the description for its status, and returns its JSON. */
 class ValidatingClient {
@@ -43,12 +43,12 @@ class ValidatingClient {
     })
     const { status, headers, body: text } = response
     const operation = described.operationOf(method, url)!
-    assert.ok(described.tells(operation, status), `${method} ${url}: ${status} ${text}`)
+    assert.ok(described.documentsStatus(operation, status), `${method} ${url}: ${status} ${text}`)
     const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
-    const problem = described.answerFault({ method, url, status, headers: pairs, body: text })
+    const problem = described.responseError({ method, url, status, headers: pairs, body: text })
     assert.ok(problem === undefined || SINCE_1_8.test(problem), `${method} ${url}: ${problem}`)
     this.covered.add(operation)
-    if (sent?.startsWith('{')) assert.deepEqual(described.unknownIn(method, url, sent), [], url)
+    if (sent?.startsWith('{')) assert.deepEqual(described.unknownFields(method, url, sent), [], url)
     return /^[[{]/.test(text) ? (JSON.parse(text) as Record<string, string>) : {}
   }
 }

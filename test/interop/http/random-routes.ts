@@ -9,7 +9,7 @@ import { ROUTES } from '../../../src/serve/http/routes.ts'
 import type { Request } from '../harness/request-table.ts'
 
 /** Operations (`METHOD pattern`) that are not covered here, and why. */
-export const NOT_ASKED: Record<string, string> = {
+export const NOT_COVERED: Record<string, string> = {
   'PUT /v1/agent/leave': 'stops the agent; covered by the CLI tests',
   'PUT /v1/agent/reload': 'briefly removes services and checks; covered by the CLI tests',
   'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
@@ -164,7 +164,7 @@ const operationsAt = (pattern: string) => OPERATIONS.filter((each) => each.patte
 
 function targets(): RouteOperation[] {
   return OPERATIONS.map((each) => ({ ...each, subpath: each.subpath.replace('{name}', 'gr-a') })).filter(
-    ({ pattern, method }) => !Object.hasOwn(NOT_ASKED, `${method} ${pattern}`),
+    ({ pattern, method }) => !Object.hasOwn(NOT_COVERED, `${method} ${pattern}`),
   )
 }
 
@@ -253,7 +253,7 @@ class RequestGenerator {
 
   oddQuery(pattern: string, i: number): Request[] {
     const reads = operationsAt(pattern).find(({ method }) => method === 'GET')
-    if (reads === undefined || Object.hasOwn(NOT_ASKED, `GET ${pattern}`) || pattern.startsWith('/debug/')) return []
+    if (reads === undefined || Object.hasOwn(NOT_COVERED, `GET ${pattern}`) || pattern.startsWith('/debug/')) return []
     const path = `${pattern}${this.#end(pattern, reads.pathParameter)}`
     return [0, 9, 17].map((offset) => ({
       method: 'GET',
@@ -279,7 +279,7 @@ class RequestGenerator {
 
 /** A mutated path may turn into that of an excluded operation. */
 function harmless({ method, url }: Request): boolean {
-  return !Object.keys(NOT_ASKED).some((each) => each === `${method} ${url}`)
+  return !Object.keys(NOT_COVERED).some((each) => each === `${method} ${url}`)
 }
 
 /** The routes, methods and parameters that none of the requests covers. */

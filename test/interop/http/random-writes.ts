@@ -14,7 +14,7 @@ const KV_VERBS = ['set', 'cas', 'get', 'get-tree', 'check-not-exists', 'delete',
 const CATALOG_VERBS = ['set', 'cas', 'get', 'delete', 'delete-cas', 'nonsense']
 const PROTOCOLS = ['tcp', 'http', 'HTTP', 'http2', 'grpc', 'other', '']
 
-export function randomNewer(seed: number, count: number): Request[] {
+export function randomWrites(seed: number, count: number): Request[] {
   const random = seededRandom(seed)
   const world = new World(random)
   const requests: Request[] = []

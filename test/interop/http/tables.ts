@@ -2,11 +2,11 @@
  * The request tables that are sent to both Proconsul and Consul, each to a fresh pair of agents. A table's responses
  * are recorded under its name (recording.ts).
  */
-import { HTTP_QUESTIONS } from '../../support/http-requests.ts'
+import { GOLDEN_REQUESTS } from '../../support/http-requests.ts'
 import type { Request } from '../harness/request-table.ts'
 import { randomRequests } from './random-requests.ts'
 import { randomRoutes } from './random-routes.ts'
-import { randomNewer } from './random-writes.ts'
+import { randomWrites } from './random-writes.ts'
 import { AGENT_REQUESTS } from './requests/agent.ts'
 import { CACHE_REQUESTS } from './requests/cache.ts'
 import { CATALOG_REQUESTS } from './requests/catalog.ts'
@@ -37,7 +37,7 @@ const LOST = '/v1/kv/a//b'
 
 export const TABLES: Readonly<Record<string, readonly Request[]>> = {
   // Since 1.16, Consul requires a port for Connect-native services; Proconsul still accepts them without one.
-  golden: HTTP_QUESTIONS.filter(({ url }) => url !== LOST).map(({ save, body, ...rest }) => ({
+  golden: GOLDEN_REQUESTS.filter(({ url }) => url !== LOST).map(({ save, body, ...rest }) => ({
     ...rest,
     saveId: save,
     body: body?.replace('"Connect":{"Native":true}', '"Port":4,$&'),
@@ -63,7 +63,7 @@ export const TABLES: Readonly<Record<string, readonly Request[]>> = {
 /** Generated from the seed. The responses for seed 1 are recorded. */
 export const RANDOM_TABLES: Readonly<Record<string, readonly Request[]>> = {
   'random-filter': randomFilters(SEED, RANDOM_FILTERS),
-  'random-newer': randomNewer(SEED, RANDOM_REQUESTS),
+  'random-newer': randomWrites(SEED, RANDOM_REQUESTS),
   'random-requests': randomRequests(SEED, RANDOM_REQUESTS),
   'random-routes': ROUTE_REQUESTS,
 }

@@ -10,15 +10,15 @@ import {
 } from '../../../src/model/acl.ts'
 import { BUILTIN_POLICIES } from '../../../src/model/acl-policies.ts'
 import type { Command } from '../../../src/model/command.ts'
-import { ACCESSORS, METHODS, POLICIES, ROLES, RULES, SECRETS, SERVICES, type World } from './fixture.ts'
+import { ACCESSORS, type CommandGenerator, METHODS, POLICIES, ROLES, RULES, SECRETS, SERVICES } from './fixture.ts'
 
 const NO_INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 
-function links(gen: World, ids: readonly string[]): AclLink[] | null {
+function links(gen: CommandGenerator, ids: readonly string[]): AclLink[] | null {
   return gen.maybe(() => gen.some(ids).map((ID) => ({ ID, Name: gen.mostly('', ['old']) })), 0.6)
 }
 
-function identities(gen: World) {
+function identities(gen: CommandGenerator) {
   return {
     ServiceIdentities: gen.maybe(
       () => gen.some(SERVICES, 0.3).map((ServiceName) => ({ ServiceName, Datacenters: gen.maybe(() => ['dc1'], 0.3) })),
@@ -28,7 +28,7 @@ function identities(gen: World) {
   }
 }
 
-function token(gen: World): AclToken {
+function token(gen: CommandGenerator): AclToken {
   const n = gen.int(ACCESSORS.length)
   const AccessorID = gen.chance(0.1) ? ANONYMOUS_TOKEN_ID : ACCESSORS[n]!
   const SecretID =
@@ -49,13 +49,13 @@ function token(gen: World): AclToken {
     CreateTime: gen.now(),
     Hash: null,
     CreateIndex: 0,
-    ModifyIndex: gen.seen('token', SecretID),
+    ModifyIndex: gen.casIndex('token', SecretID),
   }
   gen.write('token', SecretID)
   return { ...row, Hash: tokenHash(row) }
 }
 
-function policy(gen: World): AclPolicy {
+function policy(gen: CommandGenerator): AclPolicy {
   // Consul 1.8 servers have different rules for the built-in policies.
   const builtin = gen.level !== '1.8.7' && gen.chance(0.15) ? gen.one(BUILTIN_POLICIES) : undefined
   const row: AclPolicy = {
@@ -71,7 +71,7 @@ function policy(gen: World): AclPolicy {
   return { ...row, Hash: policyHash(row) }
 }
 
-function role(gen: World): AclRole {
+function role(gen: CommandGenerator): AclRole {
   const row: AclRole = {
     ID: gen.one(ROLES),
     Name: gen.one(['r', 'R', 's', 't']),
@@ -85,11 +85,11 @@ function role(gen: World): AclRole {
 }
 
 /** Generates one or two items. */
-function few<T>(gen: World, make: () => T): T[] {
+function few<T>(gen: CommandGenerator, make: () => T): T[] {
   return Array.from({ length: gen.mostly(1, [2]) }, make)
 }
 
-export function access(gen: World): Command {
+export function aclCommand(gen: CommandGenerator): Command {
   const kinds: (() => Command)[] = [
     () => ({
       type: 'ACLTokenSet',

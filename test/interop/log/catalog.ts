@@ -11,11 +11,11 @@ import {
 import type { Command } from '../../../src/model/command.ts'
 import { type HealthCheck, NO_CHECK, NO_DEFINITION } from '../../../src/model/health.ts'
 import type { Imported } from '../../../src/model/query.ts'
-import { CHECKS, GATEWAYS, NODE_IDS, NODES, PEERS, SERVICES, type World } from './fixture.ts'
+import { CHECKS, type CommandGenerator, GATEWAYS, NODE_IDS, NODES, PEERS, SERVICES } from './fixture.ts'
 
 const GATEWAY_KINDS = ['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'] as const
 
-export function node(gen: World, Node = gen.one(NODES)): Node {
+export function node(gen: CommandGenerator, Node = gen.one(NODES)): Node {
   return {
     ID: gen.mostly('', NODE_IDS, 0.5),
     Node,
@@ -23,13 +23,13 @@ export function node(gen: World, Node = gen.one(NODES)): Node {
     Datacenter: 'dc1',
     TaggedAddresses: gen.map(() => ({ lan: '10.0.0.1' }), 0.3),
     Meta: gen.map(() => ({ rack: gen.one(['a', 'b']) }), 0.3),
-    ...gen.later({ Locality: { Region: 'r', Zone: gen.one(['a', 'b']) } }, 0.1),
+    ...gen.newerFields({ Locality: { Region: 'r', Zone: gen.one(['a', 'b']) } }, 0.1),
     CreateIndex: 0,
     ModifyIndex: 0,
   }
 }
 
-function proxy(gen: World): ConnectProxyConfig {
+function proxy(gen: CommandGenerator): ConnectProxyConfig {
   return {
     ...NO_PROXY,
     DestinationServiceName: gen.one(SERVICES),
@@ -50,11 +50,11 @@ function proxy(gen: World): ConnectProxyConfig {
         })),
       0.4,
     ),
-    ...gen.later({ Mode: gen.one(['transparent', 'direct']) }, 0.2),
+    ...gen.newerFields({ Mode: gen.one(['transparent', 'direct']) }, 0.2),
   }
 }
 
-export function service(gen: World): NodeService {
+export function service(gen: CommandGenerator): NodeService {
   const Kind: ServiceKind = gen.chance(0.5) ? '' : gen.mostly<ServiceKind>('connect-proxy', GATEWAY_KINDS, 0.6)
   const isGateway = (GATEWAY_KINDS as readonly string[]).includes(Kind)
   const own = isGateway ? gen.one(GATEWAYS) : gen.one(SERVICES)
@@ -73,12 +73,12 @@ export function service(gen: World): NodeService {
     EnableTagOverride: gen.chance(0.1),
     Proxy: Kind === 'connect-proxy' ? proxy(gen) : NO_PROXY,
     Connect: Kind === '' && gen.chance(0.25) ? { Native: true, SidecarService: null } : NO_CONNECT,
-    ...gen.later({ SocketPath: '/run/x' }, 0.05),
+    ...gen.newerFields({ SocketPath: '/run/x' }, 0.05),
   }
 }
 
 /** @param of the check's service, if known */
-export function check(gen: World, Node: string, of?: NodeService): HealthCheck {
+export function check(gen: CommandGenerator, Node: string, of?: NodeService): HealthCheck {
   const ofService = of !== undefined || gen.chance(0.3)
   return {
     ...NO_CHECK,
@@ -96,7 +96,7 @@ export function check(gen: World, Node: string, of?: NodeService): HealthCheck {
   }
 }
 
-export function register(gen: World): Command {
+export function register(gen: CommandGenerator): Command {
   const { Node, Meta: NodeMeta, ...rest } = node(gen)
   const Service = gen.maybe(() => service(gen), 0.7)
   gen.write('node', Node)
@@ -117,7 +117,7 @@ export function register(gen: World): Command {
   }
 }
 
-export function deregister(gen: World): Command {
+export function deregister(gen: CommandGenerator): Command {
   const Node = gen.one(NODES)
   const what = gen.int(6)
   const services = [...SERVICES, ...SERVICES.map((name) => `${name}-sidecar-proxy`), ...GATEWAYS, 'x1', 'web-2']
@@ -127,11 +127,11 @@ export function deregister(gen: World): Command {
 }
 
 /** Occasionally returns a peer name. */
-export function peer(gen: World): Imported {
-  return gen.later({ PeerName: gen.one(PEERS) }, 0.2) ?? {}
+export function peer(gen: CommandGenerator): Imported {
+  return gen.newerFields({ PeerName: gen.one(PEERS) }, 0.2) ?? {}
 }
 
-export function coordinates(gen: World): Command {
+export function coordinates(gen: CommandGenerator): Command {
   const body = gen.some([...NODES, 'nobody'], 0.5).map((Node) => ({
     Node,
     Segment: gen.mostly('', ['alpha'], 0.9),

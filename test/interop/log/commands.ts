@@ -4,20 +4,20 @@
  */
 import type { Index } from '../../../src/base/units.ts'
 import type { Command } from '../../../src/model/command.ts'
-import { access } from './acl.ts'
+import { aclCommand } from './acl.ts'
 import { coordinates, deregister, register } from './catalog.ts'
 import { configEntry } from './config-entries.ts'
-import { type Level, World } from './fixture.ts'
+import { CommandGenerator, type Level } from './fixture.ts'
 import { keyCommand, query, reap, session, txn } from './kv.ts'
 import {
-  authority,
   autopilot,
   CLUSTER,
+  caCommand,
   federation,
   intentionMutation,
   intentionRow,
   MIGRATION,
-  manualAddresses,
+  manualVirtualIps,
   metadata,
   randomMetadata,
 } from './mesh.ts'
@@ -28,11 +28,11 @@ export interface Step {
   command: Command
 }
 
-type Maker = (gen: World) => Command
+type Maker = (gen: CommandGenerator) => Command
 
 const COMMON: readonly Maker[] = [
   ...[register, register, deregister, keyCommand, reap, session, query, txn],
-  ...[access, coordinates, federation, autopilot, authority],
+  ...[aclCommand, coordinates, federation, autopilot, caCommand],
 ]
 
 /** A new leader's first commands, as far as they affect later ones. */
@@ -44,7 +44,7 @@ const INITIAL_COMMANDS: readonly Command[] = [
 ]
 
 export function randomCommands(seed: number, count: number, level: Level = '1.16.4'): Step[] {
-  const gen = new World(seed, level)
+  const gen = new CommandGenerator(seed, level)
   const steps: Step[] = []
   const add = (command: Command) => {
     steps.push({
@@ -61,7 +61,7 @@ export function randomCommands(seed: number, count: number, level: Level = '1.16
     ...COMMON,
     ...[configEntry, configEntry],
     gen.migrated ? intentionMutation : intentionRow,
-    ...(later ? [randomMetadata, manualAddresses, peerings, resources] : []),
+    ...(later ? [randomMetadata, manualVirtualIps, peerings, resources] : []),
   ]
   const weights = makers.map(() => (gen.chance(0.4) ? 0 : gen.int(5)))
   const mixture = makers.flatMap((maker, n) => Array.from({ length: weights[n]! }, () => maker))

@@ -13,9 +13,9 @@ import {
   FIRST_KINDS,
 } from '../../../src/model/config-entries/config-entry.ts'
 import { withHash } from '../../../src/model/config-entries/content-hash.ts'
-import { entryFault, normalizedEntry } from '../../../src/model/config-entries/rules.ts'
+import { configEntryError, normalizedEntry } from '../../../src/model/config-entries/rules.ts'
 import { type DeepPartial, type Field, withDefaults } from '../../../src/model/fields.ts'
-import { GATEWAYS, SERVICES, type World } from './fixture.ts'
+import { type CommandGenerator, GATEWAYS, SERVICES } from './fixture.ts'
 
 const PROTOCOLS = ['http', 'http', 'tcp', 'grpc', '']
 const PROVIDERS = ['okta', 'own']
@@ -25,22 +25,22 @@ const ROUTES = ['r1', 'r2']
 
 type Part<K extends ConfigKind> = DeepPartial<Omit<EntryOf<K>, 'Kind'>>
 
-const subset = (gen: World) => gen.mostly('', SUBSETS, 0.7)
+const subset = (gen: CommandGenerator) => gen.mostly('', SUBSETS, 0.7)
 
-function failover(gen: World): DeepPartial<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
+function failover(gen: CommandGenerator): DeepPartial<NonNullable<EntryOf<'service-resolver'>['Failover']>[string]> {
   if (gen.chance(0.5)) return { Service: gen.one(SERVICES), ServiceSubset: subset(gen) }
   if (gen.chance(0.5)) return { Datacenters: ['dc2'] }
   return { Targets: [{ Service: gen.one(SERVICES) }, { Datacenter: 'dc2' }] }
 }
 
-function jwt(gen: World) {
+function jwt(gen: CommandGenerator) {
   return gen.maybe(() => ({ Providers: [{ Name: gen.one(PROVIDERS) }] }), 0.15)
 }
 
 /** The consumers of an exported service. */
-const consumers = (gen: World) => gen.maybe(() => [{ Peer: 'east' }], 0.8) ?? [{ Partition: 'default' }]
+const consumers = (gen: CommandGenerator) => gen.maybe(() => [{ Peer: 'east' }], 0.8) ?? [{ Partition: 'default' }]
 
-const MAKERS: { [K in ConfigKind]: (gen: World) => Part<K> } = {
+const MAKERS: { [K in ConfigKind]: (gen: CommandGenerator) => Part<K> } = {
   'service-defaults': (gen) => ({
     Name: gen.one(SERVICES),
     Protocol: gen.one(PROTOCOLS),
@@ -204,7 +204,7 @@ const KINDS: readonly ConfigKind[] = [
 const CONTROLLED: readonly ConfigKind[] = ['bound-api-gateway']
 const WITH_STATUS: readonly ConfigKind[] = ['api-gateway', 'http-route', 'tcp-route', ...CONTROLLED]
 
-function validEntry(gen: World): ConfigEntry {
+function validEntry(gen: CommandGenerator): ConfigEntry {
   const isNew = gen.level !== '1.8.7'
   for (;;) {
     const Kind = gen.one(KINDS)
@@ -212,7 +212,7 @@ function validEntry(gen: World): ConfigEntry {
     if (!isNew && !FIRST_KINDS.includes(Kind)) continue
     const complete = completeEntry(part)
     const entry = normalizedEntry(isNew ? complete : (withoutNewerFields(ENTRY_FIELDS[Kind], complete) as ConfigEntry))
-    if (CONTROLLED.includes(Kind) || entryFault(entry) === undefined) return entry
+    if (CONTROLLED.includes(Kind) || configEntryError(entry) === undefined) return entry
   }
 }
 
@@ -237,12 +237,12 @@ function withoutNewerFields(field: Field, value: unknown): unknown {
   }
 }
 
-export function configEntry(gen: World): Command {
+export function configEntry(gen: CommandGenerator): Command {
   const isNew = gen.level !== '1.8.7'
   let entry = validEntry(gen)
   // Leaders since 1.9 write these only after migrating intentions to config entries.
   while (entry.Kind === 'service-intentions' && !gen.migrated) entry = validEntry(gen)
-  const ModifyIndex = gen.seen(entry.Kind, entry.Name)
+  const ModifyIndex = gen.casIndex(entry.Kind, entry.Name)
   if (gen.chance(0.25)) {
     const Op = isNew && gen.chance(0.3) ? 'delete-cas' : 'delete'
     return { type: 'ConfigEntry', body: { Datacenter: 'dc1', Op, Entry: { ...entry, ModifyIndex } } }

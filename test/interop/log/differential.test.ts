@@ -12,7 +12,7 @@ import { differences } from './compare.ts'
 import type { Level } from './fixture.ts'
 import { type Follower, startFollower } from './follower.ts'
 import { readAll } from './reads.ts'
-import { said, textOf } from './records.ts'
+import { textOf, withoutZeroValues } from './records.ts'
 import { shrink } from './shrink.ts'
 
 const SECONDS = Number(process.env.PROCONSUL_LOG_SECONDS ?? 60)
@@ -27,7 +27,9 @@ async function fuzz(level: Level, share: number, differ: (steps: readonly Step[]
     const steps = randomCommands(seed, LENGTH, level)
     if ((await differ(steps)).length === 0) continue
     const shortest = await shrink(steps, async (fewer) => (await differ(fewer)).length > 0)
-    const lines = shortest.map(({ index, command }) => `${index} ${command.type} ${textOf(said(command.body))}`)
+    const lines = shortest.map(
+      ({ index, command }) => `${index} ${command.type} ${textOf(withoutZeroValues(command.body))}`,
+    )
     assert.fail(`seed ${seed}:\n${lines.join('\n')}\n\n${(await differ(shortest)).join('\n')}`)
   }
   process.stdout.write(`${seed - SEED} sequences from seed ${SEED} on, as at Consul ${level}\n`)

@@ -28,7 +28,7 @@ export const METHODS = ['jwt', 'Jwt', 'sso']
 export type Level = '1.8.7' | '1.16.4'
 
 /** Deterministic for a given seed. */
-export class World {
+export class CommandGenerator {
   readonly level: Level
   /** Whether intentions have been migrated to config entries. */
   readonly migrated: boolean
@@ -65,7 +65,7 @@ export class World {
   }
 
   /** Sometimes returns fields that were added after Consul 1.8. */
-  later<T extends object>(part: T, share: number): T | undefined {
+  newerFields<T extends object>(part: T, share: number): T | undefined {
     return this.chance(share) && this.level !== '1.8.7' ? part : undefined
   }
 
@@ -90,7 +90,7 @@ export class World {
   }
 
   /** Returns an index for a CAS, usually that of the object's last attempted write. */
-  seen(...what: string[]): number {
+  casIndex(...what: string[]): number {
     if (this.chance(0.7)) return this.#written.get(what.join('/').toLowerCase()) ?? 0
     return this.chance(0.5) ? 0 : this.int(this.index + 1)
   }

@@ -5,7 +5,7 @@ import { NO_QUERY, TEMPLATE_TYPE } from '../../../src/model/prepared-query.ts'
 import { NO_SESSION } from '../../../src/model/session.ts'
 import type { TxnKVVerb, TxnOp } from '../../../src/model/txn.ts'
 import { check, node, service } from './catalog.ts'
-import { CHECKS, NODES, QUERIES, SERVICES, SESSIONS, type World } from './fixture.ts'
+import { CHECKS, type CommandGenerator, NODES, QUERIES, SERVICES, SESSIONS } from './fixture.ts'
 
 /** Template interpolations, in Consul's syntax. */
 const INTERPOLATIONS = ['name.full', 'match(1)', 'nope'].map((what) => `$\{${what}}`)
@@ -16,9 +16,9 @@ const READ_VERBS: readonly TxnKVVerb[] = [
   ...['get', 'get-or-empty', 'get-tree', 'check-session', 'check-index', 'check-not-exists'],
 ] as TxnKVVerb[]
 
-function entry(gen: World, writes: boolean): DirEntry {
+function entry(gen: CommandGenerator, writes: boolean): DirEntry {
   const Key = gen.one(KEYS)
-  const ModifyIndex = gen.seen('key', Key)
+  const ModifyIndex = gen.casIndex('key', Key)
   if (writes) gen.write('key', Key)
   return {
     LockIndex: 0,
@@ -31,15 +31,15 @@ function entry(gen: World, writes: boolean): DirEntry {
   }
 }
 
-export function keyCommand(gen: World): Command {
+export function keyCommand(gen: CommandGenerator): Command {
   return { type: 'KVS', body: { Datacenter: 'dc1', Op: gen.one(OPS), DirEnt: entry(gen, true) } }
 }
 
-export function reap(gen: World): Command {
+export function reap(gen: CommandGenerator): Command {
   return { type: 'Tombstone', body: { Datacenter: 'dc1', Op: 'reap', ReapIndex: gen.int(gen.index) } }
 }
 
-export function session(gen: World): Command {
+export function session(gen: CommandGenerator): Command {
   const ID = gen.one(SESSIONS)
   if (gen.chance(0.3)) {
     return { type: 'Session', body: { Datacenter: 'dc1', Op: 'destroy', Session: { ...NO_SESSION, ID } } }
@@ -62,7 +62,7 @@ export function session(gen: World): Command {
   return { type: 'Session', body: { Datacenter: 'dc1', Op: 'create', Session } }
 }
 
-export function query(gen: World): Command {
+export function query(gen: CommandGenerator): Command {
   const ID = gen.one(QUERIES)
   if (gen.chance(0.25)) {
     return { type: 'PreparedQuery', body: { Datacenter: 'dc1', Op: 'delete', Query: { ...NO_QUERY, ID } } }
@@ -90,7 +90,7 @@ export function query(gen: World): Command {
 
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-function operation(gen: World): TxnOp {
+function operation(gen: CommandGenerator): TxnOp {
   const Verb = gen.one(['get', 'set', 'set', 'cas', 'delete', 'delete-cas'] as const)
   const kind = gen.int(10)
   if (kind < 5) {
@@ -107,12 +107,12 @@ function operation(gen: World): TxnOp {
   }
   if (kind === 5) {
     const Node = node(gen)
-    return { ...NO_OP, Node: { Verb, Node: { ...Node, ModifyIndex: gen.seen('node', Node.Node) } } }
+    return { ...NO_OP, Node: { Verb, Node: { ...Node, ModifyIndex: gen.casIndex('node', Node.Node) } } }
   }
   if (kind < 8) {
     const Node = gen.one(NODES)
     const Service = service(gen)
-    const op = { Verb, Node, Service: { ...Service, ModifyIndex: gen.seen('service', Node, Service.ID) } }
+    const op = { Verb, Node, Service: { ...Service, ModifyIndex: gen.casIndex('service', Node, Service.ID) } }
     if (Verb === 'set' || Verb === 'cas') gen.write('service', Node, Service.ID)
     return { ...NO_OP, Service: op }
   }
@@ -120,14 +120,14 @@ function operation(gen: World): TxnOp {
     const Check = check(gen, gen.one(NODES))
     return {
       ...NO_OP,
-      Check: { Verb, Check: { ...Check, ModifyIndex: gen.seen('check', Check.Node, Check.CheckID) } },
+      Check: { Verb, Check: { ...Check, ModifyIndex: gen.casIndex('check', Check.Node, Check.CheckID) } },
     }
   }
   return { ...NO_OP, Session: { Verb: 'delete', Session: { ...NO_SESSION, ID: gen.one(SESSIONS) } } }
 }
 
 /** Short transactions succeed more often. */
-export function txn(gen: World): Command {
+export function txn(gen: CommandGenerator): Command {
   const Ops = Array.from({ length: 1 + (gen.chance(0.5) ? 0 : gen.int(4)) }, () => operation(gen))
   return { type: 'Txn', body: { Datacenter: 'dc1', Ops } }
 }

@@ -6,9 +6,9 @@ import type { CaRoot } from '../../../src/model/connect-ca.ts'
 import { type Intention, NO_INTENTION } from '../../../src/model/intention.ts'
 import { precedenceOf } from '../../../src/model/intention-rules.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
-import { INTENTIONS, SERVICES, type World } from './fixture.ts'
+import { type CommandGenerator, INTENTIONS, SERVICES } from './fixture.ts'
 
-function intention(gen: World): Intention {
+function intention(gen: CommandGenerator): Intention {
   const at = gen.now()
   const names = [...SERVICES, '*']
   const [from, to] = [gen.int(names.length), gen.int(names.length)]
@@ -31,13 +31,13 @@ function intention(gen: World): Intention {
 }
 
 /** A legacy intention command, as Consul 1.8 writes it. */
-export function intentionRow(gen: World): Command {
+export function intentionRow(gen: CommandGenerator): Command {
   const Op = gen.one(['create', 'create', 'update', 'delete'] as const)
   return { type: 'Intention', body: { Datacenter: 'dc1', Op, Intention: intention(gen) } }
 }
 
 /** An intention mutation by ID or by names, as leaders since 1.9 write it. */
-export function intentionMutation(gen: World): Command {
+export function intentionMutation(gen: CommandGenerator): Command {
   const row = intention(gen)
   const Op = gen.one(['create', 'update', 'upsert', 'upsert', 'delete', 'delete'] as const)
   const byId = Op === 'create' || Op === 'update' || (Op === 'delete' && gen.chance(0.5))
@@ -62,18 +62,18 @@ export function metadata(Key: string, Value: string, Op: 'upsert' | 'delete' = '
   return { type: 'SystemMetadata', body: { Datacenter: 'dc1', Op, Entry } }
 }
 
-export function randomMetadata(gen: World): Command {
+export function randomMetadata(gen: CommandGenerator): Command {
   const Key = gen.one(['virtual-ips', 'virtual-ips-term-gateway', 'server-management-token', 'x'])
   return gen.chance(0.2) ? metadata(Key, '', 'delete') : metadata(Key, gen.mostly('true', ['', 'y'], 0.9))
 }
 
-export function manualAddresses(gen: World): Command {
+export function manualVirtualIps(gen: CommandGenerator): Command {
   const Service = { ServiceName: { Name: gen.one(SERVICES) }, Peer: '' }
   const ManualIPs = gen.maybe(() => gen.some(['1.1.1.1', '2.2.2.2', '3.3.3.3']), 0.9)
   return { type: 'ManualVirtualIPs', body: { Service, IP: null, ManualIPs, CreateIndex: 0, ModifyIndex: 0 } }
 }
 
-export function federation(gen: World): Command {
+export function federation(gen: CommandGenerator): Command {
   const Datacenter = gen.one(['dc1', 'dc2', 'DC2'])
   const State = {
     Datacenter,
@@ -86,7 +86,7 @@ export function federation(gen: World): Command {
   return { type: 'FederationState', body: { Datacenter: 'dc1', Op: gen.one(['upsert', 'upsert', 'delete']), State } }
 }
 
-export function autopilot(gen: World): Command {
+export function autopilot(gen: CommandGenerator): Command {
   const Config = {
     CleanupDeadServers: gen.chance(0.5),
     LastContactThreshold: 200e6,
@@ -97,7 +97,7 @@ export function autopilot(gen: World): Command {
     DisableUpgradeMigration: false,
     UpgradeVersionTag: '',
     CreateIndex: 0,
-    ModifyIndex: gen.seen('autopilot'),
+    ModifyIndex: gen.casIndex('autopilot'),
   }
   gen.write('autopilot')
   return { type: 'Autopilot', body: { Datacenter: 'dc1', Config, CAS: gen.chance(0.4) } }
@@ -120,7 +120,7 @@ export const CLUSTER: Command = {
   },
 }
 
-function root(gen: World, ID: string, Active: boolean): CaRoot {
+function root(gen: CommandGenerator, ID: string, Active: boolean): CaRoot {
   return {
     ID,
     Name: 'Consul CA Root Cert',
@@ -147,7 +147,7 @@ const CA_OPS = [
   ...(['set-roots', 'set-roots-config'] as const),
 ]
 
-export function authority(gen: World): Command {
+export function caCommand(gen: CommandGenerator): Command {
   if (gen.chance(0.15)) return { type: 'ConnectCALeaf', body: { Datacenter: 'dc1', Op: 'increment-index' } }
   // Skip set-roots-config on Consul 1.8, which expects an index one higher after it.
   const Op = gen.level === '1.8.7' ? gen.one(CA_OPS.slice(0, 5)) : gen.one(CA_OPS)
@@ -162,7 +162,7 @@ export function authority(gen: World): Command {
     State: gen.maybe(() => ({ a: 'b' }), 0.3),
     ForceWithoutCrossSigning: false,
     CreateIndex: 0,
-    ModifyIndex: gen.seen('ca-config'),
+    ModifyIndex: gen.casIndex('ca-config'),
   }
   const ProviderState = {
     ID: gen.one(['p1', 'p2']),
@@ -172,7 +172,7 @@ export function authority(gen: World): Command {
     CreateIndex: 0,
     ModifyIndex: 0,
   }
-  const Index = gen.seen('ca-roots')
+  const Index = gen.casIndex('ca-roots')
   if (setsRoots) gen.write('ca-roots')
   if (Op === 'set-config') gen.write('ca-config')
   return {

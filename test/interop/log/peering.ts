@@ -1,7 +1,7 @@
 /** Generates random peering and resource commands. */
 import type { Command } from '../../../src/model/command.ts'
 import { DELETING, type Peering, type PeeringSecretsRequest, type ProtoTime } from '../../../src/model/peering.ts'
-import { PEERS, type World } from './fixture.ts'
+import { type CommandGenerator, PEERS } from './fixture.ts'
 
 const id = (kind: string, n: number) => `${kind.repeat(8)}-0000-4000-8000-${String(n).padStart(12, '0')}`
 /** Peering names are case-insensitive, but imported data always uses one spelling. */
@@ -11,12 +11,12 @@ const SECRETS = [0, 1, 2, 3].map((n) => id('b', n))
 /** Consul crashes on a peering with a known ID and another name. */
 const idOf = (name: string) => IDS[PEERS.indexOf(name.toLowerCase())] ?? IDS[2]!
 
-function protoNow(gen: World): ProtoTime {
+function protoNow(gen: CommandGenerator): ProtoTime {
   const { seconds, nanos } = gen.now()
   return { Seconds: seconds, Nanos: nanos }
 }
 
-function secrets(gen: World, PeerID: string): PeeringSecretsRequest {
+function secrets(gen: CommandGenerator, PeerID: string): PeeringSecretsRequest {
   const none = { GenerateToken: null, ExchangeSecret: null, PromotePending: null, Establish: null }
   const [one, other] = [gen.mostly(SECRETS[0]!, SECRETS, 0.5), gen.one(SECRETS)]
   const requests: Partial<PeeringSecretsRequest>[] = [
@@ -29,7 +29,7 @@ function secrets(gen: World, PeerID: string): PeeringSecretsRequest {
   return { ...none, PeerID: gen.mostly(PeerID, [''], 0.95), ...gen.one(requests) }
 }
 
-function peering(gen: World): Peering {
+function peering(gen: CommandGenerator): Peering {
   const Name = gen.one(NAMES)
   const isEnding = gen.chance(0.2)
   const dials = gen.chance(0.3)
@@ -52,7 +52,7 @@ function peering(gen: World): Peering {
   }
 }
 
-export function peerings(gen: World): Command {
+export function peerings(gen: CommandGenerator): Command {
   const Name = gen.one(NAMES)
   const body = { Name, Partition: '' }
   const wanted = peering(gen)
@@ -79,9 +79,9 @@ export function peerings(gen: World): Command {
 }
 
 /** Resources of the v2 catalog. */
-export function resources(gen: World): Command {
+export function resources(gen: CommandGenerator): Command {
   const Name = gen.one(['a', 'A', 'b'])
-  const Version = gen.seen('resource', Name) || ''
+  const Version = gen.casIndex('resource', Name) || ''
   const ID = {
     Uid: gen.mostly('1', ['2'], 0.9),
     Name,

@@ -2,7 +2,7 @@
 import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
 import type { AgentProcess } from '../../support/process.ts'
 import { GATEWAYS, NODES, SERVICES } from './fixture.ts'
-import { said, textOf } from './records.ts'
+import { textOf, withoutZeroValues } from './records.ts'
 
 const forEach = (names: readonly string[], ...paths: string[]) =>
   paths.flatMap((path) => names.map((name) => path.replace('{}', name)))
@@ -56,7 +56,7 @@ function sorted(value: unknown): unknown {
 function normalizeBody(path: string, body: string): string {
   try {
     const parsed = JSON.parse(body)
-    return textOf(said(path === '/v1/catalog/services' ? sorted(parsed) : parsed)) ?? 'nothing'
+    return textOf(withoutZeroValues(path === '/v1/catalog/services' ? sorted(parsed) : parsed)) ?? 'nothing'
   } catch {
     return body
   }

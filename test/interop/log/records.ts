@@ -40,7 +40,7 @@ export function recordsOf(state: Uint8Array): Records {
     const record = message === undefined ? decodeNested(reader.any()) : message.read(reader)
     // Consul's snapshots omit a node's locality, although its state has it. Proconsul's keep it.
     if (type === REGISTER) delete (record as { Locality?: unknown }).Locality
-    const text = textOf(said(record))
+    const text = textOf(withoutZeroValues(record))
     found.set(type, [...(found.get(type) ?? []), text])
   }
   for (const records of found.values()) records.sort()
@@ -88,13 +88,13 @@ function decodeNestedEntry(part: unknown): unknown {
 }
 
 /** Sorts fields and drops zero values; returns undefined if nothing remains. An empty map is kept. */
-export function said(value: unknown): unknown {
+export function withoutZeroValues(value: unknown): unknown {
   if (value === null || value === '' || value === 0 || value === 0n || value === false) return undefined
   if (typeof value !== 'object') return value
   if (value instanceof Uint8Array) return value.length === 0 ? undefined : value
-  if (Array.isArray(value)) return value.map((each) => said(each) ?? null)
+  if (Array.isArray(value)) return value.map((each) => withoutZeroValues(each) ?? null)
   const fields = Object.entries(value!)
-    .map(([name, each]) => [name, said(each)] as const)
+    .map(([name, each]) => [name, withoutZeroValues(each)] as const)
     .filter(([, each]) => each !== undefined)
     .sort(([a], [b]) => (a < b ? -1 : 1))
   return fields.length === 0 && Object.keys(value!).length > 0 ? undefined : Object.fromEntries(fields)

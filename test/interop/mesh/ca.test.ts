@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
-import { ANSWER_MS, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
+import { type Quorum, type QuorumServer, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 /** Consul 1.8 cannot join, since it does not know the mesh commands of a Proconsul leader. */
@@ -27,7 +27,7 @@ suite('a root CA shared with Consul servers', { skip, timeout: 400_000 }, () => 
   after(() => quorum?.stop())
 
   const rootsAt = async (server: QuorumServer) => {
-    const { status, body } = await server.ask('GET', '/v1/connect/ca/roots?stale', undefined, ANSWER_MS)
+    const { status, body } = await server.ask('GET', '/v1/connect/ca/roots?stale', undefined, RESPONSE_TIMEOUT_MS)
     return status === 200 ? (JSON.parse(body) as Roots) : undefined
   }
 

@@ -8,7 +8,7 @@ import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
-import { ARGS, COMMANDS, exchange, type Kind, pause, SAID, startEcho, startProxy } from './proxy-processes.ts'
+import { ARGS, COMMANDS, exchange, type Kind, PAYLOAD, pause, startEcho, startProxy } from './proxy-processes.ts'
 
 const skip = NO_CONSUL
 
@@ -79,7 +79,7 @@ suite('a mesh across two datacenters', { skip, timeout: 300_000 }, () => {
           const at = ({ ports }: AgentProcess) => ({ CONSUL_HTTP_ADDR: `127.0.0.1:${ports.http}` })
           proxies.push(startProxy(to, ['-service', name, ...listen], at(second)))
           proxies.push(startProxy(from, ['-proxy-id', web.ID], at(first)))
-          while (!SAID.equals(await exchange(inner))) await pause()
+          while (!PAYLOAD.equals(await exchange(inner))) await pause()
           // Use the ID-based API, since Consul 1.8 has no name-based one.
           const intention = { SourceName: 'web', DestinationName: name, SourceType: 'consul', Action: 'deny' }
           const created = await first.http('POST', '/v1/connect/intentions', JSON.stringify(intention))

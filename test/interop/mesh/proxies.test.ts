@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
-import { ARGS, COMMANDS, exchange, pause, SAID, startEcho, startProxy } from './proxy-processes.ts'
+import { ARGS, COMMANDS, exchange, PAYLOAD, pause, startEcho, startProxy } from './proxy-processes.ts'
 
 const skip = NO_CONSUL
 
@@ -46,12 +46,12 @@ suite('built-in proxies', { skip, timeout: 300_000 }, () => {
           ]
           try {
             // The proxies discover each other shortly after registering.
-            while (!SAID.equals(await exchange(inner))) await pause()
-            if (from === to) assert.ok(SAID.equals(await exchange(inner, true)))
+            while (!PAYLOAD.equals(await exchange(inner))) await pause()
+            if (from === to) assert.ok(PAYLOAD.equals(await exchange(inner, true)))
             await allow(agent, false)
             assert.equal((await exchange(inner)).length, 0)
             await allow(agent, true)
-            while (!SAID.equals(await exchange(inner))) await pause()
+            while (!PAYLOAD.equals(await exchange(inner))) await pause()
           } finally {
             await Promise.all(proxies.map((proxy) => proxy.stop()))
           }

@@ -12,7 +12,7 @@ export const ARGS: Record<Kind, string[]> = {
   ours: [],
   real: process.env.REAL_CONSUL_1_16 === undefined ? [] : ['-hcl=ports { grpc_tls = -1 }'],
 }
-export const SAID: Buffer = Buffer.alloc(300_000, 'all that is said comes back. ')
+export const PAYLOAD: Buffer = Buffer.alloc(300_000, 'all that is said comes back. ')
 
 export const pause = (): Promise<void> => new Promise((done) => setTimeout(done, 100))
 
@@ -49,7 +49,7 @@ export async function startEcho(): Promise<{ port: number; close(): void }> {
  * @param closesHalf half-closes after sending, on which Consul's proxy closes both directions
  * @returns the echoed bytes; empty if the connection was denied
  */
-export function exchange(port: number, closesHalf = false, payload: Buffer = SAID): Promise<Buffer> {
+export function exchange(port: number, closesHalf = false, payload: Buffer = PAYLOAD): Promise<Buffer> {
   return new Promise((done) => {
     const socket = connect({ host: '127.0.0.1', port, allowHalfOpen: true })
     const chunks: Buffer[] = []

@@ -41,14 +41,14 @@ async function makeLeader(all: Secured, servers: readonly SecuredAgent[], kind: 
     const of = ({ Node }: RaftServer) => servers.find(({ name }) => name === Node)!
     const leader = Servers.find(({ Leader }) => Leader)
     if (leader === undefined) return false
-    if (of(leader).kind === kind) return (await of(leader).ask('PUT', '/v1/kv/x', 'x')).status === 200
+    if (of(leader).kind === kind) return (await of(leader).request('PUT', '/v1/kv/x', 'x')).status === 200
     if (of(leader).kind === '1.8.7') {
       of(leader).agent.child.kill('SIGSTOP')
       await new Promise((done) => setTimeout(done, STOPPED_MS))
       of(leader).agent.child.kill('SIGCONT')
     } else {
       const { ID } = Servers.find((server) => of(server).kind === kind)!
-      await of(leader).ask('POST', `/v1/operator/raft/transfer-leader?id=${ID}`)
+      await of(leader).request('POST', `/v1/operator/raft/transfer-leader?id=${ID}`)
     }
     return false
   })
@@ -64,7 +64,7 @@ async function writeAll(all: Secured, servers: readonly SecuredAgent[], mark: st
     const put = async (path: string, body: unknown, method = 'PUT') => {
       let summary = ''
       await all.until(`${method} ${path} at ${at.name}`, async () => {
-        const response = await at.ask(method, path, body)
+        const response = await at.request(method, path, body)
         summary = `${response.status} ${response.body}`
         return response.status === 200 || UPGRADE_IN_PROGRESS.test(response.body)
       })
@@ -157,7 +157,7 @@ suite('the mesh of three kinds of servers', { skip: missing('1.8.7', '1.16.4'), 
     for (const { name, agent } of servers) assert.equal(agent.child.exitCode, null, name)
     const [old, ...others] = servers
     await makeLeader(all, servers, 'ours')
-    await old!.ask('PUT', '/v1/agent/leave').catch(() => {})
+    await old!.request('PUT', '/v1/agent/leave').catch(() => {})
     await all.until('there are addresses', async () => /240\.0\.0\./.test(await sameEverywhere(all, others)))
   })
 })

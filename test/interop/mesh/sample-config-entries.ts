@@ -1,9 +1,9 @@
 /** One config entry of every user-writable kind, in dependency order. */
 import type { Pair } from '../../support/certificates.ts'
 
-export type Said = Record<string, unknown>
+export type Fields = Record<string, unknown>
 /** The `mesh` entry is a singleton and is written without a name. */
-export type Entry = Said & { Kind: string; Name?: string }
+export type Entry = Fields & { Kind: string; Name?: string }
 
 export function entriesOfAllKinds(certificate: Pair): Entry[] {
   const gate = { Kind: 'api-gateway', Name: 'gate' }

@@ -13,7 +13,7 @@ const SERVICES = [
   ...['web', 'api', 'db', 'legacy', 'old', 'spare', 'native', 'free', 'mixed', 'outside', 'ghost', 'consul', 'gate'],
 ]
 
-export const QUESTIONS: string[] = [
+export const QUERIES: string[] = [
   ...SERVICES.map((name) => `${name}?kind=`),
   ...['gate?kind=ingress-gateway', 'nobody?kind=ingress-gateway'],
   // These are rejected.

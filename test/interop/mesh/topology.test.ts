@@ -12,7 +12,7 @@ import { suite, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
-import { QUESTIONS, STEPS, type Step } from './topology-cases.ts'
+import { QUERIES, STEPS, type Step } from './topology-cases.ts'
 
 const RECORDED = join(import.meta.dirname, '../testdata/topology-1.16.4.json.gz')
 const real = process.env.REAL_CONSUL_1_16
@@ -70,7 +70,7 @@ async function runSteps(mode: Mode, command?: string): Promise<Topologies> {
     for (const step of STEPS) {
       await applyStep(agent, step)
       const responses: Record<string, unknown> = {}
-      for (const query of QUESTIONS) responses[query] = await getTopology(agent, query)
+      for (const query of QUERIES) responses[query] = await getTopology(agent, query)
       topologies[step.does] = responses
     }
     return topologies
@@ -120,7 +120,7 @@ suite('service topology', () => {
           ...(client !== undefined && { command: client }),
         })
         agents.push(clientAgent)
-        for (const query of QUESTIONS) {
+        for (const query of QUERIES) {
           const expected = await getTopology(serverAgent, query)
           let got = await getTopology(clientAgent, query).catch(String)
           while (/leader|servers|ECONNREFUSED/.test(String(got))) {

@@ -70,7 +70,7 @@ function startApplication(servers: readonly Server[]) {
     end: () => {
       running = false
     },
-    async goesOn() {
+    async waitForWrites() {
       const before = acknowledged.length
       await until('writes are acknowledged', async () => acknowledged.length >= before + WRITES_EACH)
     },
@@ -166,7 +166,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
     test('one at a time by data directory, under load', async () => {
       await startCluster(real!)
       const application = run()
-      await application.goesOn()
+      await application.waitForWrites()
       for (const server of servers) {
         const had = application.acknowledged.length
         const output = await migrate(server)
@@ -178,7 +178,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
           return Number(applied_index) > last && num_peers === '2'
         })
         assert.doesNotMatch(server.agent.output(), /Installed remote snapshot/)
-        await application.goesOn()
+        await application.waitForWrites()
       }
       // A server that was down for long is removed, and becomes a voter again shortly after.
       await settles('all vote', async () => (await voters(servers[0]!)).join() === 's0,s1,s2')
@@ -190,7 +190,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
       server.folder += '.again'
       server.agent = await start(server, real!, serverPorts())
       await settles('it votes again', async () => (await voters(servers[1]!)).join() === 's0,s1,s2')
-      await application.goesOn()
+      await application.waitForWrites()
       await application.stop()
       await assertHasKeys(application.acknowledged)
     })
@@ -198,12 +198,12 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
     test('all at once by data directory, and back', async () => {
       await startCluster(real!)
       const before = run()
-      await before.goesOn()
+      await before.waitForWrites()
       await Promise.all(servers.map(({ agent }) => agent.kill('SIGTERM')))
       await before.stop()
       await Promise.all(servers.map(migrate))
       const during = run()
-      await during.goesOn()
+      await during.waitForWrites()
       await during.stop()
       await assertHasKeys([...before.acknowledged, ...during.acknowledged])
 
@@ -226,7 +226,7 @@ for (const [version, { real, settings }] of Object.entries(VERSIONS)) {
         await startCluster(from)
         const old = servers
         const application = run()
-        await application.goesOn()
+        await application.waitForWrites()
         const known = [...application.acknowledged]
         const file = join(root, `${clusters}.snap`)
         const snapshot = async (what: string, command: string, { ports }: Server) => {

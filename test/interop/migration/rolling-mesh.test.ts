@@ -37,7 +37,7 @@ suite('a rolling migration of a Consul 1.16 mesh', {
     })
     // On a busy machine, a Consul server's leave can time out and leave it running.
     await all.until(`${old.name} exits`, async () => {
-      if (!isGone) await old.ask('PUT', '/v1/agent/leave').catch(() => {})
+      if (!isGone) await old.request('PUT', '/v1/agent/leave').catch(() => {})
       return isGone
     })
     await all.until(`${old.name} is removed`, async () => !(await voters()).includes(old.name))
@@ -48,7 +48,7 @@ suite('a rolling migration of a Consul 1.16 mesh', {
       servers.push(await all.start({ kind: '1.16.4', name, server: true, expect: 3, lan: servers }))
     }
     await all.until('there is a certificate authority', async () =>
-      (await servers[0]!.ask('GET', '/v1/connect/ca/roots')).body.includes('BEGIN CERTIFICATE'),
+      (await servers[0]!.request('GET', '/v1/connect/ca/roots')).body.includes('BEGIN CERTIFICATE'),
     )
     const { ID } = await servers[0]!.must<{ ID: string }>('PUT', '/v1/acl/policy', { Name: 'app', Rules: RULES })
     const { SecretID } = await servers[0]!.must<{ SecretID: string }>('PUT', '/v1/acl/token', { Policies: [{ ID }] })
@@ -58,22 +58,22 @@ suite('a rolling migration of a Consul 1.16 mesh', {
     ]
     for (const client of clients) {
       await all.until(`${client.name} knows the token`, async () => {
-        const { status } = await client.ask('PUT', '/v1/kv/app/first', 'x', SecretID)
+        const { status } = await client.request('PUT', '/v1/kv/app/first', 'x', SecretID)
         return status === 200
       })
     }
 
     const load = startMeshLoad(clients, SecretID)
     try {
-      await load.goesOn()
+      await load.waitForProgress()
       for (const kind of LONG ? (['ours', '1.16.4'] as const) : (['ours'] as const)) {
         for (const [n, old] of [...servers].entries()) {
           await replace(old, kind, `${kind === 'ours' ? 'b' : 'c'}${n}`)
-          await load.goesOn()
+          await load.waitForProgress()
           context.diagnostic(`${old.name} is replaced: ${JSON.stringify(load.longest)}`)
         }
       }
-      await load.judge(servers)
+      await load.verify(servers)
     } finally {
       await load.stop()
     }

@@ -10,11 +10,11 @@ import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
 import { inspect } from 'node:util'
 import type { DecodedPacket } from 'dns-packet'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import {
   type AgentProcess,
-  type Answer,
   freePorts,
+  type HttpResult,
   type Ports,
   realConsul,
   startAgentProcess,
@@ -114,19 +114,19 @@ suite('a rolling migration of a Consul datacenter', { skip, timeout: 580_000 }, 
   async function write(worker: number): Promise<void> {
     for (let n = 0; running; n++) {
       const key = `rolling/${worker}-${n}`
-      const good = ({ status, body }: Answer) => status === 200 && body.trim() === 'true'
+      const good = ({ status, body }: HttpResult) => status === 200 && body.trim() === 'true'
       const response = await onClient(worker + n, (agent) => agent.http('PUT', `/v1/kv/${key}`, key), good)
       if (good(response)) acknowledged.push(key)
     }
   }
 
   async function discover(worker: number): Promise<void> {
-    const found = ({ status, body }: Answer) => status === 200 && body.includes('web-')
+    const found = ({ status, body }: HttpResult) => status === 200 && body.includes('web-')
     const resolved = ({ answers }: DecodedPacket) => answers !== undefined && answers.length > 0
     for (let n = 0; running; n++) {
       const health = await onClient(worker + n, (agent) => agent.http('GET', '/v1/health/service/web?passing'), found)
       if (!found(health)) failed.push(`health: ${health.status} ${health.body}`)
-      const dns = await onClient(worker + n, (agent) => askDns(agent.ports.dns, 'web.service.consul'), resolved)
+      const dns = await onClient(worker + n, (agent) => queryDns(agent.ports.dns, 'web.service.consul'), resolved)
       if (!resolved(dns)) failed.push(`dns: ${JSON.stringify(dns)}`)
     }
   }

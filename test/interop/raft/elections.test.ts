@@ -9,7 +9,14 @@ import { once } from 'node:events'
 import { connect } from 'node:net'
 import { suite, test } from 'node:test'
 import { encodeRequest } from '../../../src/wire/raft/raft.ts'
-import { ANSWER_MS, type Kind, type Quorum, type QuorumServer, SERVER_PORT, startQuorum } from '../../support/quorum.ts'
+import {
+  type Kind,
+  type Quorum,
+  type QuorumServer,
+  RESPONSE_TIMEOUT_MS,
+  SERVER_PORT,
+  startQuorum,
+} from '../../support/quorum.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 
 const skip = NO_CONSUL
@@ -46,7 +53,7 @@ function load({ servers, until }: Quorum) {
   const writers = [0, 1, 2].map(write)
   return {
     /** Waits until the current servers have accepted some writes. */
-    async goesOn(): Promise<void> {
+    async waitForWrites(): Promise<void> {
       const before = acknowledged.length
       await until('writes are acknowledged', () => acknowledged.length >= before + WRITES_EACH)
     },
@@ -100,21 +107,21 @@ for (const mix of mixes) {
             await sendTimeoutNow(server)
             return false
           })
-          await writing.goesOn()
+          await writing.waitForWrites()
         }
         // When the leader dies, a Proconsul server must get pre-votes from both kinds.
         for (const server of quorum.servers) {
           if ((await quorum.leader()) !== server) continue
           await server.kill()
           await quorum.leader()
-          await writing.goesOn()
+          await writing.waitForWrites()
           server.start()
           await quorum.until('it is back', async () => (await server.ask('GET', '/v1/status/leader')).body.length > 5)
         }
         const leaving = await quorum.leader()
         await leaving.leave()
         await quorum.until('another leads', async () => (await quorum.leader()) !== leaving)
-        await writing.goesOn()
+        await writing.waitForWrites()
         await assertHasKeys(quorum, await writing.stop())
       } finally {
         await quorum.stop()
@@ -139,8 +146,8 @@ test('a paused follower resumes without deposing the leader', { timeout: 180_000
       await new Promise((done) => setTimeout(done, STOPPED_MS))
       follower.signal('SIGCONT')
       await quorum.until('the follower has what was written after it', async () => {
-        await leader.ask('PUT', '/v1/kv/after', String(round), ANSWER_MS)
-        const { body } = await follower.ask('GET', '/v1/kv/after?raw&stale', undefined, ANSWER_MS)
+        await leader.ask('PUT', '/v1/kv/after', String(round), RESPONSE_TIMEOUT_MS)
+        const { body } = await follower.ask('GET', '/v1/kv/after?raw&stale', undefined, RESPONSE_TIMEOUT_MS)
         return body === String(round)
       })
       if ((await quorum.leader()) === leader && (await termOf(follower)) === term) kept += 1

@@ -10,7 +10,7 @@ import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
 import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
-import { meaningOfState } from '../../../src/wire/archive/later.testing.ts'
+import { normalizedRecords } from '../../../src/wire/archive/later.testing.ts'
 import { untar } from '../../../src/wire/archive/states.testing.ts'
 import { selfSigned } from '../../support/certificates.ts'
 import { type AgentProcess, CONSUL, runCommand, startAgentProcess } from '../../support/process.ts'
@@ -105,7 +105,7 @@ async function snapshot(command: 'save' | 'restore', agent: AgentProcess, file: 
 }
 
 function comparableRecords(file: string): Map<number, unknown[]> {
-  const found = meaningOfState(untar(gunzipSync(readFileSync(file)))['state.bin']!)
+  const found = normalizedRecords(untar(gunzipSync(readFileSync(file)))['state.bin']!)
   for (const type of SELF_MODIFIED) found.delete(type)
   for (const record of found.get(CONFIG_ENTRY) ?? []) {
     const { kind, request } = record as { kind: string; request: { Entry: Record<string, unknown> } }

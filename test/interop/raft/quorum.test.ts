@@ -7,9 +7,9 @@
 import assert from 'node:assert/strict'
 import { after, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import { type Load, letLead, startLoad, untilWritable } from '../../support/chaos.ts'
-import { meaningOf } from '../../support/normalize-json.ts'
-import { ANSWER_MS, type Kind, type Quorum, startQuorum } from '../../support/quorum.ts'
+import { electLeader, type Load, startLoad, untilWritable } from '../../support/chaos.ts'
+import { normalizeJson } from '../../support/normalize-json.ts'
+import { type Kind, type Quorum, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 
 const skip = NO_CONSUL
@@ -28,7 +28,7 @@ async function sameEverywhere(quorum: Quorum): Promise<void> {
           const replies = await Promise.all(
             ALL.map((path) => server.ask('GET', `${path}${path.includes('?') ? '&' : '?'}stale`)),
           )
-          return replies.map(({ index, body }) => [index, meaningOf(body)])
+          return replies.map(({ index, body }) => [index, normalizeJson(body)])
         }),
       )
       lastStates = states
@@ -87,7 +87,7 @@ for (const kinds of [
     test('has the same data on each server, whichever kind leads', async () => {
       quorum = await startQuorum(kinds)
       for (const kind of ['real', 'ours'] as const) {
-        const leader = await letLead(quorum, kind)
+        const leader = await electLeader(quorum, kind)
         await untilWritable(quorum)
         await writeAll(quorum, `led-by-${leader.name}`)
         await sameEverywhere(quorum)
@@ -112,26 +112,26 @@ suite('three servers replaced one by one under writes', { skip, timeout: LONG ? 
       await old.leave()
       await quorum!.until(`${old.name} is removed`, async () => !(await voters(quorum!)).includes(old.name))
       await untilWritable(quorum!)
-      await load!.goesOn()
+      await load!.waitForProgress()
     }
   }
 
   test(`Consul by Proconsul${LONG ? ', and back' : ''}: no acknowledged write is lost`, async (context) => {
     quorum = await startQuorum(['real', 'real', 'real'], { settings: QUICK_AUTOPILOT })
     load = startLoad(quorum, 4, true)
-    await load.goesOn()
+    await load.waitForProgress()
     await replaceAll('ours')
     if (LONG) {
       await replaceAll('real')
     }
-    const found = await load.judge()
+    const found = await load.verify()
     context.diagnostic(JSON.stringify(found))
   })
 })
 
 async function voters(quorum: Quorum): Promise<string[]> {
   const server = quorum.servers.find(({ up }) => up)!
-  const { body } = await server.ask('GET', '/v1/operator/raft/configuration', undefined, ANSWER_MS)
+  const { body } = await server.ask('GET', '/v1/operator/raft/configuration', undefined, RESPONSE_TIMEOUT_MS)
   const { Servers } = JSON.parse(body) as { Servers: { Node: string; Voter: boolean }[] }
   return Servers.filter(({ Voter }) => Voter).map(({ Node }) => Node)
 }

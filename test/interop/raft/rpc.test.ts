@@ -14,7 +14,7 @@ import { type Intention, type IntentionOp, NO_INTENTION } from '../../../src/mod
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import type { TxnKVVerb, TxnOp } from '../../../src/model/txn.ts'
 import { aCheck, anEntry, aRegistration, aService, aSession } from '../../support/cluster.ts'
-import { meaningOf } from '../../support/normalize-json.ts'
+import { normalizeJson } from '../../support/normalize-json.ts'
 import { type AgentProcess, freePorts, realConsul, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -398,7 +398,7 @@ for (const [leaders, newcomer] of [
           const [a, b, c] = await Promise.all(
             agents.map((agent) => agent.http('GET', `${path}${path.includes('?') ? '&' : '?'}stale`)),
           )
-          return [b, c].every((response) => isDeepStrictEqual(meaningOf(response!.body), meaningOf(a!.body)))
+          return [b, c].every((response) => isDeepStrictEqual(normalizeJson(response!.body), normalizeJson(a!.body)))
         })
       }
     } finally {

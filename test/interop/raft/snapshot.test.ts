@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { vectorFile } from '../../../src/wire/testdata/vectors.ts'
-import { meaningOf } from '../../support/normalize-json.ts'
+import { normalizeJson } from '../../support/normalize-json.ts'
 import {
   type AgentProcess,
   CONSUL,
@@ -40,7 +40,7 @@ async function dump(agent: AgentProcess): Promise<Record<string, unknown>> {
   for (const path of paths) {
     const { status, body } = await agent.http('GET', path)
     assert.equal(status, 200, `${path}: ${body}`)
-    const value = meaningOf(body)
+    const value = normalizeJson(body)
     // Consul collects tags in a map and returns them in random order.
     if (path === '/v1/catalog/services')
       for (const tags of Object.values(value as Record<string, string[]>)) tags.sort()
@@ -238,7 +238,7 @@ for (const kinds of [
       }
       await until('all report the same peers', async () => {
         const responses = await Promise.all(agents.map((agent) => agent.http('GET', '/v1/operator/raft/configuration')))
-        const peers = responses.map(({ body }) => meaningOf(body, /^LastIndex$/))
+        const peers = responses.map(({ body }) => normalizeJson(body, /^LastIndex$/))
         return peers.every((each) => isDeepStrictEqual(each, peers[0]))
       })
     } finally {

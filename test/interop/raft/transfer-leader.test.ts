@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
 type Configuration = { Servers: { ID: string; Node: string; Leader: boolean; Voter: boolean }[] }
@@ -10,7 +10,7 @@ type Configuration = { Servers: { ID: string; Node: string; Leader: boolean; Vot
 test('leadership moves between Proconsul and Consul', { skip: missing('1.16.4'), timeout: 400_000 }, async (t) => {
   const all = secured()
   t.after(() => all.stop())
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const { cert, key } = await authority.issue(serverNames())
   const files = writeAll(join(all.folder, 'tls'), { ca: authority.cert, cert, key })
   const verify = { verify_incoming: true, verify_outgoing: true, verify_server_hostname: true }
@@ -37,7 +37,7 @@ test('leadership moves between Proconsul and Consul', { skip: missing('1.16.4'),
       })
       const { ID } = (await servers(agent)).find(({ Node }) => Node === target)!
       const path = `/v1/operator/raft/transfer-leader?id=${ID}`
-      const anonymous = await agent.ask('POST', path, undefined, '')
+      const anonymous = await agent.request('POST', path, undefined, '')
       assert.match(anonymous.body, /Permission denied/)
       // A Consul server sometimes drops the TimeoutNow request, and another server wins.
       await all.until(`${target} leads, by way of ${agent.name}`, async () => {

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { SignJWT } from 'jose'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import {
   type AgentProcess,
   CONSUL,
@@ -84,7 +84,7 @@ function defineTests(serverCommand: string, real: string, network: string): void
   }
 
   before(async () => {
-    const authority = await makeAuthority()
+    const authority = await makeTestCa()
     const { cert, key } = await authority.issue(serverNames())
     const files = writeAll(folder, { ca: authority.cert, cert, key })
     const management = serverCommand === realConsul() ? 'master' : 'initial_management'

@@ -11,8 +11,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
-import { type Authority, makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
-import { letLead } from '../../support/chaos.ts'
+import { makeTestCa, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
+import { electLeader } from '../../support/chaos.ts'
 import { type AgentProcess, CONSUL, freePorts, realConsul, startAgentProcess } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, SERVER_PORT, startQuorum } from '../../support/quorum.ts'
 import { missingConsul, NO_CONSUL } from '../../support/real-consul.ts'
@@ -43,7 +43,7 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
   let quorum: Quorum
   const clients: AgentProcess[] = []
   before(async () => {
-    const authority = await makeAuthority()
+    const authority = await makeTestCa()
     const { cert, key } = await authority.issue(serverNames())
     const files = writeAll(folder, { ca: authority.cert, cert, key })
     const tlsSettings = { ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...VERIFY }
@@ -58,7 +58,7 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
 
   test('forwards signing to a leader of either kind, and the certificate also serves HTTPS', async () => {
     for (const kind of ['real', 'ours'] as const) {
-      const leader = await letLead(quorum, kind)
+      const leader = await electLeader(quorum, kind)
       const follower = quorum.servers.find(
         (server) => server !== leader && (kind === 'ours' || server.kind === 'ours'),
       )!
@@ -90,7 +90,7 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
 function defineTests(serverCommand: string, clientCommand: string, network: string): void {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-encrypt-'))
   const auth = { 'X-Consul-Token': SECRET }
-  let authority: Authority
+  let authority: TestCa
   let server: AgentProcess
   const clients: AgentProcess[] = []
 
@@ -125,7 +125,7 @@ function defineTests(serverCommand: string, clientCommand: string, network: stri
   }
 
   before(async () => {
-    authority = await makeAuthority()
+    authority = await makeTestCa()
     const { cert, key } = await authority.issue(serverNames())
     const files = writeAll(folder, { ca: authority.cert, cert, key })
     const management = serverCommand === realConsul() ? 'master' : 'initial_management'
@@ -174,7 +174,7 @@ function defineTests(serverCommand: string, clientCommand: string, network: stri
   })
 
   test('logs why it gets no certificate, retries, and exits on SIGINT', async () => {
-    const wrong = await makeAuthority('Another Authority')
+    const wrong = await makeTestCa('Another Authority')
     const { strange } = writeAll(folder, { strange: wrong.cert })
     const cases: [string, object, RegExp][] = [
       [

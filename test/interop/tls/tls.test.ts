@@ -9,10 +9,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { type Authority, makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
-import { letLead } from '../../support/chaos.ts'
+import { makeTestCa, serverNames, type TestCa, writeAll } from '../../support/certificates.ts'
+import { electLeader } from '../../support/chaos.ts'
 import { type AgentProcess, CONSUL, realConsul, startAgentProcess } from '../../support/process.ts'
-import { ANSWER_MS, LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
+import { LAN_PORT, type Quorum, RESPONSE_TIMEOUT_MS, startQuorum } from '../../support/quorum.ts'
 import { missingConsul } from '../../support/real-consul.ts'
 import { switchOver } from '../../support/tls-switch.ts'
 
@@ -22,7 +22,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
   suite(`mutual TLS with ${name}`, { skip: missingConsul(name), timeout: 300_000 }, () => {
     const folder = mkdtempSync(join(tmpdir(), 'proconsul-secured-'))
     const network = `127.86.${10 + at}`
-    let ca: Authority
+    let ca: TestCa
     let quorum: Quorum
     const clients: AgentProcess[] = []
 
@@ -35,7 +35,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
     }
 
     before(async () => {
-      ca = await makeAuthority()
+      ca = await makeTestCa()
       quorum = await startQuorum(['ours', 'real', 'ours'], {
         network,
         settings: { ...(await tlsSettings('server', serverNames())), log_level: 'debug' },
@@ -64,16 +64,16 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
 
     test('replicates writes under a leader of either implementation', async () => {
       for (const kind of ['real', 'ours'] as const) {
-        await letLead(quorum, kind)
+        await electLeader(quorum, kind)
         for (const server of quorum.servers) {
           const key = `/v1/kv/led-by-${kind}/${server.name}`
           await quorum.until(`${server.name} takes a write`, async () => {
-            const { body } = await server.ask('PUT', key, 'x'.repeat(100_000), ANSWER_MS)
+            const { body } = await server.ask('PUT', key, 'x'.repeat(100_000), RESPONSE_TIMEOUT_MS)
             return body.trim() === 'true'
           })
           for (const other of quorum.servers) {
             await quorum.until('all have it', async () => {
-              const { body } = await other.ask('GET', `${key}?stale&raw`, undefined, ANSWER_MS)
+              const { body } = await other.ask('GET', `${key}?stale&raw`, undefined, RESPONSE_TIMEOUT_MS)
               return body.length === 100_000
             })
           }
@@ -133,7 +133,7 @@ for (const [at, [name, real]] of Object.entries(REAL).entries()) {
 /** Each server verifies that its peer's certificate names the peer's datacenter. */
 async function testCrossDatacenter(real: string): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-datacenters-'))
-  const ca = await makeAuthority()
+  const ca = await makeTestCa()
   const start = async (datacenter: string, command: string, names = serverNames(datacenter)) => {
     const pair = await ca.issue(names)
     const files = writeAll(join(folder, datacenter), { ca: ca.cert, cert: pair.cert, key: pair.key })

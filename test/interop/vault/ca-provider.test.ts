@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { makeAuthority, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, writeAll } from '../../support/certificates.ts'
 import { freePorts } from '../../support/process.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
 import { type CaConfig, chainsTo, makeCaServer, until } from '../../support/vault-ca.ts'
@@ -27,7 +27,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     folder = mkdtempSync(join(tmpdir(), 'vault-ca-'))
     secrets = join(folder, 'secrets')
     mkdirSync(secrets)
-    const ca = await makeAuthority()
+    const ca = await makeTestCa()
     pem = { ca: ca.cert, ...(await ca.issue({ names: ['vault.test'] })) }
     tls = writeAll(join(folder, 'tls'), { ca: pem.ca, cert: pem.cert, key: pem.key })
     const address = `127.0.0.1:${(await freePorts()).http}`
@@ -262,7 +262,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
     })
 
     test('when the same root moves between the built-in provider and Vault', async () => {
-      const { cert, key } = await makeAuthority()
+      const { cert, key } = await makeTestCa()
       const inVault = configWith()
       const builtIn = { RootCert: cert, PrivateKey: key, CSRMaxPerSecond: 0 }
       await vault.api('POST', `sys/mounts/${inVault.RootPKIPath}`, { type: 'pki', config: { max_lease_ttl: '87600h' } })

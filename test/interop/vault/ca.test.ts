@@ -4,7 +4,7 @@ import { X509Certificate } from 'node:crypto'
 import { after, before, suite, test } from 'node:test'
 import { vaultProvider } from '../../../src/agent/authority/vault.ts'
 import { makeLog } from '../../../src/base/log.ts'
-import { runErrand } from '../../../src/host/http-client/errand.ts'
+import { sendRequest } from '../../../src/host/http-client/errand.ts'
 import type { CaConfiguration } from '../../../src/model/connect-ca.ts'
 import { certifierHere } from '../../support/signer.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
@@ -26,44 +26,44 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
       ...{ ClusterID: CLUSTER, Provider: 'vault', Config, State: null, ForceWithoutCrossSigning: false },
       ...{ CreateIndex: 0, ModifyIndex: 0 },
     }
-    const host = { now: () => 0, wake: () => () => {}, ask: runErrand }
+    const host = { now: () => 0, wake: () => () => {}, fetch: sendRequest }
     const log = makeLog(
       'vault',
       () => {},
       () => 'error',
     )
     const access = { env: {}, filePolicy: { allowedDirs: [] }, logins: {} }
-    return vaultProvider({ ...access, host, certifier: certifierHere, isPrimary, log }, configuration)
+    return vaultProvider({ ...access, host, signer: certifierHere, isPrimary, log }, configuration)
   }
 
   const newCsr = async () =>
-    (await certifierHere.make('request', { names: [ID], authority: false, keyType: 'ec', keyBits: 256 })).request
+    (await certifierHere.run('request', { names: [ID], authority: false, keyType: 'ec', keyBits: 256 })).request
   const issued = (one: string, by: string) => new X509Certificate(one).checkIssued(new X509Certificate(by))
 
   test('signs leaf certificates with an intermediate, and keeps both CAs when reopened', async () => {
     const provider = await open()
     const root = await provider.root()
-    const signing = await provider.makeSigning!()
+    const signing = await provider.generateIntermediate!()
     const leaf = await provider.signLeaf(await newCsr(), [])
     assert.equal(new X509Certificate(leaf.certificate).subjectAltName, `URI:${ID.value}`)
     assert.ok(issued(leaf.certificate, signing) && issued(signing, root.certificate))
     const reopened = await open()
     assert.equal((await reopened.root()).id, root.id)
-    assert.equal(await reopened.signing(), signing)
+    assert.equal(await reopened.signingCert(), signing)
   })
 
   test('signs intermediates for other datacenters and cross-signs a new root', async () => {
     const provider = await open()
     const root = await provider.root()
     const other = await open({ IntermediatePKIPath: 'other' }, false)
-    const signing = await other.renew(root.certificate, (request) => provider.signAuthority(request))
+    const signing = await other.renew(root.certificate, (request) => provider.signIntermediate(request))
     assert.ok(issued(signing, root.certificate))
     assert.ok(issued((await other.signLeaf(await newCsr(), [])).certificate, signing))
     const next = await open({ RootPKIPath: 'next' })
     const crossSigned = await provider.crossSign!((await next.root()).certificate, root.certificate)
     assert.ok(issued(crossSigned, root.certificate))
-    await other.forget()
-    assert.equal(await (await open({ IntermediatePKIPath: 'other' }, false)).signing(), '')
+    await other.cleanup()
+    assert.equal(await (await open({ IntermediatePKIPath: 'other' }, false)).signingCert(), '')
   })
 
   test('reports configuration and connection errors', async () => {

@@ -24,7 +24,7 @@ const instances = (i: Inputs, ...selectors: string[]): HttpInput => ({
   query: { ...selecting(i, ...selectors), ...maybe(i, 'tag', i.content()), ...maybe(i, 'merge-central-config') },
 })
 const intentionQuery = (i: Inputs) => ({ source: i.service(), destination: i.service() })
-const intention = (i: Inputs) => ({ ...i.intentionEnds(), Action: 'deny', Description: i.content() })
+const intention = (i: Inputs) => ({ ...i.intentionNames(), Action: 'deny', Description: i.content() })
 const query = (i: Inputs) => {
   const { Name, Service } = i.query()
   return { Name, Service: { Service: Service.Service, Tags: Service.Tags } }

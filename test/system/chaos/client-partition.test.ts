@@ -9,7 +9,7 @@ import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
-import { makeNamespaces, type Namespaces, whyNoNamespaces } from '../../support/namespaces.ts'
+import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { CONSUL } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
 
@@ -23,7 +23,7 @@ const REQUEST_TIMEOUT_MS = 120_000
 
 suite('a client agent partitioned from its servers', {
   timeout: 400_000,
-  skip: whyNoNamespaces() ?? false,
+  skip: namespacesUnavailable() ?? false,
 }, () => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-cut-'))
   let namespaces: Namespaces | undefined
@@ -101,10 +101,10 @@ suite('a client agent partitioned from its servers', {
 
     // One-way partition from a server to the client. Gossip probes indirectly, and RPCs go to other servers.
     const [mute] = all.servers
-    namespaces.deafen(mute!.host, host)
+    namespaces.block(mute!.host, host)
     for (let n = 0; n < 10; n++)
       assert.deepEqual(await callClient('GET', '/v1/kv/a?raw&stale'), { status: 200, body: 'x' })
-    namespaces.hear(mute!.host, host)
+    namespaces.unblock(mute!.host, host)
 
     // Isolate the client, then check that a registration reaches the catalog after it reconnects.
     namespaces.unplug(host)

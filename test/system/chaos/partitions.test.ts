@@ -3,11 +3,11 @@
  * directions. The clients' history must be linearizable. An isolated server is unreachable for clients too.
  */
 import { after, suite, test } from 'node:test'
-import { anyLeader, anyTakes, type Load, pause, startLoad, untilWritable } from '../../support/chaos.ts'
-import { makeNamespaces, type Namespaces, whyNoNamespaces } from '../../support/namespaces.ts'
+import { anyAcceptsWrite, anyLeader, type Load, pause, startLoad, untilWritable } from '../../support/chaos.ts'
+import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { type Quorum, startQuorum } from '../../support/quorum.ts'
 
-suite('three servers under network partitions', { timeout: 400_000, skip: whyNoNamespaces() ?? false }, () => {
+suite('three servers under network partitions', { timeout: 400_000, skip: namespacesUnavailable() ?? false }, () => {
   let namespaces: Namespaces | undefined
   let quorum: Quorum | undefined
   let load: Load | undefined
@@ -21,41 +21,41 @@ suite('three servers under network partitions', { timeout: 400_000, skip: whyNoN
     namespaces = makeNamespaces(3)
     quorum = await startQuorum(['ours', 'ours', 'ours'], { network: namespaces.network, within: namespaces.within })
     load = startLoad(quorum, 12)
-    await load.goesOn()
+    await load.waitForProgress()
 
     // Isolate the leader from its peers and the clients.
     const isolated = await anyLeader(quorum)
     namespaces.unplug(isolated.host)
     await untilWritable(quorum)
-    await load.goesOn()
+    await load.waitForProgress()
     namespaces.plug(isolated.host)
-    await load.goesOn()
+    await load.waitForProgress()
     await pause(500)
 
     // One-way partition: the leader receives everything, but its packets to its peers are dropped.
     const mute = await anyLeader(quorum)
     const peers = quorum.servers.filter((server) => server !== mute)
-    for (const { host } of peers) namespaces.deafen(mute.host, host)
-    await quorum.until('another leads', () => anyTakes(peers, 'other'))
-    await load.goesOn()
-    for (const { host } of peers) namespaces.hear(mute.host, host)
-    await load.goesOn()
+    for (const { host } of peers) namespaces.block(mute.host, host)
+    await quorum.until('another leads', () => anyAcceptsWrite(peers, 'other'))
+    await load.waitForProgress()
+    for (const { host } of peers) namespaces.unblock(mute.host, host)
+    await load.waitForProgress()
     await pause(500)
 
     // Two servers cannot reach each other, but the third can reach both.
     const bridge = await anyLeader(quorum)
     const [a, b] = quorum.servers.filter((server) => server !== bridge)
-    namespaces.deafen(a!.host, b!.host)
-    namespaces.deafen(b!.host, a!.host)
+    namespaces.block(a!.host, b!.host)
+    namespaces.block(b!.host, a!.host)
     await bridge.kill()
     bridge.start()
     await pause(2500)
-    namespaces.hear(a!.host, b!.host)
-    namespaces.hear(b!.host, a!.host)
+    namespaces.unblock(a!.host, b!.host)
+    namespaces.unblock(b!.host, a!.host)
     await untilWritable(quorum)
-    await load.goesOn()
+    await load.waitForProgress()
 
-    const { operations, unknown, acknowledged } = await load.judge()
+    const { operations, unknown, acknowledged } = await load.verify()
     context.diagnostic(`${operations} operations, ${unknown} with unknown outcome; ${acknowledged} keys acknowledged`)
   })
 })

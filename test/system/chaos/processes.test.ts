@@ -14,21 +14,21 @@ suite('three servers that are killed and paused', { timeout: 400_000 }, () => {
   test('lose no acknowledged write and stay linearizable', async (context) => {
     quorum = await startQuorum(['ours', 'ours', 'ours'])
     load = startLoad(quorum, 5)
-    await load.goesOn()
+    await load.waitForProgress()
 
     const killed = await anyLeader(quorum)
     await killed.kill()
     await untilWritable(quorum)
     killed.start()
-    await load.goesOn()
+    await load.waitForProgress()
 
     // A paused leader resumes without knowing that another was elected.
     const stopped = await anyLeader(quorum)
     stopped.signal('SIGSTOP')
     await untilWritable(quorum)
-    await load.goesOn()
+    await load.waitForProgress()
     stopped.signal('SIGCONT')
-    await load.goesOn()
+    await load.waitForProgress()
     await pause(500)
 
     const follower = quorum.servers.find((server) => server !== stopped)!
@@ -40,9 +40,9 @@ suite('three servers that are killed and paused', { timeout: 400_000 }, () => {
     await Promise.all(quorum.servers.map((server) => server.kill()))
     for (const server of quorum.servers) server.start()
     await untilWritable(quorum)
-    await load.goesOn()
+    await load.waitForProgress()
 
-    const { operations, unknown, acknowledged } = await load.judge()
+    const { operations, unknown, acknowledged } = await load.verify()
     context.diagnostic(`${operations} operations, ${unknown} with unknown outcome; ${acknowledged} keys acknowledged`)
   })
 })

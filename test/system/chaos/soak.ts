@@ -5,13 +5,13 @@
  */
 import { after, suite, test } from 'node:test'
 import { anyLeader, pause, startLoad, untilWritable } from '../../support/chaos.ts'
-import { makeNamespaces, type Namespaces, whyNoNamespaces } from '../../support/namespaces.ts'
+import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { type Kind, type Quorum, type QuorumServer, startQuorum } from '../../support/quorum.ts'
 
 const ROUNDS = Number(process.env.PROCONSUL_CHAOS_ROUNDS ?? 10)
 const STEPS = Number(process.env.PROCONSUL_CHAOS_STEPS ?? 12)
 const KINDS = (process.env.PROCONSUL_CHAOS_KINDS ?? 'ours,ours,ours').split(',') as Kind[]
-const skipNamespaces = whyNoNamespaces()
+const skipNamespaces = namespacesUnavailable()
 
 type Step = (quorum: Quorum, namespaces: Namespaces | undefined) => Promise<void>
 
@@ -48,9 +48,9 @@ const unplug: Step = async (quorum, namespaces) => {
 const deafen: Step = async (quorum, namespaces) => {
   const from = await leaderOrRandom(quorum)
   const to = quorum.servers.filter((server) => server !== from && Math.random() < 0.7)
-  for (const { host } of to) namespaces?.deafen(from.host, host)
+  for (const { host } of to) namespaces?.block(from.host, host)
   await randomPause(5000)
-  for (const { host } of to) namespaces?.hear(from.host, host)
+  for (const { host } of to) namespaces?.unblock(from.host, host)
 }
 
 suite('servers under random faults', { timeout: ROUNDS * (STEPS * 10_000 + 120_000) }, () => {
@@ -85,7 +85,7 @@ suite('servers under random faults', { timeout: ROUNDS * (STEPS * 10_000 + 120_0
         if (Math.random() < 0.5) await untilWritable(quorum)
       }
       await untilWritable(quorum)
-      const found = await load.judge()
+      const found = await load.verify()
       context.diagnostic(`round ${round}: ${JSON.stringify(found)}`)
     }
   })

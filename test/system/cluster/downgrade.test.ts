@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { makeAuthority, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
 import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { type AgentProcess, CONSUL, freePorts, startAgentProcess } from '../../support/process.ts'
 import { MANAGEMENT } from '../../support/secured.ts'
@@ -18,7 +18,7 @@ const NAMES = ['s0', 's1', 's2', 'client']
 const WRITE_PAUSE_MS = 20
 
 async function writeConfig(folder: string): Promise<string> {
-  const authority = await makeAuthority()
+  const authority = await makeTestCa()
   const { cert, key } = await authority.issue(serverNames())
   const files = writeAll(join(folder, 'tls'), { ca: authority.cert, cert, key })
   const path = join(folder, 'config.json')

@@ -7,7 +7,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { damageLog } from '../../support/corrupt-log.ts'
+import { corruptLog } from '../../support/corrupt-log.ts'
 import { type AgentProcess, freePorts, type Ports, runCommand, startAgentProcess } from '../../support/process.ts'
 
 const WAIT_MS = 60_000
@@ -117,7 +117,7 @@ test('a follower with a damaged log recovers it from the leader', { timeout: 180
     for (const key of ['b', 'c', 'd']) assert.ok(await put(key))
     await until('all writes are replicated', async () => (await ownCopy('d')) === 'value of d')
     await kill(2)
-    damageLog(join(dataDir(2), 'raft', 'log'), 'value of b')
+    corruptLog(join(dataDir(2), 'raft', 'log'), 'value of b')
     assert.ok(await put('e'))
     await start(2)
     await agents[2]!.printed(

@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { consoleSteps, isShown } from '../../support/console.ts'
+import { consoleSteps, matchesOutput } from '../../support/console.ts'
 import { freePorts, ROOT, runCommand } from '../../support/process.ts'
 
 /** Each page, and whether it assumes a running agent. */
@@ -112,7 +112,7 @@ async function startSession(context: TestContext) {
   async function until(shown: string, what: string, printed: () => Promise<string> | string): Promise<void> {
     for (const end = Date.now() + RETRY_TIMEOUT_MS; ; await new Promise((done) => setTimeout(done, PAUSE_MS))) {
       const text = toUsual(await printed())
-      if (isShown(shown, text)) return
+      if (matchesOutput(shown, text)) return
       if (Date.now() > end) assert.equal(text, shown, `$ ${what}`)
     }
   }

@@ -87,10 +87,10 @@ test('watch', async () => {
   const arrived = Promise.withResolvers<void>()
   const left = Promise.withResolvers<void>()
   const wrapHost = wrapHandler((handle) => (request) => {
-    request.onGone(left.resolve)
+    request.onAbort(left.resolve)
     arrived.resolve()
     const { method, url, body, tooLarge, remote } = request
-    return handle({ method, url, body, tooLarge, remote, header: (name) => request.header(name), onGone() {} })
+    return handle({ method, url, body, tooLarge, remote, header: (name) => request.header(name), onAbort() {} })
   })
   const agent = await startTestAgent({ wrapHost })
   const request = get(`${agent.http}/v1/kv/watched?index=1000000`).on('error', () => {})

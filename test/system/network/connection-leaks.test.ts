@@ -9,9 +9,9 @@ import { buffer } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { TLSSocket } from 'node:tls'
 import { makeChannel } from '../../../src/agent/raft/channel.ts'
-import { alsoByGrpc } from '../../../src/agent/rpc/grpc-calls.ts'
+import { withGrpcMethods } from '../../../src/agent/rpc/grpc-calls.ts'
 import { makePool } from '../../../src/agent/rpc/pool.ts'
-import { askSnapshot } from '../../../src/agent/rpc/snapshot-stream.ts'
+import { requestSnapshot } from '../../../src/agent/rpc/snapshot-stream.ts'
 import { makePeers } from '../../../src/agent/subscribe/peers.ts'
 import { sendStream } from '../../../src/agent/telemetry/statsd.ts'
 import { silentLog } from '../../../src/base/log.ts'
@@ -19,7 +19,7 @@ import { Registry } from '../../../src/base/metrics.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import type { Probe } from '../../../src/model/check-run.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
-import { makeAuthority, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
+import { makeTestCa, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
 import { acceptOne, ENDINGS, handshake, LOCAL, NO_PROC, Peer, receive, type Step } from '../../support/peer-socket.ts'
 import { freePorts } from '../../support/process.ts'
 
@@ -124,7 +124,7 @@ suite('connections free their descriptors', OPTIONS, () => {
   }
   before(async () => {
     folder = mkdtempSync(join(tmpdir(), 'proconsul-leaks-'))
-    own = await (await makeAuthority()).issue(serverNames())
+    own = await (await makeTestCa()).issue(serverNames())
     agents = { strict: await start('5s'), lenient: await start('1h') }
   })
   after(async () => {
@@ -207,17 +207,17 @@ suite('connections free their descriptors', OPTIONS, () => {
     ],
     'outbound HTTP': [
       httpServer,
-      (at, timeoutMs) => host.ask!({ method: 'GET', url: `http://${at}/`, headers: {}, body: '', timeoutMs }),
+      (at, timeoutMs) => host.fetch!({ method: 'GET', url: `http://${at}/`, headers: {}, body: '', timeoutMs }),
     ],
     'metrics proxy': [
       httpServer,
-      async (at, patienceMs) => {
+      async (at, timeoutMs) => {
         const { body } = await host.relay!({
           url: `http://${at}/`,
           headers: [],
-          patienceMs,
+          timeoutMs,
           bodyBytesMax: 99,
-          gone: never,
+          signal: never,
         })
         await buffer(body as AsyncIterable<Uint8Array>)
       },
@@ -232,7 +232,7 @@ suite('connections free their descriptors', OPTIONS, () => {
     ],
     'gRPC call': [
       h2Server('timeout'),
-      (at, timeoutMs) => alsoByGrpc(makePool(host), host).call(at, 'Peering.List', {} as never, { timeoutMs }),
+      (at, timeoutMs) => withGrpcMethods(makePool(host), host).call(at, 'Peering.List', {} as never, { timeoutMs }),
     ],
     'gRPC subscriptions': [
       h2Server('idle'),
@@ -244,12 +244,12 @@ suite('connections free their descriptors', OPTIONS, () => {
     ],
     snapshot: [
       responding('idle', '\x82'),
-      (at) => askSnapshot(host, at, { Op: 'save', Datacenter: '', Token: '', AllowStale: false }, nothing()),
+      (at) => requestSnapshot(host, at, { Op: 'save', Datacenter: '', Token: '', AllowStale: false }, nothing()),
     ],
     Raft: [
       [['after the type byte', 'idle', receive]],
       (at, _, atEnd) =>
-        new Promise<void>((over) => atEnd(makeChannel(host, at, { answered() {}, lost() {}, over }).close)),
+        new Promise<void>((onClose) => atEnd(makeChannel(host, at, { onResponse() {}, lost() {}, onClose }).close)),
     ],
     'gossip join': [
       responding('timeout', '\x06\x83'),
@@ -258,7 +258,7 @@ suite('connections free their descriptors', OPTIONS, () => {
     statsite: [
       [['after connecting', 'idle']],
       async (at, _, atEnd) => {
-        const registry = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+        const registry = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
         atEnd(sendStream(registry, host, at))
         registry.counter('a').add(1)
       },

@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { tryProbe } from '../../../src/host/probes/probes.ts'
-import { whyNoNamespaces } from '../../support/namespaces.ts'
+import { runProbe } from '../../../src/host/probes/probes.ts'
+import { namespacesUnavailable } from '../../support/namespaces.ts'
 
 const MACHINE = `set -e
 ip link set lo up
@@ -24,7 +24,7 @@ exec "$@"`
 const source = (path: string) => JSON.stringify(new URL(`../../../src/${path}`, import.meta.url).href)
 const PROGRAM = `
   const { createServer } = await import('node:http')
-  const { ${tryProbe.name}: runProbe } = await import(${source('host/probes/probes.ts')})
+  const { ${runProbe.name}: runProbe } = await import(${source('host/probes/probes.ts')})
   const { nodeTransport } = await import(${source('client/transport.ts')})
   const server = createServer((_, response) => response.end('ok'))
   await new Promise((done) => server.listen(0, '::1', done))
@@ -38,7 +38,7 @@ const PROGRAM = `
   console.log(JSON.stringify({ http, tcp, command }))
   process.exit()`
 
-const skip = process.platform === 'linux' ? (whyNoNamespaces() ?? false) : 'namespaces require Linux'
+const skip = process.platform === 'linux' ? (namespacesUnavailable() ?? false) : 'namespaces require Linux'
 
 test('a service that listens only on ::1 is reached through localhost', { skip }, (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-hosts-'))

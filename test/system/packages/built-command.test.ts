@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { buildStart } from '../../../scripts/command.ts'
-import type { Origin } from '../../../src/cli/built.ts'
-import { codeOf } from '../../../src/cli/pieces.ts'
+import type { BundleSources } from '../../../src/cli/built.ts'
+import { codeCacheFile } from '../../../src/cli/pieces.ts'
 import { runCommand } from '../../support/process.ts'
 
 const scriptPrinting = (what: string) =>
@@ -29,7 +29,7 @@ suite('the prebuilt command', () => {
     writeFileSync(source, scriptPrinting('source').replace(/;[^;]*$/, ''))
     writeFileSync(join(folder, 'commands.cjs'), scriptPrinting('built'))
     const { size, mtimeMs } = statSync(source)
-    const origin: Origin = { entry: '../source.cjs', files: [['../source.cjs', size, mtimeMs]] }
+    const origin: BundleSources = { entry: '../source.cjs', files: [['../source.cjs', size, mtimeMs]] }
     writeFileSync(join(folder, 'commands.json'), JSON.stringify(origin))
     await buildStart(folder, true)
   })
@@ -37,7 +37,7 @@ suite('the prebuilt command', () => {
 
   test('runs with a valid, missing or corrupt code cache', () => {
     assert.equal(run(), 'built a b\n')
-    writeFileSync(join(folder, codeOf('commands')), 'nothing that V8 knows')
+    writeFileSync(join(folder, codeCacheFile('commands')), 'nothing that V8 knows')
     assert.equal(run(), 'built a b\n')
   })
   test('falls back to the sources if one has changed', () => {

@@ -12,7 +12,7 @@ import { after, before, suite, test } from 'node:test'
 import { gunzipSync, gzipSync } from 'node:zlib'
 import { debianArchive } from '../../../scripts/package/debian/archive.ts'
 import { STORED, unpackConsulData } from '../../../src/host/consul-data/consul-data.testing.ts'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { listenForNotices } from '../../support/notify-socket.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 
@@ -122,7 +122,7 @@ export function debian(packages: string): void {
       const at = `-http-addr=127.0.0.1:${ports.http}`
       assert.match(sh(`consul members ${at}`), /^box +127\.0\.0\.1:\d+ +alive +server/m)
       sh(`consul kv put ${at} colour green`)
-      assert.ok((await askDns(ports.dns, 'consul.service.consul')).answers?.length)
+      assert.ok((await queryDns(ports.dns, 'consul.service.consul')).answers?.length)
       await agent.kill()
       assert.equal(await valueAt(await start(), 'colour'), 'green')
     })

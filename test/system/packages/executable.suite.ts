@@ -8,7 +8,7 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { askDns } from '../../support/dns-client.ts'
+import { queryDns } from '../../support/dns-client.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 
 /** @param packages the output directory of `npm run package` */
@@ -68,7 +68,7 @@ export function executable(packages: string): void {
     const at = `-http-addr=127.0.0.1:${ports.http}`
     assert.match((await run('members', at)).stdout, /^alone +127\.0\.0\.1:\d+ +alive +server/m)
     assert.equal((await run('kv', 'put', at, 'colour', 'green')).code, 0)
-    assert.ok((await askDns(ports.dns, 'consul.service.consul')).answers?.length)
+    assert.ok((await queryDns(ports.dns, 'consul.service.consul')).answers?.length)
     const filter = encodeURIComponent('ServiceName matches "^con.ul$"')
     assert.match((await first.http('GET', `/v1/catalog/service/consul?filter=${filter}`)).body, /"Node": *"alone"/)
     // The CA initializes after startup.

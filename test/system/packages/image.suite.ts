@@ -6,7 +6,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
-import { makeNamespaces, whyNoNamespaces } from '../../support/namespaces.ts'
+import { makeNamespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { runCommand } from '../../support/process.ts'
 import { installed, needs } from '../../support/programs.ts'
 
@@ -124,7 +124,7 @@ export function image(packages: string): void {
     await second.kill()
   })
 
-  test('three servers in separate network namespaces form a cluster', { skip: whyNoNamespaces() }, async () => {
+  test('three servers in separate network namespaces form a cluster', { skip: namespacesUnavailable() }, async () => {
     const spaces = makeNamespaces(3)
     try {
       const hosts = [1, 2, 3].map((n) => `${spaces.network}.${n}`)

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { type AgentProcess, type Answer, freePorts, ROOT, startAgentProcess } from '../../support/process.ts'
+import { type AgentProcess, freePorts, type HttpResult, ROOT, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const until = makeUntil(120_000)
@@ -32,9 +32,9 @@ const SERVER = [
 ]
 
 /** @returns the first response that is not 200 */
-async function fill(write: (n: number) => Promise<Answer>, limit: number): Promise<Answer> {
+async function fill(write: (n: number) => Promise<HttpResult>, limit: number): Promise<HttpResult> {
   let next = 0
-  let refusal: Answer | undefined
+  let refusal: HttpResult | undefined
   const writer = async () => {
     while (refusal === undefined && next < limit) {
       const response = await write(next++)

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { systemLibrary } from '../../../src/host/net/unix-datagram.ts'
+import { loadLibc } from '../../../src/host/net/unix-datagram.ts'
 import { endedChildren } from '../../../src/host/process/reap.ts'
 
 const pidNamespace = ['--pid', '--fork', '--mount-proc', '--kill-child']
 const canBePid1 = process.platform === 'linux' && spawnSync('unshare', [...pidNamespace, 'true']).status === 0
-const skip = (!canBePid1 || systemLibrary() === undefined) && 'needs root, and permission to create PID namespaces'
+const skip = (!canBePid1 || loadLibc() === undefined) && 'needs root, and permission to create PID namespaces'
 
 test('PID 1 reaps orphans, and leaves its own children to Node.js', { skip }, async () => {
   const program = `

@@ -14,7 +14,7 @@ function pool(context: TestContext, size: number, options: Partial<SimOptions> =
   context.diagnostic(`seed ${SEED}`)
   const sim = new Simulation({ seed: SEED, latencyMs: [0.2, 5], ...options })
   const all = Array.from({ length: size }, (_, i) => sim.add(`n${i}`))
-  sim.acquaint()
+  sim.connectAll()
   return { sim, all }
 }
 

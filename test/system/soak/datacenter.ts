@@ -9,7 +9,7 @@ import { request } from 'node:https'
 import { join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Authority, makeAuthority } from '../../support/certificates.ts'
+import { makeTestCa, type TestCa } from '../../support/certificates.ts'
 import { freePorts, type Ports } from '../../support/process.ts'
 import { Daemon } from './daemon.ts'
 import type { ErrorLog } from './errors.ts'
@@ -45,15 +45,15 @@ export class Datacenter {
   readonly caBundleFile: string
   private readonly executable: string
   private readonly errors: ErrorLog
-  private readonly authority: Authority
+  private readonly authority: TestCa
   private readonly gossipKey = randomBytes(32).toString('base64')
   private caBundle = ''
 
   static async create(executable: string, folder: string, errors: ErrorLog): Promise<Datacenter> {
-    return new Datacenter(executable, folder, errors, await freePorts(), await makeAuthority('Soak CA'))
+    return new Datacenter(executable, folder, errors, await freePorts(), await makeTestCa('Soak CA'))
   }
 
-  private constructor(executable: string, folder: string, errors: ErrorLog, ports: Ports, authority: Authority) {
+  private constructor(executable: string, folder: string, errors: ErrorLog, ports: Ports, authority: TestCa) {
     this.executable = executable
     this.folder = folder
     this.errors = errors

@@ -9,8 +9,8 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
-import { isHere, PLATFORMS } from '../../../scripts/package/platforms.ts'
-import { buildParts, buildProgram } from '../../../scripts/package/program.ts'
+import { isInstalled, PLATFORMS } from '../../../scripts/package/platforms.ts'
+import { buildAssets, buildProgram } from '../../../scripts/package/program.ts'
 import { GO_OFFLINE, NO_GO } from '../../support/programs.ts'
 import type { SoakOptions } from './soak.ts'
 
@@ -76,7 +76,7 @@ function buildGoClient(): string {
 
 /** The same file that `npm run package` puts into its archives. */
 async function buildExecutable(): Promise<string> {
-  return buildProgram(PLATFORMS.find(isHere)!, await buildParts(work), work)
+  return buildProgram(PLATFORMS.find(isInstalled)!, await buildAssets(work), work)
 }
 
 /** @returns the command prefix that enters a new namespace, as root or in a user namespace; empty if neither works */

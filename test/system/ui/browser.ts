@@ -38,20 +38,20 @@ const HARMLESS = /Failed to load resource|ERR_|^Applying inline style/
 let browser: Promise<Browser> | undefined
 
 /** @returns a function that opens pages, and the list of errors from all of them */
-export function browsing(): { open(url: string, options?: BrowserContextOptions): Promise<Page>; faults: string[] } {
-  const faults: string[] = []
+export function browsing(): { open(url: string, options?: BrowserContextOptions): Promise<Page>; errors: string[] } {
+  const errors: string[] = []
   after(async () => {
     await (await browser)?.close()
     browser = undefined
   })
   return {
-    faults,
+    errors,
     async open(url, options) {
       browser ??= chromium.launch({ executablePath: BROWSER!, args: QUIET })
       const page = await (await (await browser).newContext(options)).newPage()
-      page.on('pageerror', (error) => faults.push(String(error)))
+      page.on('pageerror', (error) => errors.push(String(error)))
       page.on('console', (message) => {
-        if (message.type() === 'error' && !HARMLESS.test(message.text())) faults.push(message.text())
+        if (message.type() === 'error' && !HARMLESS.test(message.text())) errors.push(message.text())
       })
       await page.goto(url)
       return page

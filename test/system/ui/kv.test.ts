@@ -8,7 +8,7 @@ import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 
 suite('KV pages', { skip, timeout: 180_000 }, () => {
-  const { open, faults } = browsing()
+  const { open, errors } = browsing()
   let agent: AgentProcess
   let root = ''
   const put = (key: string, value: string) =>
@@ -124,6 +124,6 @@ suite('KV pages', { skip, timeout: 180_000 }, () => {
     await page.getByRole('button', { name: 'Undo' }).click()
     await page.getByRole('link', { name: 'two' }).waitFor()
     assert.equal(await stored('new/one'), 'needle')
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 })

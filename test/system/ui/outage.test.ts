@@ -6,7 +6,7 @@ import { type Quorum, type QuorumServer, startQuorum } from '../../support/quoru
 import { browsing, skip } from './browser.ts'
 
 suite('pages during an outage', { skip, timeout: 240_000 }, () => {
-  const { open, faults } = browsing()
+  const { open, errors } = browsing()
   let quorum: Quorum
   let own: QuorumServer
   let editing: Page
@@ -62,6 +62,6 @@ suite('pages during an outage', { skip, timeout: 240_000 }, () => {
     await quorum.until('it is stored', async () => (await own.ask('GET', '/v1/kv/app?raw')).body === 'typed by hand')
     await reading.getByRole('link', { name: own.name }).waitFor()
     await assertRecovered('after-restart')
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 })

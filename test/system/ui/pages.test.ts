@@ -10,7 +10,7 @@ const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
 const ACL = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${ROOT_TOKEN}" agent = "${ROOT_TOKEN}" } }`
 
 suite('web UI pages', { skip, timeout: 240_000 }, () => {
-  const { open, faults } = browsing()
+  const { open, errors } = browsing()
   let agent: AgentProcess
   let root = ''
   const put = async (path: string, body: object, method = 'PUT') => {
@@ -66,7 +66,7 @@ suite('web UI pages', { skip, timeout: 240_000 }, () => {
       await page.setViewportSize({ width: 360, height: 700 })
       const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')
       assert.ok(overflow <= 0, `${overflow} pixels too wide for a phone`)
-      assert.deepEqual(faults, [])
+      assert.deepEqual(errors, [])
     })
   }
 

@@ -6,7 +6,7 @@ import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 
 suite('services page', { skip, timeout: 120_000 }, () => {
-  const { open, faults } = browsing()
+  const { open, errors } = browsing()
   let agent: AgentProcess
   let root = ''
   const register = (name: string, status: string) =>
@@ -31,7 +31,7 @@ suite('services page', { skip, timeout: 120_000 }, () => {
     await agent.http('PUT', '/v1/agent/check/fail/service:web')
     await page.getByRole('img', { name: '1 critical, 1 passing' }).waitFor()
     await checkAccessible(page)
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 
   test("keeps the search in the URL, and uses the browser's language", async () => {

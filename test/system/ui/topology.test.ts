@@ -38,7 +38,7 @@ const CUSTOM_PROVIDER = `(function () {
 })()`
 
 suite('mesh service page', { skip, timeout: 240_000 }, () => {
-  const { open, faults } = browsing()
+  const { open, errors } = browsing()
   let agent: AgentProcess
   let prometheus: Prometheus
   let folder = ''
@@ -108,7 +108,7 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
     await called!.getByRole('link', { name: /api/ }).click()
     await page.getByRole('heading', { name: 'api', level: 1 }).waitFor()
     await page.locator('.callers').getByRole('link', { name: /web/ }).waitFor()
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 
   test('works at phone width, in dark mode and in Chinese', async () => {
@@ -156,6 +156,6 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
     await page.locator('.called').getByText('17').waitFor()
     const script = await page.evaluate<string>('document.head.querySelector("script[src*=metrics-]").src')
     assert.match(script, /\/ui\/metrics-[0-9A-F]{8}\.js$/)
-    assert.deepEqual(faults, [])
+    assert.deepEqual(errors, [])
   })
 })

@@ -12,13 +12,13 @@ function currentLinks(txn: ReadTxn, table: 'acl-policies' | 'acl-roles', links: 
   return current.length === links.length && current.every(({ Name }, i) => Name === links[i]!.Name) ? links : current
 }
 
-export function shownToken(txn: ReadTxn, token: AclToken): AclToken {
+export function tokenWithCurrentLinks(txn: ReadTxn, token: AclToken): AclToken {
   const Policies = currentLinks(txn, 'acl-policies', token.Policies)
   const Roles = currentLinks(txn, 'acl-roles', token.Roles)
   return Policies === token.Policies && Roles === token.Roles ? token : { ...token, Policies, Roles }
 }
 
-export function shownRole(txn: ReadTxn, role: AclRole): AclRole {
+export function roleWithCurrentLinks(txn: ReadTxn, role: AclRole): AclRole {
   const Policies = currentLinks(txn, 'acl-policies', role.Policies)
   return Policies === role.Policies ? role : { ...role, Policies }
 }
@@ -27,12 +27,12 @@ export function tokenBySecret(txn: ReadTxn, secret: string): AclToken | undefine
   return txn.get('acl-tokens', exactKey(secret))
 }
 
-export function policyNamed(txn: ReadTxn, name: string): AclPolicy | undefined {
+export function policyByName(txn: ReadTxn, name: string): AclPolicy | undefined {
   for (const policy of txn.by('acl-policies-by-name', aclNamePrefix(name))) return policy
   return undefined
 }
 
-export function roleNamed(txn: ReadTxn, name: string): AclRole | undefined {
+export function roleByName(txn: ReadTxn, name: string): AclRole | undefined {
   for (const role of txn.by('acl-roles-by-name', aclNamePrefix(name))) return role
   return undefined
 }

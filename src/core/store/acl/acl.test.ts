@@ -52,7 +52,7 @@ suite('tokens', () => {
     tokens({ Description: 'changed', ModifyIndex: 1 }, { CAS: true })
     assert.deepEqual([stored()?.Description, stored()?.CreateIndex, stored()?.ModifyIndex], ['changed', 1, 4])
     assert.equal(
-      store.read((txn) => txn.counter('acl-tokens')),
+      store.read((txn) => txn.tableIndex('acl-tokens')),
       4,
     )
   })
@@ -82,7 +82,7 @@ suite('tokens', () => {
     assert.equal(bootstrap(9), 'Invalid ACL bootstrap reset index')
     assert.equal(bootstrap(1), 'done')
     assert.equal(
-      store.read((txn) => txn.counter('acl-token-bootstrap')),
+      store.read((txn) => txn.tableIndex('acl-token-bootstrap')),
       4,
     )
   })
@@ -150,7 +150,7 @@ test('deleting an auth method deletes its binding rules and the tokens of its lo
       [true],
     )
     assert.deepEqual(
-      ['acl-auth-methods', 'acl-binding-rules', 'acl-tokens'].map((name) => txn.counter(name)),
+      ['acl-auth-methods', 'acl-binding-rules', 'acl-tokens'].map((name) => txn.tableIndex(name)),
       [6, 6, 6],
     )
   })

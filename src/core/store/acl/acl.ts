@@ -26,7 +26,7 @@ import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl-pol
 import type { Result } from '../../../model/command.ts'
 import { ConsulError, ERRORS } from '../../../model/errors.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
-import { raiseCounter, setCounter } from '../engine/counters.ts'
+import { raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { aclNamePrefix, authMethodTokensPrefix, exactKey, fold } from '../engine/tables.ts'
 import { tokenHash } from './acl-hash.ts'
@@ -37,7 +37,7 @@ const ROLES_INDEX_KEY = 'acl-roles'
 const BINDING_RULES_INDEX_KEY = 'acl-binding-rules'
 const AUTH_METHODS_INDEX_KEY = 'acl-auth-methods'
 /** Holds the index of the ACL bootstrap. Bootstrapping is allowed while it is 0. */
-export const BOOTSTRAP_COUNTER = 'acl-token-bootstrap'
+export const BOOTSTRAP_INDEX_KEY = 'acl-token-bootstrap'
 
 const DONE: Result = { kind: 'done' }
 
@@ -85,7 +85,7 @@ export function applyBootstrap(txn: WriteTxn, index: Index, body: AclTokenBootst
 }
 
 function bootstrap(txn: WriteTxn, index: Index, token: AclToken, reset: Index, options: TokenOptions): Result {
-  const bootstrapIndex = txn.counter(BOOTSTRAP_COUNTER)
+  const bootstrapIndex = txn.tableIndex(BOOTSTRAP_INDEX_KEY)
   if (bootstrapIndex > 0 && reset === 0) throw refused(ERRORS['acl-bootstrapped'].text)
   if (bootstrapIndex > 0 && reset !== bootstrapIndex) throw refused('Invalid ACL bootstrap reset index')
   try {
@@ -94,7 +94,7 @@ function bootstrap(txn: WriteTxn, index: Index, token: AclToken, reset: Index, o
     if (error instanceof ConsulError) throw refused(`failed inserting bootstrap token: ${error.message}`)
     throw error
   }
-  setCounter(txn, BOOTSTRAP_COUNTER, index)
+  setTableIndex(txn, BOOTSTRAP_INDEX_KEY, index)
   return DONE
 }
 
@@ -111,7 +111,7 @@ export function applyLegacyAcl(txn: WriteTxn, index: Index, { Op, ACL }: LegacyA
       return DONE
     }
     case 'bootstrap-init':
-      return { kind: 'bool', value: txn.counter(BOOTSTRAP_COUNTER) === 0 }
+      return { kind: 'bool', value: txn.tableIndex(BOOTSTRAP_INDEX_KEY) === 0 }
     case 'bootstrap-now':
       return bootstrap(txn, index, tokenOfLegacy(ACL), 0, { legacy: true })
     default:
@@ -192,7 +192,7 @@ function existingToken(txn: ReadTxn, { AccessorID, SecretID }: AclToken): AclTok
 
 function putToken(txn: WriteTxn, token: AclToken): void {
   txn.put('acl-tokens', token)
-  raiseCounter(txn, TOKENS_INDEX_KEY, token.ModifyIndex)
+  raiseTableIndex(txn, TOKENS_INDEX_KEY, token.ModifyIndex)
 }
 
 function deleteToken(txn: WriteTxn, index: Index, token: AclToken): void {
@@ -200,7 +200,7 @@ function deleteToken(txn: WriteTxn, index: Index, token: AclToken): void {
     throw refused('Deletion of the builtin anonymous token is not permitted')
   }
   txn.delete('acl-tokens', exactKey(token.SecretID))
-  raiseCounter(txn, TOKENS_INDEX_KEY, index)
+  raiseTableIndex(txn, TOKENS_INDEX_KEY, index)
 }
 
 function usesNewFields(token: AclToken): boolean {
@@ -290,7 +290,7 @@ function setPolicy(txn: WriteTxn, index: Index, policy: AclPolicy): void {
     if (other.ID !== policy.ID) throw refused(`A policy with name "${policy.Name}" already exists`)
   }
   txn.put('acl-policies', { ...policy, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, POLICIES_INDEX_KEY, index)
+  raiseTableIndex(txn, POLICIES_INDEX_KEY, index)
 }
 
 export function applyPolicyDelete(txn: WriteTxn, index: Index, ids: string[] | null): Result {
@@ -300,7 +300,7 @@ export function applyPolicyDelete(txn: WriteTxn, index: Index, ids: string[] | n
     const builtin = BUILTIN_RULES.get(policy.ID)
     if (builtin !== undefined) throw refused(`Deletion of the builtin ${builtin.name} policy is not permitted`)
     txn.delete('acl-policies', fold(id))
-    raiseCounter(txn, POLICIES_INDEX_KEY, index)
+    raiseTableIndex(txn, POLICIES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -320,14 +320,14 @@ function setRole(txn: WriteTxn, index: Index, role: AclRole, allowMissingLinks: 
   const { links } = resolvedLinks(role.Policies, 'policy', 'policies', 'Role', { allowMissingLinks }, policyName(txn))
   checkIdentities('Role', role)
   txn.put('acl-roles', { ...role, Policies: links, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, ROLES_INDEX_KEY, index)
+  raiseTableIndex(txn, ROLES_INDEX_KEY, index)
 }
 
 export function applyRoleDelete(txn: WriteTxn, index: Index, ids: string[] | null): Result {
   for (const id of ids ?? []) {
     if (txn.get('acl-roles', fold(id)) === undefined) continue
     txn.delete('acl-roles', fold(id))
-    raiseCounter(txn, ROLES_INDEX_KEY, index)
+    raiseTableIndex(txn, ROLES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -342,7 +342,7 @@ export function applyBindingRuleSet(txn: WriteTxn, index: Index, rules: (AclBind
     }
     const before = txn.get('acl-binding-rules', fold(rule.ID))
     txn.put('acl-binding-rules', { ...rule, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-    raiseCounter(txn, BINDING_RULES_INDEX_KEY, index)
+    raiseTableIndex(txn, BINDING_RULES_INDEX_KEY, index)
   }
   return DONE
 }
@@ -356,7 +356,7 @@ export function applyBindingRuleDelete(txn: WriteTxn, index: Index, ids: string[
 
 function deleteBindingRule(txn: WriteTxn, index: Index, id: string): void {
   txn.delete('acl-binding-rules', fold(id))
-  raiseCounter(txn, BINDING_RULES_INDEX_KEY, index)
+  raiseTableIndex(txn, BINDING_RULES_INDEX_KEY, index)
 }
 
 export function applyAuthMethodSet(txn: WriteTxn, index: Index, methods: (AclAuthMethod | null)[] | null): Result {
@@ -366,7 +366,7 @@ export function applyAuthMethodSet(txn: WriteTxn, index: Index, methods: (AclAut
     if (method.Type === '') throw refused('Missing ACL Auth Method Type')
     const before = authMethod(txn, method.Name)
     txn.put('acl-auth-methods', { ...method, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-    raiseCounter(txn, AUTH_METHODS_INDEX_KEY, index)
+    raiseTableIndex(txn, AUTH_METHODS_INDEX_KEY, index)
   }
   return DONE
 }
@@ -385,10 +385,10 @@ export function applyAuthMethodDelete(txn: WriteTxn, index: Index, names: string
     for (const token of [...txn.by('acl-tokens-by-auth-method', authMethodTokensPrefix(method.Name))]) {
       if (token.Local === global) continue
       txn.delete('acl-tokens', exactKey(token.SecretID))
-      raiseCounter(txn, TOKENS_INDEX_KEY, index)
+      raiseTableIndex(txn, TOKENS_INDEX_KEY, index)
     }
     txn.delete('acl-auth-methods', fold(name))
-    raiseCounter(txn, AUTH_METHODS_INDEX_KEY, index)
+    raiseTableIndex(txn, AUTH_METHODS_INDEX_KEY, index)
   }
   return DONE
 }

@@ -19,17 +19,17 @@ import type {
 import type { Found } from '../../../model/query.ts'
 import { SERVICE_NODE_COLUMNS } from '../../../model/service.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import { gathered, SliceCounter, type Slices } from '../engine/slices.ts'
-import { counterKey, nodeKey, nodePrefix, serviceNamePrefix } from '../engine/tables.ts'
-import { LAST_NODE_EXTINCTION, nodeCounter, serviceIndex } from './service-counters.ts'
+import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
+import { nodeKey, nodePrefix, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'
+import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-counters.ts'
 
 export type MetaFilters = Record<string, string> | null | undefined
 
 /** Lists nodes by name, optionally only those whose metadata contains every pair in `filters`. */
 export function* nodes(txn: ReadTxn, filters?: MetaFilters): Slices<Found<IndexedNodes>> {
-  const wanted = pairs(filters)
-  const index = txn.counter('nodes')
-  const found = yield* gathered(txn.prefix('nodes', ''), (node) => satisfies(node.Meta, wanted))
+  const wanted = metaPairs(filters)
+  const index = txn.tableIndex('nodes')
+  const found = yield* collectRows(txn.prefix('nodes', ''), (node) => matchesMeta(node.Meta, wanted))
   return { Index: index, Nodes: orNull(found) }
 }
 
@@ -42,12 +42,12 @@ export function* services(
   filters?: MetaFilters,
   predicate?: (instance: ServiceNode) => boolean,
 ): Slices<Found<IndexedServices>> {
-  const wanted = pairs(filters)
-  const index = txn.counter('services')
+  const wanted = metaPairs(filters)
+  const index = txn.tableIndex('services')
   if (predicate !== undefined) {
     const rows = wanted.length === 0 ? txn.by('services-by-name', '') : servicesOnNodes(txn, wanted)
     const Services = yield* tagsByName(rows, (row) => predicate(joined(row, nodeOfService(txn, row))))
-    return { Index: Math.max(index, txn.counter('nodes')), Services }
+    return { Index: Math.max(index, txn.tableIndex('nodes')), Services }
   }
   if (wanted.length === 0) {
     const version = txn.get('index', SERVICES)
@@ -58,17 +58,17 @@ export function* services(
     }
     return { Index: index, Services: all }
   }
-  const filtered = Math.max(index, txn.counter('nodes'))
+  const filtered = Math.max(index, txn.tableIndex('nodes'))
   return { Index: filtered, Services: yield* tagsByName(servicesOnNodes(txn, wanted)) }
 }
 
 /** Cache keyed by the `services` row of the index table, which every service change replaces. */
 const servicesCache = new WeakMap<object, Record<string, string[]>>()
-const SERVICES = counterKey('services')
+const SERVICES = tableIndexKey('services')
 
-function* servicesOnNodes(txn: ReadTxn, wanted: Pairs): Iterable<ServiceRow> {
+function* servicesOnNodes(txn: ReadTxn, wanted: MetaPairs): Iterable<ServiceRow> {
   for (const node of txn.prefix('nodes', '')) {
-    if (satisfies(node.Meta, wanted)) yield* txn.prefix('services', nodePrefix(node.Node))
+    if (matchesMeta(node.Meta, wanted)) yield* txn.prefix('services', nodePrefix(node.Node))
   }
 }
 
@@ -115,7 +115,7 @@ export function* serviceNodes(
 ): Slices<Found<IndexedServiceNodes>> {
   const found: ServiceNode[] = []
   const slice = new SliceCounter()
-  const wanted = pairs(filter.meta)
+  const wanted = metaPairs(filter.meta)
   const tags = filter.tags?.map(foldTag)
   let index: Index | undefined
   for (const row of txn.by('services-by-name', serviceNamePrefix(name))) {
@@ -123,7 +123,7 @@ export function* serviceNodes(
     if (slice.full()) yield
     if (tags !== undefined && !hasTags(row.Service, tags)) continue
     const node = nodeOfService(txn, row)
-    if (satisfies(node.Meta, wanted)) found.push(joined(row, node))
+    if (matchesMeta(node.Meta, wanted)) found.push(joined(row, node))
   }
   return { Index: index ?? serviceIndex(txn, name, false, false), ServiceNodes: orNull(found) }
 }
@@ -133,11 +133,11 @@ export function* serviceNodes(
  */
 export function addressNodes(txn: ReadTxn, address: string, filter: InstanceFilter = {}): Found<IndexedServiceNodes> {
   const found: ServiceNode[] = []
-  const wanted = pairs(filter.meta)
+  const wanted = metaPairs(filter.meta)
   for (const row of txn.prefix('services', '')) {
     if (!reachableAt(row.Service, address)) continue
     const node = nodeOfService(txn, row)
-    if (satisfies(node.Meta, wanted)) found.push(joined(row, node))
+    if (matchesMeta(node.Meta, wanted)) found.push(joined(row, node))
   }
   return { Index: 0, ServiceNodes: orNull(found) }
 }
@@ -175,13 +175,13 @@ const WHOLE_BYTES = /^(?:[0-9a-f]{2})+$/i
 
 /** Falls back to the table indexes, since state written by earlier versions has no per-node index. */
 function nodeIndex(txn: ReadTxn, { Node }: Node): Index {
-  return txn.counter(nodeCounter(Node)) || Math.max(txn.counter('nodes'), txn.counter('services'))
+  return txn.tableIndex(nodeIndexKey(Node)) || Math.max(txn.tableIndex('nodes'), txn.tableIndex('services'))
 }
 
 function missingNodeIndex(txn: ReadTxn, nameOrId: string): Index {
   // Adds the table index to the watch set, so that the query wakes when the node is registered.
-  txn.counter('nodes')
-  return nameOrId.length < ID_PREFIX_MIN ? 0 : txn.counter(LAST_NODE_EXTINCTION)
+  txn.tableIndex('nodes')
+  return nameOrId.length < ID_PREFIX_MIN ? 0 : txn.tableIndex(LAST_NODE_EXTINCTION)
 }
 
 function findNode(txn: ReadTxn, nameOrId: string): Node | undefined {
@@ -223,15 +223,15 @@ export function nodeOfService(txn: ReadTxn, row: ServiceRow): Node {
   return txn.get('nodes', nodeKey(row.Node))!
 }
 
-export type Pairs = [key: string, value: string][]
+export type MetaPairs = [key: string, value: string][]
 
-const NO_PAIRS: Pairs = []
+const NO_PAIRS: MetaPairs = []
 
-export function pairs(filters: MetaFilters): Pairs {
+export function metaPairs(filters: MetaFilters): MetaPairs {
   return filters ? Object.entries(filters) : NO_PAIRS
 }
 
-export function satisfies(meta: Record<string, string> | null, wanted: Pairs): boolean {
+export function matchesMeta(meta: Record<string, string> | null, wanted: MetaPairs): boolean {
   for (const [key, value] of wanted) {
     if (meta === null || !Object.hasOwn(meta, key) || meta[key] !== value) return false
   }

@@ -234,7 +234,7 @@ suite('invariants', () => {
   function checkRows(txn: ReadTxn, applied: number): void {
     for (const row of txn.prefix('services', '')) {
       assert.ok(txn.get('nodes', nodeKey(row.Node)), `node of service ${row.Service.ID}`)
-      assert.ok(txn.counter(`service.${row.Service.Service}`) >= row.Service.ModifyIndex)
+      assert.ok(txn.tableIndex(`service.${row.Service.Service}`) >= row.Service.ModifyIndex)
     }
     for (const check of txn.prefix('checks', '')) {
       assert.ok(txn.get('nodes', nodeKey(check.Node)), `node of check ${check.CheckID}`)
@@ -285,7 +285,7 @@ suite('invariants', () => {
               assert.deepEqual(checkServiceNodes(txn, name).Nodes ?? [], slowInstances(txn, name))
             }
             for (const [name, value] of Object.entries(before)) {
-              const now = txn.counter(name)
+              const now = txn.tableIndex(name)
               const extinct = /^(?:service|node)\./.test(name) && now === 0
               assert.ok(now >= value || extinct, `${name} fell from ${value} to ${now}`)
             }

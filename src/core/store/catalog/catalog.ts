@@ -7,12 +7,12 @@
  */
 
 import type { Index } from '../../../base/units.ts'
-import { uuidFault } from '../../../base/uuid.ts'
+import { uuidError } from '../../../base/uuid.ts'
 import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../../model/catalog.ts'
 import type { Result } from '../../../model/command.ts'
 import { SERF_HEALTH } from '../../../model/health.ts'
 import type { Imported } from '../../../model/query.ts'
-import { deleteCounter, raiseCounter, setCounter } from '../engine/counters.ts'
+import { deleteTableIndex, raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import {
   checkKey,
@@ -25,27 +25,27 @@ import {
   serviceNamePrefix,
 } from '../engine/tables.ts'
 import { destroySession, sessionsOfNode } from '../kv/session.ts'
-import { leaveInstance, meetInstance } from '../mesh/gateway-services.ts'
+import { addInstanceToGateways, removeInstanceFromGateways } from '../mesh/gateway-services.ts'
 import { freeVirtualIp, withVirtualIps } from '../mesh/virtual-ip.ts'
-import { homeOf, writableCatalogOf } from '../peering/imported.ts'
+import { localCatalogOf, writableCatalogOf } from '../peering/imported.ts'
 import { deleteCheck, ensureCheck, raiseServicesOfNode } from './health.ts'
-import { metadataFault } from './metadata.ts'
-import { changesNode, isAsAsked, nodeOf, sameNode, sameService, storedWeights } from './same.ts'
+import { metadataError } from './metadata.ts'
+import { changesNode, matchesRegistration, nodeOf, sameNode, sameService, storedWeights } from './same.ts'
 import {
-  kindCounter,
+  kindIndexKey,
   LAST_EXTINCTION,
   LAST_NODE_EXTINCTION,
-  nodeCounter,
-  raiseNodeCounters,
-  raiseServiceCounters,
-  serviceCounter,
+  nodeIndexKey,
+  raiseNodeIndexes,
+  raiseServiceIndexes,
+  serviceIndexKey,
 } from './service-counters.ts'
 
 /** Atomically registers the node, the service, `Check` and `Checks`, in that order. */
 export function applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest): Result {
   const message = hasMixedPeers(body)
     ? 'Cannot register services and checks for multiple peer names in one registration request'
-    : register(writableCatalogOf(txn, body.PeerName), index, labelled(body))
+    : register(writableCatalogOf(txn, body.PeerName), index, withPeerName(body))
   return message === undefined ? { kind: 'done' } : { kind: 'failed', message }
 }
 
@@ -53,7 +53,8 @@ export function applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest
 export function applyDeregister(all: WriteTxn, index: Index, body: DeregisterRequest): Result {
   const txn = writableCatalogOf(all, body.PeerName)
   if (body.ServiceID) {
-    if (hasMisspelt(txn, body.Node, body.ServiceID)) return { kind: 'failed', message: 'Missing service registration' }
+    if (hasCaseMismatchedCheck(txn, body.Node, body.ServiceID))
+      return { kind: 'failed', message: 'Missing service registration' }
     deleteService(txn, index, body.Node, body.ServiceID)
   } else if (body.CheckID) deleteCheck(txn, index, body.Node, body.CheckID)
   else deleteNode(txn, index, body.Node)
@@ -67,7 +68,7 @@ function hasMixedPeers({ PeerName, Service, Check, Checks }: RegisterRequest): b
 }
 
 /** Copies the request's peer name, if any, to its service and checks. */
-export function labelled(body: RegisterRequest): RegisterRequest {
+export function withPeerName(body: RegisterRequest): RegisterRequest {
   const { PeerName, Service, Check, Checks } = body
   if (!PeerName) return body
   const label = <T extends Imported>(part: T): T => ({ ...part, PeerName })
@@ -87,7 +88,7 @@ function register(txn: WriteTxn, index: Index, body: RegisterRequest): string | 
     if (error !== undefined) return `failed inserting node: ${error}`
   }
   const existing = body.Service && txn.get('services', serviceKey(body.Node, body.Service.ID))
-  if (body.Service && !(existing && isAsAsked(existing.Service, body.Service))) {
+  if (body.Service && !(existing && matchesRegistration(existing.Service, body.Service))) {
     const error = ensureService(txn, index, body.Node, body.Service)
     if (error !== undefined) return `failed inserting service: ${error}`
   }
@@ -106,7 +107,7 @@ export function ensureNode(txn: WriteTxn, index: Index, wanted: Node): string | 
   if (wanted.Node === '') return 'object missing primary index'
   let before: Node | undefined
   if (wanted.ID !== '') {
-    const error = uuidFault(wanted.ID)
+    const error = uuidError(wanted.ID)
     if (error !== undefined) return `node lookup by ID failed, wrong UUID: ${error} for '${wanted.ID}'`
     before = nodeById(txn, wanted.ID)
     const renames = before !== undefined && nodeKey(before.Node) !== nodeKey(wanted.Node)
@@ -122,7 +123,7 @@ export function ensureNode(txn: WriteTxn, index: Index, wanted: Node): string | 
   before ??= txn.get('nodes', nodeKey(wanted.Node))
   if (before !== undefined && sameNode(before, wanted)) return undefined
   txn.put('nodes', { ...wanted, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseNodeCounters(txn, index, wanted.Node)
+  raiseNodeIndexes(txn, index, wanted.Node)
   raiseServicesOfNode(txn, index, wanted.Node)
   return undefined
 }
@@ -152,11 +153,11 @@ export function ensureService(
   nodeName: string,
   requested: NodeService,
 ): string | undefined {
-  const error = metadataFault(requested.Kind, requested.Meta)
+  const error = metadataError(requested.Kind, requested.Meta)
   if (error !== undefined) return `Invalid Service Meta for node ${nodeName} and serviceID ${requested.ID}: ${error}`
   // Gateway mappings and virtual IPs are updated first, even if the row turns out unchanged. Gateways front local
   // services, so they are looked up in the local catalog.
-  meetInstance(homeOf(txn), index, requested)
+  addInstanceToGateways(localCatalogOf(txn), index, requested)
   const wanted = withVirtualIps(txn, index, requested)
   if (txn.get('nodes', nodeKey(nodeName)) === undefined) return 'Missing node registration'
   if (wanted.ID === '') return 'failed inserting service: object missing primary index'
@@ -170,9 +171,9 @@ export function ensureService(
     ModifyIndex: index,
   }
   txn.put('services', { Node: nodeName, Service: service })
-  raiseCounter(txn, 'services', index)
-  raiseServiceCounters(txn, index, service)
-  raiseNodeCounters(txn, index, nodeName)
+  raiseTableIndex(txn, 'services', index)
+  raiseServiceIndexes(txn, index, service)
+  raiseNodeIndexes(txn, index, nodeName)
   return undefined
 }
 
@@ -180,7 +181,7 @@ export function ensureService(
  * Whether a check refers to the service ID in a different letter case. Consul's servers refuse to deregister such a
  * service on its own: publishing the change event looks up the service after it is deleted.
  */
-export function hasMisspelt(txn: ReadTxn, nodeName: string, id: string): boolean {
+export function hasCaseMismatchedCheck(txn: ReadTxn, nodeName: string, id: string): boolean {
   const service = txn.get('services', serviceKey(nodeName, id))?.Service
   if (service === undefined) return false
   for (const check of txn.by('checks-by-node-service', nodeServicePrefix(nodeName, id)))
@@ -196,19 +197,19 @@ export function deleteService(txn: WriteTxn, index: Index, nodeName: string, id:
   for (const check of [...txn.by('checks-by-node-service', nodeServicePrefix(nodeName, id))]) {
     deleteCheck(txn, index, nodeName, check.CheckID)
   }
-  setCounter(txn, 'checks', index)
+  setTableIndex(txn, 'checks', index)
   txn.delete('services', key)
-  raiseCounter(txn, 'services', index)
-  raiseCounter(txn, kindCounter(service.Kind), index)
-  raiseNodeCounters(txn, index, nodeName)
+  raiseTableIndex(txn, 'services', index)
+  raiseTableIndex(txn, kindIndexKey(service.Kind), index)
+  raiseNodeIndexes(txn, index, nodeName)
   if (hasInstances(txn, service.Service)) {
-    raiseCounter(txn, serviceCounter(service.Service), index)
+    raiseTableIndex(txn, serviceIndexKey(service.Service), index)
   } else {
-    deleteCounter(txn, serviceCounter(service.Service))
-    setCounter(txn, LAST_EXTINCTION, index)
+    deleteTableIndex(txn, serviceIndexKey(service.Service))
+    setTableIndex(txn, LAST_EXTINCTION, index)
     freeVirtualIp(txn, index, service.Service, service.PeerName)
   }
-  if (!service.PeerName) leaveInstance(txn, index, service)
+  if (!service.PeerName) removeInstanceFromGateways(txn, index, service)
 }
 
 function hasInstances(txn: WriteTxn, name: string): boolean {
@@ -221,16 +222,16 @@ export function deleteNode(txn: WriteTxn, index: Index, name: string): void {
   const key = nodeKey(name)
   if (txn.get('nodes', key) === undefined) return
   const services = [...txn.prefix('services', nodePrefix(name))]
-  for (const row of services) raiseServiceCounters(txn, index, row.Service)
+  for (const row of services) raiseServiceIndexes(txn, index, row.Service)
   for (const row of services) deleteService(txn, index, name, row.Service.ID)
   for (const check of [...txn.prefix('checks', nodePrefix(name))]) deleteCheck(txn, index, name, check.CheckID)
   for (const coordinate of [...txn.prefix('coordinates', nodePrefix(name))]) {
     txn.delete('coordinates', coordinateKey(coordinate.Node, coordinate.Segment))
-    setCounter(txn, 'coordinates', index)
+    setTableIndex(txn, 'coordinates', index)
   }
   txn.delete('nodes', key)
-  setCounter(txn, 'nodes', index)
-  deleteCounter(txn, nodeCounter(name))
-  setCounter(txn, LAST_NODE_EXTINCTION, index)
+  setTableIndex(txn, 'nodes', index)
+  deleteTableIndex(txn, nodeIndexKey(name))
+  setTableIndex(txn, LAST_NODE_EXTINCTION, index)
   for (const session of sessionsOfNode(txn, name)) destroySession(txn, index, session.ID)
 }

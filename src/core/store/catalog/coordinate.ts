@@ -4,7 +4,7 @@ import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { Coordinate, IndexedCoordinates, NodeCoordinate } from '../../../model/coordinate.ts'
 import type { Found } from '../../../model/query.ts'
-import { raiseCounter } from '../engine/counters.ts'
+import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { nodeKey, nodePrefix } from '../engine/tables.ts'
 import { orNull } from './catalog-reads.ts'
@@ -15,7 +15,7 @@ export function applyCoordinates(txn: WriteTxn, index: Index, batch: NodeCoordin
     if (update.Coord === null || !isValid(update.Coord)) continue
     if (txn.get('nodes', nodeKey(update.Node)) === undefined) continue
     txn.put('coordinates', update)
-    raiseCounter(txn, 'coordinates', index)
+    raiseTableIndex(txn, 'coordinates', index)
   }
   return { kind: 'done' }
 }
@@ -26,10 +26,10 @@ function isValid(coord: Coordinate): boolean {
 }
 
 export function coordinateList(txn: ReadTxn): Found<IndexedCoordinates> {
-  return { Index: txn.counter('coordinates'), Coordinates: orNull([...txn.prefix('coordinates', '')]) }
+  return { Index: txn.tableIndex('coordinates'), Coordinates: orNull([...txn.prefix('coordinates', '')]) }
 }
 
 /** Returns one coordinate per network segment of the node. */
 export function nodeCoordinates(txn: ReadTxn, node: string): Found<IndexedCoordinates> {
-  return { Index: txn.counter('coordinates'), Coordinates: orNull([...txn.prefix('coordinates', nodePrefix(node))]) }
+  return { Index: txn.tableIndex('coordinates'), Coordinates: orNull([...txn.prefix('coordinates', nodePrefix(node))]) }
 }

@@ -7,49 +7,49 @@ import type { HealthCheck } from '../../../model/health.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../../model/health-methods.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
-import { gathered, type Slices } from '../engine/slices.ts'
+import { collectRows, type Slices } from '../engine/slices.ts'
 import {
-  counterKey,
   nodeKey,
   nodePrefix,
   nodeServicePrefix,
   serviceNamePrefix,
   statusPrefix,
+  tableIndexKey,
 } from '../engine/tables.ts'
 import {
   foldTag,
   hasTags,
   type InstanceFilter,
   type MetaFilters,
+  matchesMeta,
+  metaPairs,
   nodeOfService,
   orNull,
-  pairs,
-  satisfies,
 } from './catalog-reads.ts'
 import { serviceIndex } from './service-counters.ts'
 
 export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthChecks> {
-  return { Index: txn.counter('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }
+  return { Index: txn.tableIndex('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }
 }
 
 /** Lists the checks of a service's instances, without node-level checks. */
 export function* serviceChecks(txn: ReadTxn, name: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = txn.by('checks-by-service', serviceNamePrefix(name))
-  const index = pairs(filters).length === 0 ? txn.counter('checks') : serviceIndex(txn, name, true, true)
-  return { Index: index, HealthChecks: orNull(yield* gathered(rows, onNodes(txn, filters))) }
+  const index = metaPairs(filters).length === 0 ? txn.tableIndex('checks') : serviceIndex(txn, name, true, true)
+  return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, filters))) }
 }
 
 /** @param state a status, or "any" */
 export function* checksInState(txn: ReadTxn, state: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = state === 'any' ? txn.prefix('checks', '') : txn.by('checks-by-status', statusPrefix(state))
-  const index = txn.counter('checks')
-  return { Index: index, HealthChecks: orNull(yield* gathered(rows, onNodes(txn, filters))) }
+  const index = txn.tableIndex('checks')
+  return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, filters))) }
 }
 
 function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => boolean) | undefined {
-  const wanted = pairs(filters)
+  const wanted = metaPairs(filters)
   if (wanted.length === 0) return undefined
-  return (check) => satisfies(txn.get('nodes', nodeKey(check.Node))?.Meta ?? null, wanted)
+  return (check) => matchesMeta(txn.get('nodes', nodeKey(check.Node))?.Meta ?? null, wanted)
 }
 
 /**
@@ -63,10 +63,10 @@ export function checkServiceNodes(
 ): Found<IndexedCheckServiceNodes> {
   const all = instancesOf(txn, name)
   const index = serviceIndex(txn, name, all.length > 0, true)
-  const wanted = pairs(filter.meta)
+  const wanted = metaPairs(filter.meta)
   const tags = filter.tags?.map(foldTag) ?? []
   if (wanted.length === 0 && tags.length === 0) return { Index: index, Nodes: orNull(all.slice()) }
-  const found = all.filter(({ Node, Service }) => hasTags(Service, tags) && satisfies(Node.Meta, wanted))
+  const found = all.filter(({ Node, Service }) => hasTags(Service, tags) && matchesMeta(Node.Meta, wanted))
   return { Index: index, Nodes: orNull(found) }
 }
 
@@ -94,9 +94,9 @@ interface CacheEntry extends Version {
 
 /** Cached instance lists by lower-case service name, keyed by the `checks` index row, which changes most often. */
 const cache = new WeakMap<object, Map<string, CacheEntry>>()
-const NODES = counterKey('nodes')
-const SERVICES = counterKey('services')
-const CHECKS = counterKey('checks')
+const NODES = tableIndexKey('nodes')
+const SERVICES = tableIndexKey('services')
+const CHECKS = tableIndexKey('checks')
 
 /** Returns all instances of a service, cached until the catalog changes. */
 export function instancesOf(txn: ReadTxn, name: string): readonly CheckServiceNode[] {

@@ -17,9 +17,9 @@ import {
 } from '../../../model/subscribe.ts'
 import type { Change, ReadTxn } from '../engine/rows.ts'
 import {
-  type CrowdedNode,
+  type DeferredNode,
   type HealthUpdates,
-  healthNow,
+  healthSnapshot,
   healthSubject,
   healthUpdates,
   nodeUpdates,
@@ -40,7 +40,7 @@ function allUpdates(
   changes: readonly Change[],
   subscribed: { has(subject: string): boolean },
 ): HealthUpdates {
-  const deferred: CrowdedNode[] = []
+  const deferred: DeferredNode[] = []
   const updates = healthUpdates(txn, changes, subscribed, deferred)
   for (const node of deferred) {
     const steps = nodeUpdates(txn, node, subscribed)
@@ -142,7 +142,7 @@ suite('health updates', () => {
           }
           cluster.store.read((txn) => {
             for (const { topic, name } of SUBJECTS) {
-              const expected = [...healthNow(txn, { topic, service: name }).instances].map(
+              const expected = [...healthSnapshot(txn, { topic, service: name }).instances].map(
                 (each) => [identity(each), each] as const,
               )
               const view = views.get(healthSubject({ topic, service: name }))!

@@ -41,7 +41,7 @@ export function healthSubject({ topic, service, peer = '' }: HealthSubject): str
 }
 
 /** Returns the initial snapshot for a new subscriber. The instances are built lazily. */
-export function healthNow(
+export function healthSnapshot(
   state: ReadTxn,
   { topic, service, peer }: HealthSubject,
 ): { index: Index; instances: Iterable<CheckServiceNode> } {
@@ -66,7 +66,7 @@ export type HealthUpdates = Map<string, Map<string, ServiceHealthUpdate>>
 const INSTANCES_MAX = 64
 
 /** A changed node with more than `INSTANCES_MAX` instances. */
-export interface CrowdedNode {
+export interface DeferredNode {
   node: string
   peer: string
 }
@@ -80,7 +80,7 @@ export function healthUpdates(
   txn: ReadTxn,
   changes: readonly Change[],
   subscribed: { has(subject: string): boolean },
-  deferred: CrowdedNode[],
+  deferred: DeferredNode[],
 ): HealthUpdates {
   const found: HealthUpdates = new Map()
   const local = new Updates(txn, subscribed, found, '')
@@ -88,19 +88,19 @@ export function healthUpdates(
   for (const change of changes) {
     const peer = change.table.startsWith('imported-') ? peerOf(change) : ''
     if (peer === '') {
-      local.take(change)
+      local.addChange(change)
       continue
     }
     const updates = byPeer.get(peer) ?? new Updates(catalogOf(txn, peer), subscribed, found, peer)
     byPeer.set(peer, updates)
-    updates.take({
+    updates.addChange({
       ...change,
       table: change.table.replace('imported-', '') as TableName,
       key: change.key.slice(fold(peer).length + 1),
     })
   }
-  local.gather(deferred)
-  for (const updates of byPeer.values()) updates.gather(deferred)
+  local.collect(deferred)
+  for (const updates of byPeer.values()) updates.collect(deferred)
   return found
 }
 
@@ -114,7 +114,7 @@ function peerOf({ before, after }: Change): string {
  */
 export function* nodeUpdates(
   state: ReadTxn,
-  { node, peer }: CrowdedNode,
+  { node, peer }: DeferredNode,
   subscribed: { has(subject: string): boolean },
 ): Generator<void, HealthUpdates> {
   const txn = catalogOf(state, peer)
@@ -150,7 +150,7 @@ class Updates {
     this.#peer = peer
   }
 
-  take({ table, key, before, after }: Change): void {
+  addChange({ table, key, before, after }: Change): void {
     switch (table) {
       case 'nodes':
         return this.touchNode(key, (before as Node | undefined) ?? null)
@@ -181,7 +181,7 @@ class Updates {
     else known.is = current
   }
 
-  gather(deferred: CrowdedNode[]): void {
+  collect(deferred: DeferredNode[]): void {
     for (const [node, previous] of this.#nodes) {
       // A renamed node cannot be deferred: subscribers know its instances by the old name, which only this commit has.
       const isRenamed = previous && this.#txn.get('nodes', node)?.Node !== previous.Node

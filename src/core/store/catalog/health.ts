@@ -6,12 +6,12 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { HealthCheck } from '../../../model/health.ts'
-import { raiseCounter, setCounter } from '../engine/counters.ts'
+import { raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { WriteTxn } from '../engine/rows.ts'
 import { checkKey, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
 import { destroySession, sessionsOfCheck } from '../kv/session.ts'
 import { sameCheck } from './same.ts'
-import { kindCounter, raiseServiceCounters, serviceCounter } from './service-counters.ts'
+import { kindIndexKey, raiseServiceIndexes, serviceIndexKey } from './service-counters.ts'
 
 /**
  * Inserts or updates a check. An unchanged check raises no index, but a critical one invalidates its sessions even if
@@ -35,13 +35,13 @@ export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): s
   }
   const isSame = before !== undefined && sameCheck(before, check)
   if (!isSame) {
-    if (service !== undefined) raiseServiceCounters(txn, index, service.Service)
+    if (service !== undefined) raiseServiceIndexes(txn, index, service.Service)
     else raiseServicesOfNode(txn, index, wanted.Node)
   }
   if (check.Status === 'critical') destroySessions(txn, index, check)
   if (isSame) return undefined
   txn.put('checks', check)
-  setCounter(txn, 'checks', index)
+  setTableIndex(txn, 'checks', index)
   return undefined
 }
 
@@ -52,20 +52,20 @@ export function deleteCheck(txn: WriteTxn, index: Index, nodeName: string, check
   if (check === undefined) return
   if (check.ServiceID === '') {
     raiseServicesOfNode(txn, index, check.Node)
-    raiseCounter(txn, 'services', index)
+    raiseTableIndex(txn, 'services', index)
   } else {
-    raiseCounter(txn, serviceCounter(check.ServiceName), index)
+    raiseTableIndex(txn, serviceIndexKey(check.ServiceName), index)
     const service = txn.get('services', serviceKey(check.Node, check.ServiceID))
-    if (service !== undefined) raiseCounter(txn, kindCounter(service.Service.Kind), index)
+    if (service !== undefined) raiseTableIndex(txn, kindIndexKey(service.Service.Kind), index)
   }
   txn.delete('checks', key)
-  setCounter(txn, 'checks', index)
+  setTableIndex(txn, 'checks', index)
   destroySessions(txn, index, check)
 }
 
 /** Raises the index of every service on a node, since node-level changes affect them all. */
 export function raiseServicesOfNode(txn: WriteTxn, index: Index, nodeName: string): void {
-  for (const row of txn.prefix('services', nodePrefix(nodeName))) raiseServiceCounters(txn, index, row.Service)
+  for (const row of txn.prefix('services', nodePrefix(nodeName))) raiseServiceIndexes(txn, index, row.Service)
 }
 
 function destroySessions(txn: WriteTxn, index: Index, check: HealthCheck): void {

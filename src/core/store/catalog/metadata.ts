@@ -17,7 +17,7 @@ const WAN_FEDERATION = 'consul-wan-federation'
  * @param allow `reserved` accepts keys with the `consul-` prefix, which filters may refer to
  * @returns an error message, or undefined if valid
  */
-export function metadataFault(
+export function metadataError(
   kind: ServiceKind,
   meta: Record<string, string> | null,
   allow: { reserved: boolean } = { reserved: false },

@@ -10,10 +10,10 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, nodeServicePrefix } from '../engine/tables.ts'
 import { nodeOfService, orNull } from './catalog-reads.ts'
-import { kindCounter } from './service-counters.ts'
+import { kindIndexKey } from './service-counters.ts'
 
 function catalogIndex(txn: ReadTxn): number {
-  return Math.max(txn.counter('nodes'), txn.counter('services'), txn.counter('checks'))
+  return Math.max(txn.tableIndex('nodes'), txn.tableIndex('services'), txn.tableIndex('checks'))
 }
 
 /** Dumps one node. The list is null if the node does not exist. */
@@ -47,7 +47,9 @@ function infoOf(txn: ReadTxn, { ID, Node, Address, TaggedAddresses, Meta, PeerNa
 /** Lists all instances by node and service ID, optionally only those of one kind. */
 export function* serviceDump(txn: ReadTxn, kind?: ServiceKind): Slices<Found<IndexedInstances>> {
   const index =
-    kind === undefined ? Math.max(catalogIndex(txn), txn.counter('gateway-services')) : txn.counter(kindCounter(kind))
+    kind === undefined
+      ? Math.max(catalogIndex(txn), txn.tableIndex('gateway-services'))
+      : txn.tableIndex(kindIndexKey(kind))
   const found: CheckServiceNode[] = []
   const slice = new SliceCounter()
   for (const row of txn.prefix('services', '')) {

@@ -10,7 +10,7 @@ import type { Result } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { IndexedPreparedQueries, PreparedQuery, PreparedQueryRequest } from '../../../model/prepared-query.ts'
 import type { Found, QuerySource } from '../../../model/query.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { fold, queryKey, queryNamePrefix, sessionKey, sessionPrefix } from '../engine/tables.ts'
 import { sessionIdError } from '../kv/kv.ts'
@@ -64,14 +64,14 @@ function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | u
     if (typeof compiled === 'string') return `failed compiling template: ${compiled}`
   }
   txn.put('prepared-queries', { ...query, CreateIndex: existing?.CreateIndex ?? index, ModifyIndex: index })
-  setCounter(txn, INDEX_KEY, index)
+  setTableIndex(txn, INDEX_KEY, index)
   return undefined
 }
 
 function deleteQuery(txn: WriteTxn, index: Index, id: string): void {
   if (txn.get('prepared-queries', queryKey(id)) === undefined) return
   txn.delete('prepared-queries', queryKey(id))
-  setCounter(txn, INDEX_KEY, index)
+  setTableIndex(txn, INDEX_KEY, index)
 }
 
 /** Deletes the queries bound to a session. */
@@ -107,7 +107,7 @@ function templateFor(txn: ReadTxn, name: string): PreparedQuery | undefined {
 
 /** @throws ConsulError with Consul's message if the ID is not a UUID */
 export function queryGet(txn: ReadTxn, id: string): Found<IndexedPreparedQueries> {
-  const index = txn.counter(INDEX_KEY)
+  const index = txn.tableIndex(INDEX_KEY)
   const malformed = sessionIdError(id)
   if (malformed !== undefined) throw new ConsulError('refused', `failed prepared query lookup: ${malformed}`)
   const query = txn.get('prepared-queries', queryKey(id))
@@ -116,7 +116,7 @@ export function queryGet(txn: ReadTxn, id: string): Found<IndexedPreparedQueries
 
 export function queryList(txn: ReadTxn): Found<IndexedPreparedQueries> {
   const queries = [...txn.prefix('prepared-queries', '')]
-  return { Index: txn.counter(INDEX_KEY), Queries: queries.length === 0 ? null : queries }
+  return { Index: txn.tableIndex(INDEX_KEY), Queries: queries.length === 0 ? null : queries }
 }
 
 /**

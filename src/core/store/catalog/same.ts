@@ -70,7 +70,7 @@ export function sameService(before: NodeService, wanted: NodeService): boolean {
  * Whether the row equals the registration exactly, in which case gateway mappings and virtual IPs are not updated
  * either.
  */
-export function isAsAsked(before: NodeService, requested: NodeService): boolean {
+export function matchesRegistration(before: NodeService, requested: NodeService): boolean {
   return (
     sameService(before, requested) &&
     requested.Weights !== null &&

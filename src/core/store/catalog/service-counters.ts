@@ -5,35 +5,35 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { NodeService, ServiceKind } from '../../../model/catalog.ts'
-import { raiseCounter } from '../engine/counters.ts'
+import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 
 export const LAST_EXTINCTION = 'service_last_extinction'
 /** Holds the index of the last node deletion, which reads of missing nodes return. */
 export const LAST_NODE_EXTINCTION = 'node_last_extinction'
 
-export function serviceCounter(name: string): string {
+export function serviceIndexKey(name: string): string {
   return `service.${name}`
 }
 
-export function kindCounter(kind: ServiceKind): string {
+export function kindIndexKey(kind: ServiceKind): string {
   return `service_kind.${kind === '' ? 'typical' : kind}`
 }
 
-export function nodeCounter(name: string): string {
+export function nodeIndexKey(name: string): string {
   return `node.${name}`
 }
 
 /** Records a change of a node or of one of its services. As in Consul, both raise the index of node lists. */
-export function raiseNodeCounters(txn: WriteTxn, index: Index, name: string): void {
-  raiseCounter(txn, 'nodes', index)
-  raiseCounter(txn, nodeCounter(name), index)
+export function raiseNodeIndexes(txn: WriteTxn, index: Index, name: string): void {
+  raiseTableIndex(txn, 'nodes', index)
+  raiseTableIndex(txn, nodeIndexKey(name), index)
 }
 
 /** Records a change of a service instance, its node or its checks. */
-export function raiseServiceCounters(txn: WriteTxn, index: Index, service: NodeService): void {
-  raiseCounter(txn, serviceCounter(service.Service), index)
-  raiseCounter(txn, kindCounter(service.Kind), index)
+export function raiseServiceIndexes(txn: WriteTxn, index: Index, service: NodeService): void {
+  raiseTableIndex(txn, serviceIndexKey(service.Service), index)
+  raiseTableIndex(txn, kindIndexKey(service.Kind), index)
 }
 
 /**
@@ -43,12 +43,12 @@ export function raiseServiceCounters(txn: WriteTxn, index: Index, service: NodeS
  */
 export function serviceIndex(txn: ReadTxn, name: string, exists: boolean, withChecks: boolean): Index {
   // Always read this first, so that it is in the watch set of a query that waits for the first instance.
-  const own = txn.counter(serviceCounter(name))
+  const own = txn.tableIndex(serviceIndexKey(name))
   if (!exists) {
-    const extinction = txn.counter(LAST_EXTINCTION)
+    const extinction = txn.tableIndex(LAST_EXTINCTION)
     if (extinction > 0) return extinction
   }
   if (own > 0) return own
-  const catalog = Math.max(txn.counter('nodes'), txn.counter('services'))
-  return withChecks ? Math.max(catalog, txn.counter('checks')) : catalog
+  const catalog = Math.max(txn.tableIndex('nodes'), txn.tableIndex('services'))
+  return withChecks ? Math.max(catalog, txn.tableIndex('checks')) : catalog
 }

@@ -12,7 +12,7 @@ const DEFAULT_WEIGHTS: Weights = { Passing: 1, Warning: 1 }
 const NAMES_MAX = 20_000
 
 /** Rebuilds rows from interned values. */
-export class Sharing {
+export class RowInterner {
   private readonly names = new Map<string, string>()
 
   service(row: ServiceRow): ServiceRow {

@@ -21,7 +21,7 @@ export const INSTANCE_KINDS = [
 
 /** @returns the counts, and the index of the last service change */
 export function* serviceUsage(txn: ReadTxn): Slices<{ index: number; usage: ServiceUsage }> {
-  const index = txn.counter('services')
+  const index = txn.tableIndex('services')
   const slice = new SliceCounter()
   const kinds: Record<string, number> = Object.fromEntries(INSTANCE_KINDS.map((kind) => [kind, 0]))
   const usage = { Services: 0, ServiceInstances: 0, BillableServiceInstances: 0, Nodes: 0 }

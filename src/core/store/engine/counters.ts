@@ -4,17 +4,17 @@
  */
 import type { Index } from '../../../base/units.ts'
 import type { WriteTxn } from './rows.ts'
-import { counterKey } from './tables.ts'
+import { tableIndexKey } from './tables.ts'
 
-export function setCounter(txn: WriteTxn, name: string, value: Index): void {
+export function setTableIndex(txn: WriteTxn, name: string, value: Index): void {
   txn.put('index', { Key: name, Value: value })
 }
 
 /** Sets the table index unless it is already at least `value`. */
-export function raiseCounter(txn: WriteTxn, name: string, value: Index): void {
-  if (txn.counter(name) < value) setCounter(txn, name, value)
+export function raiseTableIndex(txn: WriteTxn, name: string, value: Index): void {
+  if (txn.tableIndex(name) < value) setTableIndex(txn, name, value)
 }
 
-export function deleteCounter(txn: WriteTxn, name: string): void {
-  txn.delete('index', counterKey(name))
+export function deleteTableIndex(txn: WriteTxn, name: string): void {
+  txn.delete('index', tableIndexKey(name))
 }

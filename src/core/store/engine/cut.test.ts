@@ -6,14 +6,14 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { DirEntry } from '../../../model/kv.ts'
-import type { Cutting } from '../kv/packed-entries.ts'
+import type { BulkDeleteLimits } from '../kv/packed-entries.ts'
 import { type Change, makeStore } from '../store.ts'
 import { sampleEntry } from '../testing/samples.ts'
 import { memoryRows } from './memory.ts'
 import type { ReadTxn, Rows, RowsSnapshot, WriteTxn } from './rows.ts'
 
 const SESSIONS = ['', '', '11111111-1111-1111-1111-111111111111', '22222222-2222-2222-2222-222222222222']
-const ONE_BY_ONE = { entriesMin: Number.POSITIVE_INFINITY, tidyEntries: 0 }
+const ONE_BY_ONE = { entriesMin: Number.POSITIVE_INFINITY, reclaimPerWrite: 0 }
 
 const key = fc
   .array(fc.constantFrom('a', 'b', '/', '\xff'), { maxLength: 4, size: 'max' })
@@ -78,7 +78,7 @@ suite('bulk deletion of KV ranges', () => {
     let ranges = 0
     fc.assert(
       fc.property(fc.array(action, { minLength: 30, maxLength: 60, size: 'max' }), (actions) => {
-        const [bulk, plain]: [Rows, Rows] = [memoryRows({ entriesMin: 1, tidyEntries: 1 }), memoryRows(ONE_BY_ONE)]
+        const [bulk, plain]: [Rows, Rows] = [memoryRows({ entriesMin: 1, reclaimPerWrite: 1 }), memoryRows(ONE_BY_ONE)]
         const snapshots: [RowsSnapshot, RowsSnapshot][] = []
         for (const [index, each] of actions.entries()) {
           if (each.kind === 'snapshot') snapshots.push([bulk.snapshot(), plain.snapshot()])
@@ -107,7 +107,7 @@ suite('bulk deletion of KV ranges', () => {
   })
 
   test('later writes reclaim the deleted entries and reuse their space', () => {
-    const rows = memoryRows({ entriesMin: 100, tidyEntries: 2 })
+    const rows = memoryRows({ entriesMin: 100, reclaimPerWrite: 2 })
     const fill = (round: number) => {
       for (let n = 0; n < 3000; n++) rows.write((txn) => txn.put('kvs', sampleEntry(`a/${n}`, entryOf(0, 50, round))))
     }
@@ -129,7 +129,7 @@ suite('bulk deletion of KV ranges', () => {
   })
 
   test('fires exactly the affected watches', () => {
-    const woken = (bulk: Cutting): string[] => {
+    const woken = (bulk: BulkDeleteLimits): string[] => {
       const store = makeStore(memoryRows(bulk))
       let index = 0
       const set = (Key: string) =>
@@ -137,7 +137,7 @@ suite('bulk deletion of KV ranges', () => {
       for (const name of ['a/1', 'a/2/x', 'a/3', 'b/1', 'a']) set(name)
       const fired: string[] = []
       const watch = (name: string, read: (txn: ReadTxn) => unknown) =>
-        store.watch(store.trace(read).footprint, () => fired.push(name))
+        store.watch(store.trace(read).watchSet, () => fired.push(name))
       for (const name of ['a/1', 'a/none', 'a/2', 'a', 'b/1']) watch(`key ${name}`, (txn) => txn.get('kvs', name))
       for (const name of ['', 'a', 'a/', 'a/2', 'a/2/', 'a/4', 'b', 'a/1/']) {
         watch(`under ${name}`, (txn) => [...txn.prefix('kvs', name)])
@@ -148,7 +148,7 @@ suite('bulk deletion of KV ranges', () => {
       })
       return fired.sort()
     }
-    const fired = woken({ entriesMin: 1, tidyEntries: 1 })
+    const fired = woken({ entriesMin: 1, reclaimPerWrite: 1 })
     assert.deepEqual(fired, woken(ONE_BY_ONE))
     assert.deepEqual(fired, ['key a/1', 'under ', 'under a', 'under a/', 'under a/2', 'under a/2/'])
   })

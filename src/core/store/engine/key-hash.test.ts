@@ -6,7 +6,7 @@ import { hashKey, KeyHash } from './key-hash.ts'
 /** Uses bare keys as records; an address is an array position. */
 function newHash() {
   const keys: string[] = []
-  const hash = new KeyHash({ holds: (address, key) => keys[address] === key })
+  const hash = new KeyHash({ hasKey: (address, key) => keys[address] === key })
   return { keys, hash }
 }
 

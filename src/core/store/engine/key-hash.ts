@@ -6,7 +6,7 @@
 
 /** The record storage, which tells whether the record at `address` has the given key. */
 export interface Keyed {
-  holds(address: number, key: string): boolean
+  hasKey(address: number, key: string): boolean
 }
 
 const SHARDS_LOG2 = 6
@@ -33,11 +33,11 @@ class Shard {
     for (let at = hash & mask; ; at = (at + 1) & mask) {
       const address = slots[at * 2 + 1]!
       if (address === EMPTY) return -1
-      if (slots[at * 2] === hash && records.holds(address - 1, key)) return at
+      if (slots[at * 2] === hash && records.hasKey(address - 1, key)) return at
     }
   }
 
-  findPlace(hash: number, address: number): number {
+  findAddress(hash: number, address: number): number {
     const { slots } = this
     const mask = slots.length / 2 - 1
     let at = hash & mask
@@ -86,7 +86,7 @@ class Shard {
 
 export class KeyHash {
   private readonly records: Keyed
-  private readonly parts: Shard[] = Array.from({ length: 1 << SHARDS_LOG2 }, () => new Shard())
+  private readonly shards: Shard[] = Array.from({ length: 1 << SHARDS_LOG2 }, () => new Shard())
 
   constructor(records: Keyed) {
     this.records = records
@@ -94,35 +94,35 @@ export class KeyHash {
 
   /** @returns the record's address, or -1 */
   get(key: string, hash: number): number {
-    const shard = this.partOf(hash)
+    const shard = this.shardOf(hash)
     const at = shard.find(key, hash, this.records)
     return at < 0 ? -1 : shard.slots[at * 2 + 1]! - 1
   }
 
   /** Adds a key that is not in the table. */
   add(hash: number, address: number): void {
-    this.partOf(hash).add(hash, address)
+    this.shardOf(hash).add(hash, address)
   }
 
   /** Points an existing key at `address`. The old record must still be readable. */
   move(key: string, hash: number, address: number): void {
-    const shard = this.partOf(hash)
+    const shard = this.shardOf(hash)
     shard.slots[shard.find(key, hash, this.records) * 2 + 1] = address + 1
   }
 
   /** Removes an existing key. Its record must still be readable. */
   remove(key: string, hash: number): void {
-    const shard = this.partOf(hash)
+    const shard = this.shardOf(hash)
     shard.remove(shard.find(key, hash, this.records))
   }
 
   /** Removes an existing key by its record's address, without comparing keys. */
-  removePlace(hash: number, address: number): void {
-    const shard = this.partOf(hash)
-    shard.remove(shard.findPlace(hash, address))
+  removeAddress(hash: number, address: number): void {
+    const shard = this.shardOf(hash)
+    shard.remove(shard.findAddress(hash, address))
   }
 
-  private partOf(hash: number): Shard {
-    return this.parts[hash >>> (32 - SHARDS_LOG2)]!
+  private shardOf(hash: number): Shard {
+    return this.shards[hash >>> (32 - SHARDS_LOG2)]!
   }
 }

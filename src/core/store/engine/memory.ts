@@ -4,8 +4,8 @@
  * snapshot is open. Nothing is persisted here: a server recovers from its last snapshot and the Raft log.
  */
 import { assert } from '../../../base/assert.ts'
-import { Sharing } from '../catalog/share.ts'
-import { type Cutting, PackedEntries } from '../kv/packed-entries.ts'
+import { RowInterner } from '../catalog/share.ts'
+import { type BulkDeleteLimits, PackedEntries } from '../kv/packed-entries.ts'
 import { ObjectRows, type RowMap, type RowMapSnapshot, type RowMapView } from './row-map.ts'
 import type {
   Change,
@@ -19,14 +19,14 @@ import type {
   Tables,
   WriteTxn,
 } from './rows.ts'
-import { counterKey, INDEX_NAMES, TABLE_NAMES, TABLES } from './tables.ts'
+import { INDEX_NAMES, TABLE_NAMES, TABLES, tableIndexKey } from './tables.ts'
 
 type RowMaps = { [T in TableName]: RowMap<Tables[T]> }
 type RowMapViews = { [T in TableName]: RowMapView<Tables[T]> }
 type IndexMaps = { [I in IndexName]: RowMap<Tables[Indexes[I]]> }
 type IndexViews = { [I in IndexName]: RowMapView<Tables[Indexes[I]]> }
 
-function newTables(bulkDelete: Cutting | undefined): RowMaps {
+function newTables(bulkDelete: BulkDeleteLimits | undefined): RowMaps {
   const plain = TABLE_NAMES.map((name) => [name, new ObjectRows()])
   return { ...Object.fromEntries(plain), kvs: new PackedEntries(bulkDelete) } as RowMaps
 }
@@ -60,8 +60,8 @@ class Reader implements ReadTxn {
     return this.indexes[index].under(prefix)
   }
 
-  counter(name: string): number {
-    const row = this.tables.index.get(counterKey(name))
+  tableIndex(name: string): number {
+    const row = this.tables.index.get(tableIndexKey(name))
     return row === undefined ? 0 : row.Value
   }
 }
@@ -69,7 +69,7 @@ class Reader implements ReadTxn {
 class Writer extends Reader implements WriteTxn {
   private readonly maps: RowMaps
   private readonly indexMaps: IndexMaps
-  private readonly sharing = new Sharing()
+  private readonly interner = new RowInterner()
   /** Changes of the current write; undefined when they are not recorded and cannot be rolled back. */
   changes: Change[] | undefined = undefined
 
@@ -96,9 +96,9 @@ class Writer extends Reader implements WriteTxn {
       indexes: { name: IndexName; key(row: unknown): string | undefined }[]
     }
     const rows = this.maps[table] as unknown as RowMap<Tables[TableName]>
-    const range = rows.cut?.(prefix)
+    const range = rows.deleteRange?.(prefix)
     if (range !== undefined) {
-      const restore = this.cutIndexes(table, prefix)
+      const restore = this.removeFromIndexes(table, prefix)
       const undo = () => {
         range.undo()
         restore()
@@ -119,7 +119,7 @@ class Writer extends Reader implements WriteTxn {
    * Removes the rows under a prefix from the secondary indexes, which hold few rows.
    * @returns a function that restores them
    */
-  private cutIndexes(table: TableName, prefix: string): () => void {
+  private removeFromIndexes(table: TableName, prefix: string): () => void {
     const { indexes, key: keyOf } = TABLES[table] as unknown as {
       indexes: { name: IndexName; key(row: unknown): string | undefined }[]
       key(row: unknown): string
@@ -148,7 +148,7 @@ class Writer extends Reader implements WriteTxn {
   }
 
   private set<T extends TableName>(table: T, key: string, given: Tables[T]): Tables[T] | undefined {
-    const row = this.shared(table, given)
+    const row = this.intern(table, given)
     const rows = this.maps[table]
     const before = rows.set(key, row)
     for (const index of TABLES[table].indexes) {
@@ -161,11 +161,11 @@ class Writer extends Reader implements WriteTxn {
     return before
   }
 
-  private shared<T extends TableName>(table: T, row: Tables[T]): Tables[T] {
+  private intern<T extends TableName>(table: T, row: Tables[T]): Tables[T] {
     if (table === 'services' || table === 'imported-services')
-      return this.sharing.service(row as Tables['services']) as Tables[T]
+      return this.interner.service(row as Tables['services']) as Tables[T]
     if (table === 'checks' || table === 'imported-checks')
-      return this.sharing.check(row as Tables['checks']) as Tables[T]
+      return this.interner.check(row as Tables['checks']) as Tables[T]
     return row
   }
 
@@ -194,7 +194,7 @@ class Snapshot extends Reader implements RowsSnapshot {
 }
 
 class MemoryRows implements Rows {
-  private readonly cutting: Cutting | undefined
+  private readonly bulkDelete: BulkDeleteLimits | undefined
   private tables: RowMaps
   private indexes = newIndexes()
   private writer: Writer
@@ -202,8 +202,8 @@ class MemoryRows implements Rows {
   /** Records the changes for rollback when the caller passes no list. */
   private readonly scratch: Change[] = []
 
-  constructor(bulkDelete: Cutting | undefined) {
-    this.cutting = bulkDelete
+  constructor(bulkDelete: BulkDeleteLimits | undefined) {
+    this.bulkDelete = bulkDelete
     this.tables = newTables(bulkDelete)
     this.writer = new Writer(this.tables, this.indexes)
   }
@@ -216,7 +216,7 @@ class MemoryRows implements Rows {
     assert(!this.writing, 'write transactions cannot be nested')
     assert(changes.length === 0, 'the list of changes must start empty')
     const { writer } = this
-    this.tables.kvs.tidy?.()
+    this.tables.kvs.reclaim?.()
     this.writing = true
     writer.changes = changes
     try {
@@ -241,7 +241,7 @@ class MemoryRows implements Rows {
 
   reclaim(): boolean {
     assert(!this.writing, 'cannot reclaim during a write')
-    return this.tables.kvs.tidy?.() ?? false
+    return this.tables.kvs.reclaim?.() ?? false
   }
 
   snapshot(): RowsSnapshot {
@@ -262,7 +262,7 @@ class MemoryRows implements Rows {
   }
 
   replace(): Replacement {
-    const tables = newTables(this.cutting)
+    const tables = newTables(this.bulkDelete)
     const indexes = newIndexes()
     const txn = new Writer(tables, indexes)
     return {
@@ -282,6 +282,6 @@ class MemoryRows implements Rows {
 }
 
 /** @param bulkDelete overrides the limits of bulk KV deletion, for tests */
-export function memoryRows(bulkDelete?: Cutting): Rows {
+export function memoryRows(bulkDelete?: BulkDeleteLimits): Rows {
   return new MemoryRows(bulkDelete)
 }

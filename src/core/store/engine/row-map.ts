@@ -1,6 +1,6 @@
 /** The interface of an in-memory table or index, and its default implementation: an ordered map of row objects. */
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/ordered-map.ts'
-import type { RangeGone } from './rows.ts'
+import type { DeletedRange } from './rows.ts'
 
 export interface RowMapView<R> {
   get(key: string): R | undefined
@@ -27,9 +27,9 @@ export interface RowMap<R> extends RowMapView<R> {
    * Detaches all rows under `prefix` in one step; `reclaim` frees them later. Returns undefined if there are few rows
    * or they cannot be deleted in bulk.
    */
-  cut?(prefix: string): RangeGone | undefined
+  deleteRange?(prefix: string): DeletedRange | undefined
   /** Frees some of the rows that `deleteRange` detached. @returns whether more remain */
-  tidy?(): boolean
+  reclaim?(): boolean
   /** Off-heap memory of deleted rows that new rows will reuse. */
   readonly freeBytes?: number
   snapshot(): RowMapSnapshot<R>
@@ -39,21 +39,21 @@ export interface RowMap<R> extends RowMapView<R> {
 class Values<R> implements Iterable<R>, Iterator<R> {
   private readonly view: OrderedView<R>
   private readonly prefix: string
-  private readonly behind: string | undefined
+  private readonly after: string | undefined
   private cursor: Cursor<R> | undefined = undefined
 
   constructor(view: OrderedView<R>, prefix: string, after: string | undefined) {
     this.view = view
     this.prefix = prefix
-    this.behind = after
+    this.after = after
   }
 
   [Symbol.iterator](): Iterator<R> {
-    return new Values(this.view, this.prefix, this.behind)
+    return new Values(this.view, this.prefix, this.after)
   }
 
   next(): IteratorResult<R> {
-    this.cursor ??= this.view.cursor(this.prefix, this.behind)
+    this.cursor ??= this.view.cursor(this.prefix, this.after)
     return this.cursor.next() ? { done: false, value: this.cursor.value! } : { done: true, value: undefined }
   }
 }

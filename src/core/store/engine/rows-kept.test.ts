@@ -6,7 +6,7 @@ import { byteKey } from '../../../base/text.ts'
 import { sampleMeshRows } from '../testing/mesh-samples.ts'
 import { samplePeeringRows } from '../testing/peering-samples.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleQuery, sampleService, sampleSession } from '../testing/samples.ts'
-import { deleteCounter, raiseCounter, setCounter } from './counters.ts'
+import { deleteTableIndex, raiseTableIndex, setTableIndex } from './counters.ts'
 import { keysOf, putEntries, SESSION, withRows } from './rows.testing.ts'
 import type { ReadTxn, Tables } from './rows.ts'
 import {
@@ -22,7 +22,7 @@ suite('storing rows', () => {
   withRows('starts empty', (rows) => {
     rows.read((txn) => {
       assert.equal(txn.get('kvs', 'a'), undefined)
-      assert.equal(txn.counter('kvs'), 0)
+      assert.equal(txn.tableIndex('kvs'), 0)
       assert.deepEqual([...txn.prefix('kvs', '')], [])
       assert.deepEqual([...txn.by('services-by-name', '')], [])
     })
@@ -150,12 +150,12 @@ suite('storing rows', () => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('x'))
       txn.put('tombstones', { Key: 'x', Index: 9 })
-      setCounter(txn, 'x', 3)
+      setTableIndex(txn, 'x', 3)
     })
     rows.read((txn) => {
       assert.equal([...txn.prefix('kvs', '')].length, 1)
       assert.deepEqual([...txn.prefix('tombstones', '')], [{ Key: 'x', Index: 9 }])
-      assert.equal(txn.counter('x'), 3)
+      assert.equal(txn.tableIndex('x'), 3)
     })
   })
 
@@ -214,25 +214,25 @@ suite('storing rows', () => {
 
   withRows('table indexes are set, raised and deleted case-insensitively', (rows) => {
     rows.write((txn) => {
-      setCounter(txn, 'nodes', 9)
-      raiseCounter(txn, 'nodes', 7)
-      raiseCounter(txn, 'service.Web', 4)
-      raiseCounter(txn, 'service.web', 5)
+      setTableIndex(txn, 'nodes', 9)
+      raiseTableIndex(txn, 'nodes', 7)
+      raiseTableIndex(txn, 'service.Web', 4)
+      raiseTableIndex(txn, 'service.web', 5)
     })
     rows.read((txn) => {
-      assert.equal(txn.counter('nodes'), 9)
-      assert.equal(txn.counter('service.WEB'), 5)
+      assert.equal(txn.tableIndex('nodes'), 9)
+      assert.equal(txn.tableIndex('service.WEB'), 5)
     })
     rows.write((txn) => {
-      setCounter(txn, 'nodes', 3)
-      deleteCounter(txn, 'Service.web')
+      setTableIndex(txn, 'nodes', 3)
+      deleteTableIndex(txn, 'Service.web')
     })
     assert.equal(
-      rows.read((txn) => txn.counter('nodes')),
+      rows.read((txn) => txn.tableIndex('nodes')),
       3,
     )
     assert.equal(
-      rows.read((txn) => txn.counter('service.web')),
+      rows.read((txn) => txn.tableIndex('service.web')),
       0,
     )
   })

@@ -4,7 +4,7 @@ import { suite } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
 import type { DirEntry } from '../../../model/kv.ts'
 import { sampleEntry, sampleService } from '../testing/samples.ts'
-import { setCounter } from './counters.ts'
+import { setTableIndex } from './counters.ts'
 import { keysOf, putEntries, SESSION, withRows } from './rows.testing.ts'
 import type { Change, ReadTxn, WriteTxn } from './rows.ts'
 import { sessionPrefix } from './tables.ts'
@@ -14,7 +14,7 @@ suite('write transactions', () => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('a', { Flags: 1n, Session: SESSION }))
       txn.put('kvs', sampleEntry('b'))
-      setCounter(txn, 'kvs', 2)
+      setTableIndex(txn, 'kvs', 2)
     })
     const changes: Change[] = []
     const fail = () =>
@@ -24,7 +24,7 @@ suite('write transactions', () => {
         txn.delete('kvs', 'b')
         txn.put('kvs', sampleEntry('c'))
         txn.put('services', sampleService('n', 'web'))
-        setCounter(txn, 'kvs', 3)
+        setTableIndex(txn, 'kvs', 3)
         assert.equal(txn.get('kvs', 'b'), undefined)
         throw new Error('no')
       }, changes)
@@ -34,7 +34,7 @@ suite('write transactions', () => {
     rows.read((txn) => {
       assert.deepEqual(keysOf(txn.prefix('kvs', '')), ['a', 'b', 'd'])
       assert.equal(txn.get('kvs', 'a')!.Flags, 1n)
-      assert.equal(txn.counter('kvs'), 2)
+      assert.equal(txn.tableIndex('kvs'), 2)
       assert.deepEqual(keysOf(txn.by('kvs-by-session', '')), ['a'])
       assert.deepEqual([...txn.by('services-by-name', '')], [])
     })
@@ -48,7 +48,7 @@ suite('write transactions', () => {
       txn.delete('kvs', 'b')
       txn.delete('kvs', 'absent')
       txn.put('kvs', sampleEntry('c'))
-      setCounter(txn, 'kvs', 4)
+      setTableIndex(txn, 'kvs', 4)
     }, changes)
     assert.deepEqual(changes, [
       { table: 'kvs', key: 'a', before: sampleEntry('a'), after: sampleEntry('a', { Flags: 1n }) },
@@ -101,7 +101,7 @@ suite('write transactions', () => {
   withRows('a snapshot is isolated from later writes', (rows) => {
     rows.write((txn) => {
       for (let i = 0; i < 300; i++) txn.put('kvs', sampleEntry(`k${i}`, { Value: Uint8Array.of(1), Session: SESSION }))
-      setCounter(txn, 'kvs', 1)
+      setTableIndex(txn, 'kvs', 1)
     })
     const snapshot = rows.snapshot()
     const walk = snapshot.prefix('kvs', 'k')[Symbol.iterator]()
@@ -110,7 +110,7 @@ suite('write transactions', () => {
       for (let i = 0; i < 300; i += 2) txn.put('kvs', sampleEntry(`k${i}`, { Value: Uint8Array.of(2) }))
       for (let i = 1; i < 300; i += 2) txn.delete('kvs', `k${i}`)
       for (let i = 0; i < 300; i++) txn.put('kvs', sampleEntry(`new${i}`))
-      setCounter(txn, 'kvs', 2)
+      setTableIndex(txn, 'kvs', 2)
     })
     let rest = 0
     for (let step = walk.next(); !step.done; step = walk.next()) {
@@ -118,7 +118,7 @@ suite('write transactions', () => {
       assert.deepEqual(step.value.Value, Uint8Array.of(1))
     }
     assert.equal(rest, 299)
-    assert.equal(snapshot.counter('kvs'), 1)
+    assert.equal(snapshot.tableIndex('kvs'), 1)
     assert.equal(snapshot.get('kvs', 'new1'), undefined)
     assert.deepEqual(snapshot.get('kvs', 'k1')!.Value, Uint8Array.of(1))
     assert.equal([...snapshot.by('kvs-by-session', sessionPrefix(SESSION))].length, 300)
@@ -136,15 +136,15 @@ suite('write transactions', () => {
   withRows('a replacement is atomic', (rows) => {
     rows.write((txn) => {
       txn.put('kvs', sampleEntry('old', { Session: SESSION }))
-      setCounter(txn, 'kvs', 5)
+      setTableIndex(txn, 'kvs', 5)
     })
     rows.replace().txn.put('kvs', sampleEntry('never'))
     const replacement = rows.replace()
     replacement.txn.put('kvs', sampleEntry('new'))
     putEntries(rows, 'meanwhile')
     replacement.txn.put('services', sampleService('n', 'web'))
-    setCounter(replacement.txn, 'kvs', 9)
-    assert.equal(replacement.txn.counter('kvs'), 9)
+    setTableIndex(replacement.txn, 'kvs', 9)
+    assert.equal(replacement.txn.tableIndex('kvs'), 9)
     assert.deepEqual(
       rows.read((txn) => keysOf(txn.prefix('kvs', ''))),
       ['meanwhile', 'old'],
@@ -155,7 +155,7 @@ suite('write transactions', () => {
       assert.deepEqual(keysOf(txn.prefix('kvs', '')), ['new'])
       assert.deepEqual([...txn.by('kvs-by-session', '')], [])
       assert.equal([...txn.by('services-by-name', '')].length, 1)
-      assert.equal(txn.counter('kvs'), 9)
+      assert.equal(txn.tableIndex('kvs'), 9)
     })
     assert.deepEqual(keysOf(snapshot.prefix('kvs', '')), ['meanwhile', 'old'])
     snapshot.release()

@@ -151,7 +151,7 @@ export interface ReadTxn {
   /** Rows whose index key starts with `prefix`, in index order. */
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */
-  counter(name: string): number
+  tableIndex(name: string): number
 }
 
 export interface WriteTxn extends ReadTxn {
@@ -167,13 +167,13 @@ export interface Change {
   before?: unknown
   after?: unknown
   /** Set if all rows with the prefix `key` were deleted in bulk and are not listed individually. */
-  range?: RangeGone
+  range?: DeletedRange
 }
 
 /** A range of rows deleted in bulk. Valid only while its commit is being published. */
-export interface RangeGone {
-  held(key: string): boolean
-  heldUnder(prefix: string): boolean
+export interface DeletedRange {
+  has(key: string): boolean
+  hasUnder(prefix: string): boolean
   /** Restores the rows when the write is rolled back. */
   undo(): void
 }

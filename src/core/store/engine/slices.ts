@@ -42,7 +42,7 @@ export class SliceCounter {
 }
 
 /** Collects the rows into a list, optionally filtered by `predicate`. */
-export function* gathered<T>(rows: Iterable<T>, predicate?: (row: T) => boolean): Slices<T[]> {
+export function* collectRows<T>(rows: Iterable<T>, predicate?: (row: T) => boolean): Slices<T[]> {
   const slice = new SliceCounter()
   const found: T[] = []
   for (const row of rows) {

@@ -26,7 +26,7 @@ export { fold }
 
 export const kvKey = byteKey
 export const nodeKey = fold
-export const counterKey = fold
+export const tableIndexKey = fold
 export const sessionKey = fold
 
 export function serviceKey(node: string, serviceId: string): string {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import type { Change } from './rows.ts'
-import type { Footprint } from './watch.ts'
+import type { WatchSet } from './watch.ts'
 import { Watches } from './watch.ts'
 
 const TABLES = ['kvs', 'index'] as const
@@ -38,7 +38,7 @@ suite('watches', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const watches = new Watches()
-        const model: { footprint: Footprint; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
+        const model: { footprint: WatchSet; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
         const woken: number[] = []
         for (const next of steps) {
           if (next.do === 'add') {

@@ -3,15 +3,15 @@
  * prefixes of every watched length. The cost is changes times distinct prefix lengths, regardless of the number of
  * watchers, and zero when there are none.
  */
-import type { Change, Indexes, IndexName, RangeGone, ReadTxn, TableName, Tables } from './rows.ts'
-import { counterKey } from './tables.ts'
+import type { Change, DeletedRange, Indexes, IndexName, ReadTxn, TableName, Tables } from './rows.ts'
+import { tableIndexKey } from './tables.ts'
 
 /**
  * The rows that a read depended on. Only `kvs` and `index` are recorded: every other row changes together with a table
  * index that its readers access (docs/internals/fsm-and-snapshots.md). The table indexes `kvs` and `tombstones` are
  * excluded, because they change with every key and their readers already watch the exact keys.
  */
-export interface Footprint {
+export interface WatchSet {
   /** `table \0 key` of each single row read, present or not. */
   keys: Set<string>
   /** `table \0 prefix` of each range read. */
@@ -23,7 +23,7 @@ const UNWATCHED_INDEXES = new Set(['kvs', 'tombstones'])
 
 /** A read transaction that records its watch set. */
 export class TracingTxn implements ReadTxn {
-  readonly footprint: Footprint = { keys: new Set(), prefixes: new Set() }
+  readonly watchSet: WatchSet = { keys: new Set(), prefixes: new Set() }
   private readonly txn: ReadTxn
 
   constructor(txn: ReadTxn) {
@@ -31,17 +31,17 @@ export class TracingTxn implements ReadTxn {
   }
 
   get<T extends TableName>(table: T, key: string): Tables[T] | undefined {
-    if (table === 'kvs') this.footprint.keys.add(`kvs\0${key}`)
+    if (table === 'kvs') this.watchSet.keys.add(`kvs\0${key}`)
     return this.txn.get(table, key)
   }
 
   prefix<T extends TableName>(table: T, prefix: string, after?: string): Iterable<Tables[T]> {
-    if (table === 'kvs' || table === 'index') this.footprint.prefixes.add(`${table}\0${prefix}`)
+    if (table === 'kvs' || table === 'index') this.watchSet.prefixes.add(`${table}\0${prefix}`)
     return this.txn.prefix(table, prefix, after)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {
-    this.footprint.prefixes.add(`kvs\0${prefix}`)
+    this.watchSet.prefixes.add(`kvs\0${prefix}`)
     return this.txn.highestUnder(prefix, known)
   }
 
@@ -50,7 +50,7 @@ export class TracingTxn implements ReadTxn {
   }
 
   /** See the exported `watchNearestPrefix`. */
-  noteBeside(prefix: string): void {
+  watchNearestPrefix(prefix: string): void {
     const isEmpty = (length: number) => {
       return this.txn.prefix('kvs', prefix.slice(0, length))[Symbol.iterator]().next().done === true
     }
@@ -61,13 +61,13 @@ export class TracingTxn implements ReadTxn {
       if (isEmpty(middle)) empty = middle
       else shared = middle
     }
-    this.footprint.prefixes.add(`kvs\0${prefix.slice(0, shared)}`)
+    this.watchSet.prefixes.add(`kvs\0${prefix.slice(0, shared)}`)
   }
 
-  counter(name: string): number {
-    const key = counterKey(name)
-    if (!UNWATCHED_INDEXES.has(key)) this.footprint.keys.add(`index\0${key}`)
-    return this.txn.counter(name)
+  tableIndex(name: string): number {
+    const key = tableIndexKey(name)
+    if (!UNWATCHED_INDEXES.has(key)) this.watchSet.keys.add(`index\0${key}`)
+    return this.txn.tableIndex(name)
   }
 }
 
@@ -76,19 +76,19 @@ export class TracingTxn implements ReadTxn {
  * watching the radix tree node where the search ends (go-immutable-radix: SeekPrefixWatch). Clients that block on
  * several prefixes in turn, such as Spring Cloud Consul, rely on these extra wake-ups.
  */
-export function noteBeside(txn: ReadTxn, prefix: string): void {
-  if (txn instanceof TracingTxn) txn.noteBeside(prefix)
+export function watchNearestPrefix(txn: ReadTxn, prefix: string): void {
+  if (txn instanceof TracingTxn) txn.watchNearestPrefix(prefix)
 }
 
 class Watcher {
-  readonly footprint: Footprint
+  readonly watchSet: WatchSet
   readonly wake: (replaced: boolean) => void
   /** Whether it watches a single key or prefix, and so needs no removal from other groups when it fires. */
   readonly single: boolean
-  over = false
+  ended = false
 
-  constructor(watchSet: Footprint, wake: (replaced: boolean) => void) {
-    this.footprint = watchSet
+  constructor(watchSet: WatchSet, wake: (replaced: boolean) => void) {
+    this.watchSet = watchSet
     this.wake = wake
     this.single = watchSet.keys.size + watchSet.prefixes.size === 1
   }
@@ -120,16 +120,16 @@ class TableWatchers {
 
   remove(watcher: Watcher, text: string, isPrefix: boolean): void {
     const group = (isPrefix ? this.prefixes : this.keys).get(text)
-    if (group?.delete(watcher) && group.size === 0) this.forget(text, isPrefix)
+    if (group?.delete(watcher) && group.size === 0) this.removeGroup(text, isPrefix)
   }
 
   /**
    * Removes the groups affected by a bulk deletion. Scans the watched keys and prefixes, which are fewer than the
    * deleted rows.
    */
-  takeRange(range: RangeGone, into: WatcherGroup[]): void {
-    for (const key of this.keys.keys()) if (range.held(key)) this.take(key, false, into)
-    for (const prefix of this.prefixes.keys()) if (range.heldUnder(prefix)) this.take(prefix, true, into)
+  takeRange(range: DeletedRange, into: WatcherGroup[]): void {
+    for (const key of this.keys.keys()) if (range.has(key)) this.take(key, false, into)
+    for (const prefix of this.prefixes.keys()) if (range.hasUnder(prefix)) this.take(prefix, true, into)
   }
 
   /** Removes the groups that watch the key or one of its prefixes. */
@@ -153,10 +153,10 @@ class TableWatchers {
     const group = (isPrefix ? this.prefixes : this.keys).get(text)
     if (group === undefined) return
     into.push(group)
-    this.forget(text, isPrefix)
+    this.removeGroup(text, isPrefix)
   }
 
-  private forget(text: string, isPrefix: boolean): void {
+  private removeGroup(text: string, isPrefix: boolean): void {
     if (!isPrefix) {
       this.keys.delete(text)
       return
@@ -180,7 +180,7 @@ export class Watches {
   }
 
   /** @returns a function that cancels the watch and is safe to call at any time */
-  add(watchSet: Footprint, wake: (replaced: boolean) => void): () => void {
+  add(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void {
     const watcher = new Watcher(watchSet, wake)
     this.watching += 1
     this.eachPart(watcher, (table, text, isPrefix) => {
@@ -192,7 +192,7 @@ export class Watches {
       watchers.add(watcher, text, isPrefix)
     })
     return () => {
-      if (!watcher.over) this.leave(watcher)
+      if (!watcher.ended) this.unregister(watcher)
     }
   }
 
@@ -219,31 +219,31 @@ export class Watches {
     this.touched = []
     for (const group of touched) {
       for (const watcher of group) {
-        if (watcher.over) continue
+        if (watcher.ended) continue
         if (watcher.single) this.end(watcher)
-        else this.leave(watcher)
+        else this.unregister(watcher)
         watcher.wake(replaced)
       }
     }
   }
 
   private end(watcher: Watcher): void {
-    watcher.over = true
+    watcher.ended = true
     this.watching -= 1
   }
 
   /** Ends the watcher and removes it from all groups that are still registered. */
-  private leave(watcher: Watcher): void {
+  private unregister(watcher: Watcher): void {
     this.end(watcher)
     this.eachPart(watcher, (table, text, isPrefix) => this.tables.get(table)?.remove(watcher, text, isPrefix))
   }
 
   private eachPart(watcher: Watcher, run: (table: string, text: string, isPrefix: boolean) => void): void {
-    for (const part of watcher.footprint.keys) {
+    for (const part of watcher.watchSet.keys) {
       const separator = part.indexOf('\0')
       run(part.slice(0, separator), part.slice(separator + 1), false)
     }
-    for (const part of watcher.footprint.prefixes) {
+    for (const part of watcher.watchSet.prefixes) {
       const separator = part.indexOf('\0')
       run(part.slice(0, separator), part.slice(separator + 1), true)
     }

@@ -30,7 +30,7 @@ function kv(store: Store, op: KVOp, key: string, overrides: Partial<DirEntry> & 
 }
 
 const entry = (store: Store, key: string) => store.read((txn) => txn.get('kvs', byteKey(key)))
-const tableIndexes = (store: Store) => store.read((txn) => [txn.counter('kvs'), txn.counter('tombstones')])
+const tableIndexes = (store: Store) => store.read((txn) => [txn.tableIndex('kvs'), txn.tableIndex('tombstones')])
 const DONE: Result = { kind: 'done' }
 const bool = (value: boolean): Result => ({ kind: 'bool', value })
 const failed = (message: string): Result => ({ kind: 'failed', message })

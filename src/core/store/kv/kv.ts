@@ -8,11 +8,11 @@ import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVSRequest } from '../../../model/kv.ts'
 import type { Found } from '../../../model/query.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { kvKey, sessionKey } from '../engine/tables.ts'
-import { noteBeside } from '../engine/watch.ts'
+import { watchNearestPrefix } from '../engine/watch.ts'
 
 const DONE: Result = { kind: 'done' }
 const TRUE: Result = { kind: 'bool', value: true }
@@ -66,7 +66,7 @@ export function kvDelete(txn: WriteTxn, index: Index, key: string): void {
   if (txn.get('kvs', row) === undefined) return
   addTombstone(txn, index, key)
   txn.delete('kvs', row)
-  setCounter(txn, 'kvs', index)
+  setTableIndex(txn, 'kvs', index)
 }
 
 /** @returns whether the key is now absent; true for a missing key regardless of the index */
@@ -84,7 +84,7 @@ export function kvDeleteTree(txn: WriteTxn, index: Index, prefix: string): void 
   if (txn.prefix('kvs', keyPrefix)[Symbol.iterator]().next().done === true) return
   txn.deleteUnder('kvs', keyPrefix)
   if (prefix !== '') addTombstone(txn, index, prefix)
-  setCounter(txn, 'kvs', index)
+  setTableIndex(txn, 'kvs', index)
 }
 
 export function kvLock(txn: WriteTxn, index: Index, entry: DirEntry): Result {
@@ -146,12 +146,12 @@ function store(
     CreateIndex: existing === undefined ? index : existing.CreateIndex,
     ModifyIndex: index,
   })
-  setCounter(txn, 'kvs', index)
+  setTableIndex(txn, 'kvs', index)
 }
 
 function addTombstone(txn: WriteTxn, index: Index, key: string): void {
   txn.put('tombstones', { Key: key, Index: index })
-  setCounter(txn, 'tombstones', index)
+  setTableIndex(txn, 'tombstones', index)
 }
 
 /** As in Consul, null equals empty: overwriting one with the other is not a change. */
@@ -171,7 +171,7 @@ export function reapTombstones(txn: WriteTxn, upTo: Index): void {
 
 /** The index of the last KV write or deletion, returned by reads that find nothing. */
 function kvTableIndex(txn: ReadTxn): Index {
-  return Math.max(txn.counter('kvs'), txn.counter('tombstones'))
+  return Math.max(txn.tableIndex('kvs'), txn.tableIndex('tombstones'))
 }
 
 export function kvGet(txn: ReadTxn, key: string): Found<IndexedDirEntries> {
@@ -256,7 +256,7 @@ function listIndex(txn: ReadTxn, prefix: string, highest: Index): Index {
   if (prefix === '') return kvTableIndex(txn)
   const highestIndex = Math.max(highest, highestTombstoneIndex(txn, prefix))
   if (highestIndex > 0) return highestIndex
-  noteBeside(txn, kvKey(prefix))
+  watchNearestPrefix(txn, kvKey(prefix))
   return kvTableIndex(txn)
 }
 

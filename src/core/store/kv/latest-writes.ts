@@ -14,15 +14,15 @@ export class LatestWrites {
   private bound = 0
   private highest = 0
 
-  note(key: string, index: number): void {
+  record(key: string, index: number): void {
     if (index < this.highest) {
       // Indexes go backwards during a restore, which loads in key order, and during a rollback.
-      this.forget(this.keys.length)
+      this.dropOldest(this.keys.length)
       this.bound = this.highest
       return
     }
     this.highest = index
-    if (this.keys.length === 2 * WRITES_MAX) this.forget(WRITES_MAX)
+    if (this.keys.length === 2 * WRITES_MAX) this.dropOldest(WRITES_MAX)
     this.keys.push(key)
     this.indexes.push(index)
   }
@@ -42,7 +42,7 @@ export class LatestWrites {
     return known >= this.bound ? known : undefined
   }
 
-  private forget(count: number): void {
+  private dropOldest(count: number): void {
     if (count === 0) return
     this.bound = this.indexes[count - 1]!
     this.keys.splice(0, count)

@@ -18,7 +18,7 @@ import { byteKey, isAscii, textFromByteKey } from '../../../base/text.ts'
 import type { DirEntry } from '../../../model/kv.ts'
 import { hashKey, type Keyed, KeyHash } from '../engine/key-hash.ts'
 import type { RowMap, RowMapSnapshot } from '../engine/row-map.ts'
-import type { RangeGone } from '../engine/rows.ts'
+import type { DeletedRange } from '../engine/rows.ts'
 import { LatestWrites } from './latest-writes.ts'
 
 const HEADER_BYTES = 44
@@ -33,18 +33,18 @@ const ASCII_KEY = 0x8000_0000
 const KEY_LENGTH = 0x7fff_ffff
 
 /** Limits of bulk deletion. Tests use smaller ones. */
-export interface Cutting {
+export interface BulkDeleteLimits {
   /** Minimum number of entries under a prefix for a bulk deletion. */
   entriesMin: number
   /** Number of dead entries that each write reclaims. */
-  tidyEntries: number
+  reclaimPerWrite: number
 }
 
 /**
  * Bulk deletion starts where deleting one by one would take milliseconds. Reclaiming adds about 50 microseconds to a
  * write.
  */
-const BULK_DELETE_LIMITS: Cutting = { entriesMin: 2048, tidyEntries: 64 }
+const BULK_DELETE_LIMITS: BulkDeleteLimits = { entriesMin: 2048, reclaimPerWrite: 64 }
 
 /** A range that was deleted in bulk and is not fully reclaimed yet. */
 interface PendingRange {
@@ -64,21 +64,21 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   private readonly arena = new Arena()
   private readonly order = new OrderedMap<number>()
   private readonly reader = new EntryReader(this.arena)
-  private readonly places = new KeyHash(this)
-  private readonly cuts: PendingRange[] = []
+  private readonly addresses = new KeyHash(this)
+  private readonly pendingRanges: PendingRange[] = []
   private readonly latest = new LatestWrites()
-  private readonly cutting: Cutting
+  private readonly limits: BulkDeleteLimits
   private snapshots = 0
   /** Cache of the last lookup, since commands read an entry before they write it. */
   private lastKey: string | undefined = undefined
   private lastHash = 0
-  private lastPlace = -1
+  private lastAddress = -1
   private last: DirEntry | undefined = undefined
   /** Freed allocations that a snapshot may still read, as alternating address and size. */
   private readonly retired: number[] = []
 
   constructor(limits = BULK_DELETE_LIMITS) {
-    this.cutting = limits
+    this.limits = limits
   }
 
   get size(): number {
@@ -86,8 +86,8 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   }
 
   /** For the hash table: whether the key's live entry is at `address`. */
-  holds(address: number, key: string): boolean {
-    return this.reader.holds(address, key) && (this.cuts.length === 0 || !this.isDead(address, key))
+  hasKey(address: number, key: string): boolean {
+    return this.reader.hasKey(address, key) && (this.pendingRanges.length === 0 || !this.isDead(address, key))
   }
 
   get(key: string): DirEntry | undefined {
@@ -99,12 +99,12 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
 
   /** @returns the entry's address, or -1 */
   private find(key: string): number {
-    if (this.lastKey === key) return this.lastPlace
+    if (this.lastKey === key) return this.lastAddress
     this.lastHash = hashKey(key)
-    this.lastPlace = this.places.get(key, this.lastHash)
+    this.lastAddress = this.addresses.get(key, this.lastHash)
     this.lastKey = key
     this.last = undefined
-    return this.lastPlace
+    return this.lastAddress
   }
 
   under(prefix: string, after?: string): Iterable<DirEntry> {
@@ -116,14 +116,14 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   }
 
   set(key: string, row: DirEntry): DirEntry | undefined {
-    this.latest.note(key, row.ModifyIndex)
+    this.latest.record(key, row.ModifyIndex)
     const session = byteKey(row.Session)
     const size = padded(HEADER_BYTES + key.length + session.length) + (row.Value === null ? 0 : row.Value.length)
     const address = this.find(key)
     if (address < 0) {
-      const fresh = this.take(key, size)
+      const fresh = this.allocate(key, size)
       this.write(fresh, key, row, session)
-      this.places.add(this.lastHash, fresh)
+      this.addresses.add(this.lastHash, fresh)
       this.order.set(key, fresh)
       this.lastKey = undefined
       return undefined
@@ -134,9 +134,9 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     if (this.snapshots === 0 && kind >= 0 && kind === sizeClass(sizeBefore)) {
       this.write(address, key, row, session)
     } else {
-      const fresh = this.take(key, size)
+      const fresh = this.allocate(key, size)
       this.write(fresh, key, row, session)
-      this.places.move(key, this.lastHash, fresh)
+      this.addresses.move(key, this.lastHash, fresh)
       this.order.set(key, fresh)
       this.retire(address, sizeBefore)
     }
@@ -148,7 +148,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     const address = this.find(key)
     if (address < 0) return undefined
     const before = this.last ?? this.reader.entry(key, address)
-    this.places.remove(key, this.lastHash)
+    this.addresses.remove(key, this.lastHash)
     this.order.delete(key)
     this.retire(address, this.reader.size(address))
     this.lastKey = undefined
@@ -161,26 +161,26 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
       const { key } = cursor
       const address = cursor.value!
       onDelete(key, this.reader.entry(key, address))
-      this.places.removePlace(hashKey(key), address)
+      this.addresses.removeAddress(hashKey(key), address)
       this.retire(address, this.reader.size(address))
     }
     this.order.deleteUnder(prefix)
     this.lastKey = undefined
   }
 
-  cut(prefix: string): RangeGone | undefined {
+  deleteRange(prefix: string): DeletedRange | undefined {
     const counting = this.order.cursor(prefix)
-    for (let count = 0; count < this.cutting.entriesMin; count++) if (!counting.next()) return undefined
+    for (let count = 0; count < this.limits.entriesMin; count++) if (!counting.next()) return undefined
     const before = this.order.snapshot()
     this.order.deleteUnder(prefix)
     const range: PendingRange = { prefix, before, cursor: before.cursor(prefix), fresh: new Set() }
-    this.cuts.push(range)
+    this.pendingRanges.push(range)
     this.lastKey = undefined
     return {
-      held: (key) => key.startsWith(prefix) && before.get(key) !== undefined,
-      heldUnder: (wider) => prefix.startsWith(wider) || (wider.startsWith(prefix) && before.cursor(wider).next()),
+      has: (key) => key.startsWith(prefix) && before.get(key) !== undefined,
+      hasUnder: (wider) => prefix.startsWith(wider) || (wider.startsWith(prefix) && before.cursor(wider).next()),
       undo: () => {
-        assert(this.cuts.pop() === range, 'bulk deletions must be rolled back in reverse order')
+        assert(this.pendingRanges.pop() === range, 'bulk deletions must be rolled back in reverse order')
         const cursor = before.cursor(prefix)
         while (cursor.next()) this.order.set(cursor.key, cursor.value!)
         before.release()
@@ -193,29 +193,29 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     return this.arena.freeBytes
   }
 
-  tidy(): boolean {
-    for (let left = this.cutting.tidyEntries; left > 0 && this.cuts.length > 0; left--) {
-      const { before, cursor } = this.cuts[0]!
+  reclaim(): boolean {
+    for (let left = this.limits.reclaimPerWrite; left > 0 && this.pendingRanges.length > 0; left--) {
+      const { before, cursor } = this.pendingRanges[0]!
       if (cursor.next()) {
         const address = cursor.value!
-        this.places.removePlace(hashKey(cursor.key), address)
+        this.addresses.removeAddress(hashKey(cursor.key), address)
         this.retire(address, this.reader.size(address))
       } else {
         before.release()
-        this.cuts.shift()
+        this.pendingRanges.shift()
       }
     }
-    return this.cuts.length > 0
+    return this.pendingRanges.length > 0
   }
 
   private isDead(address: number, key: string): boolean {
-    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix) && !fresh.has(address)) return true
+    for (const { prefix, fresh } of this.pendingRanges) if (key.startsWith(prefix) && !fresh.has(address)) return true
     return false
   }
 
-  private take(key: string, size: number): number {
-    const address = this.arena.take(size)
-    for (const { prefix, fresh } of this.cuts) if (key.startsWith(prefix)) fresh.add(address)
+  private allocate(key: string, size: number): number {
+    const address = this.arena.allocate(size)
+    for (const { prefix, fresh } of this.pendingRanges) if (key.startsWith(prefix)) fresh.add(address)
     return address
   }
 
@@ -224,13 +224,13 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     return new PackedSnapshot(this.order.snapshot(), this.reader, this.latest, () => {
       this.snapshots -= 1
       if (this.snapshots > 0) return
-      for (let i = 0; i < this.retired.length; i += 2) this.arena.give(this.retired[i]!, this.retired[i + 1]!)
+      for (let i = 0; i < this.retired.length; i += 2) this.arena.release(this.retired[i]!, this.retired[i + 1]!)
       this.retired.length = 0
     })
   }
 
   private retire(address: number, size: number): void {
-    if (this.snapshots === 0) this.arena.give(address, size)
+    if (this.snapshots === 0) this.arena.release(address, size)
     else this.retired.push(address, size)
   }
 
@@ -268,7 +268,7 @@ class EntryReader {
     return padded(HEADER_BYTES + (u32[at + 10]! & KEY_LENGTH) + u32[at + 9]!) + Math.max(0, u32[at + 8]! - 1)
   }
 
-  holds(address: number, key: string): boolean {
+  hasKey(address: number, key: string): boolean {
     const { u8, u32 } = this.arena.page(address)
     const at = this.arena.offset(address)
     if ((u32[(at >>> 2) + 10]! & KEY_LENGTH) !== key.length) return false
@@ -324,22 +324,22 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
   private readonly view: OrderedView<number>
   private readonly reader: EntryReader
   private readonly prefix: string
-  private readonly behind: string | undefined
+  private readonly after: string | undefined
   private cursor: Cursor<number> | undefined = undefined
 
   constructor(view: OrderedView<number>, reader: EntryReader, prefix: string, after: string | undefined) {
     this.view = view
     this.reader = reader
     this.prefix = prefix
-    this.behind = after
+    this.after = after
   }
 
   [Symbol.iterator](): Iterator<DirEntry> {
-    return new Entries(this.view, this.reader, this.prefix, this.behind)
+    return new Entries(this.view, this.reader, this.prefix, this.after)
   }
 
   next(): IteratorResult<DirEntry> {
-    this.cursor ??= this.view.cursor(this.prefix, this.behind)
+    this.cursor ??= this.view.cursor(this.prefix, this.after)
     const { cursor } = this
     return cursor.next()
       ? { done: false, value: this.reader.entry(cursor.key, cursor.value!) }

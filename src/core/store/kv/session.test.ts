@@ -116,9 +116,9 @@ suite('sessions', () => {
     const commit = apply(store, 'destroy', S1)
     assert.deepEqual(commit.result, { kind: 'done' })
     store.read((txn) => {
-      assert.equal(txn.counter('sessions'), 16)
-      assert.equal(txn.counter('kvs'), 16)
-      assert.equal(txn.counter('tombstones'), 0)
+      assert.equal(txn.tableIndex('sessions'), 16)
+      assert.equal(txn.tableIndex('kvs'), 16)
+      assert.equal(txn.tableIndex('tombstones'), 0)
       const { Session: holder, LockIndex, ModifyIndex } = txn.get('kvs', 'a')!
       assert.deepEqual([holder, LockIndex, ModifyIndex], ['', 1, 16])
       assert.equal(txn.get('kvs', 'c')!.Session, S2)
@@ -161,7 +161,7 @@ suite('sessions', () => {
     const commit = apply(store, 'destroy', S1)
     assert.deepEqual([commit.result, commit.changes], [{ kind: 'done' }, []])
     assert.equal(
-      store.read((txn) => txn.counter('sessions')),
+      store.read((txn) => txn.tableIndex('sessions')),
       0,
     )
   })

@@ -12,7 +12,7 @@ import type { DirEntry } from '../../../model/kv.ts'
 import type { Found } from '../../../model/query.ts'
 import type { IndexedSessions, Session, SessionRequest } from '../../../model/session.ts'
 import { deleteQueriesOf } from '../catalog/prepared-query.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
 import {
   checkKey,
@@ -58,7 +58,7 @@ function createSession(txn: WriteTxn, index: Index, requested: Session): Result 
   const malformed = sessionIdError(requested.ID)
   if (malformed !== undefined) return { kind: 'failed', message: `failed inserting session: ${malformed}` }
   putSession(txn, { ...requested, Behavior: behavior, CreateIndex: index, ModifyIndex: index })
-  setCounter(txn, 'sessions', index)
+  setTableIndex(txn, 'sessions', index)
   return { kind: 'text', value: requested.ID }
 }
 
@@ -82,7 +82,7 @@ export function destroySession(txn: WriteTxn, index: Index, id: string): void {
   const session = txn.get('sessions', sessionKey(id))
   if (session === undefined) return
   txn.delete('sessions', sessionKey(id))
-  setCounter(txn, 'sessions', index)
+  setTableIndex(txn, 'sessions', index)
   const held: DirEntry[] = [...txn.by('kvs-by-session', sessionPrefix(id))]
   for (const entry of held) {
     if (session.Behavior === 'delete') kvDelete(txn, index, entry.Key)
@@ -111,17 +111,17 @@ export function sessionsOfNode(txn: ReadTxn, node: string): Session[] {
 
 export function sessionGet(txn: ReadTxn, id: string): Found<IndexedSessions> {
   const session = txn.get('sessions', sessionKey(id))
-  return { Index: txn.counter('sessions'), Sessions: session === undefined ? null : [session] }
+  return { Index: txn.tableIndex('sessions'), Sessions: session === undefined ? null : [session] }
 }
 
 export function sessionList(txn: ReadTxn): Found<IndexedSessions> {
   const sessions = [...txn.prefix('sessions', '')]
-  return { Index: txn.counter('sessions'), Sessions: sessions.length === 0 ? null : sessions }
+  return { Index: txn.tableIndex('sessions'), Sessions: sessions.length === 0 ? null : sessions }
 }
 
 export function nodeSessions(txn: ReadTxn, node: string): Found<IndexedSessions> {
   const sessions = sessionsOfNode(txn, node)
-  return { Index: txn.counter('sessions'), Sessions: sessions.length === 0 ? null : sessions }
+  return { Index: txn.tableIndex('sessions'), Sessions: sessions.length === 0 ? null : sessions }
 }
 
 /** A key that cannot be locked again until the delay has passed. */

@@ -13,7 +13,7 @@ import {
 } from '../../../model/config-entries/config-entry.ts'
 import {
   type ChainEntries,
-  type ChainQuestion,
+  type CompileRequest,
   compileChain,
   DEFAULT_NAMESPACE,
   DEFAULT_PROTOCOL,
@@ -39,7 +39,7 @@ export interface Proposal {
 }
 
 /** Returns a compile request that is only suitable for validating a chain. */
-export function questionFor(service: string): ChainQuestion {
+export function validationRequest(service: string): CompileRequest {
   return {
     service,
     namespace: DEFAULT_NAMESPACE,
@@ -156,7 +156,7 @@ export function summarizeChain(service: string, entries: ChainEntries): ChainSum
     const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
     return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
   }
-  const chain = compileChain(questionFor(service), entries)
+  const chain = compileChain(validationRequest(service), entries)
   return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
 }
 
@@ -171,5 +171,5 @@ export function protocolOf(txn: ReadTxn, service: string): string {
     services: new Map(own === undefined ? [] : [[service, own]]),
     globalProxy: all,
   }
-  return compileChain(questionFor(service), entries).Protocol
+  return compileChain(validationRequest(service), entries).Protocol
 }

@@ -5,16 +5,16 @@ import type { Result } from '../../../model/command.ts'
 import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { globalProtocol } from '../../discovery-chain/discovery-chain.ts'
-import { raiseCounter, setCounter } from '../engine/counters.ts'
+import { raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, configPrefix } from '../engine/tables.ts'
 import { checkGraph } from './config-graph.ts'
 import { reindexEntry } from './config-index.ts'
 import { deleteGateway, updateDestination, updateGateway } from './gateway-services.ts'
-import { INTENTION_COUNTER, replaceIntentions, serviceIntentions, withCreateTimes } from './service-intentions.ts'
+import { INTENTION_INDEX_KEY, replaceIntentions, serviceIntentions, withCreateTimes } from './service-intentions.ts'
 import { assignToEntry, freeVirtualIp, namesService } from './virtual-ip.ts'
 
-export const CONFIG_COUNTER = 'config-entries'
+export const CONFIG_INDEX_KEY = 'config-entries'
 
 export function applyConfigEntry(txn: WriteTxn, index: Index, { Op, Entry }: ConfigEntryRequest): Result {
   const before = txn.get('config-entries', configKey(Entry.Kind, Entry.Name))
@@ -69,7 +69,7 @@ export function putConfigEntry(txn: WriteTxn, index: Index, entry: ConfigEntry):
   const before = storedEntry(txn, entry)
   txn.put('config-entries', entry)
   reindexEntry(txn, before, entry)
-  raiseCounter(txn, CONFIG_COUNTER, index)
+  raiseTableIndex(txn, CONFIG_INDEX_KEY, index)
 }
 
 export function deleteEntry(txn: WriteTxn, index: Index, { Kind, Name }: Pick<ConfigEntry, 'Kind' | 'Name'>): void {
@@ -82,7 +82,7 @@ export function deleteEntry(txn: WriteTxn, index: Index, { Kind, Name }: Pick<Co
   if (Kind === 'service-intentions') replaceIntentions(txn, index, Name, undefined)
   txn.delete('config-entries', key)
   reindexEntry(txn, before, undefined)
-  setCounter(txn, CONFIG_COUNTER, index)
+  setTableIndex(txn, CONFIG_INDEX_KEY, index)
   if (namesService(before)) freeVirtualIp(txn, index, Name)
 }
 
@@ -91,14 +91,14 @@ export function storedEntry(txn: ReadTxn, { Kind, Name }: Pick<ConfigEntry, 'Kin
 }
 
 /** Returns an entry as users see it: service-intentions entries include legacy intentions stored as separate rows. */
-export function standingEntry(txn: ReadTxn, kind: string, name: string): ConfigEntry | undefined {
+export function effectiveEntry(txn: ReadTxn, kind: string, name: string): ConfigEntry | undefined {
   return kind === 'service-intentions' ? serviceIntentions(txn, name) : txn.get('config-entries', configKey(kind, name))
 }
 
 /** Returns the index for `effectiveEntry` and for lists of a kind. */
 export function configIndex(txn: ReadTxn, kind: string): Index {
-  const entries = txn.counter(CONFIG_COUNTER)
-  return kind === 'service-intentions' ? Math.max(entries, txn.counter(INTENTION_COUNTER)) : entries
+  const entries = txn.tableIndex(CONFIG_INDEX_KEY)
+  return kind === 'service-intentions' ? Math.max(entries, txn.tableIndex(INTENTION_INDEX_KEY)) : entries
 }
 
 export function hasEntries(txn: ReadTxn, kind: string): boolean {
@@ -111,6 +111,6 @@ export function hasEntries(txn: ReadTxn, kind: string): boolean {
  * @param kind "" for all kinds
  */
 export function configEntries(txn: ReadTxn, kind: string): { Index: Index; Entries: ConfigEntry[] } {
-  const Index = txn.counter(CONFIG_COUNTER)
+  const Index = txn.tableIndex(CONFIG_INDEX_KEY)
   return { Index, Entries: [...txn.prefix('config-entries', kind === '' ? '' : configPrefix(kind))] }
 }

@@ -30,11 +30,11 @@ import { entriesReferencing, hasL7Permissions, intentionsToValidate } from './co
 import {
   checkExported,
   exportedNames,
-  refuseCrossing,
-  refuseMissingProviders,
-  refuseNewTargets,
-  refusePermissive,
-  refuseUsedProvider,
+  validateChainIsLocal,
+  validateNoNewTargets,
+  validatePermissiveMode,
+  validateProvidersExist,
+  validateProviderUnused,
 } from './config-links.ts'
 
 /** @throws ConsulError refused */
@@ -46,11 +46,11 @@ export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
     case 'service-resolver':
       return checkServices(txn, proposal)
     case 'service-defaults':
-      refusePermissive(txn, next as ServiceDefaults | undefined)
+      validatePermissiveMode(txn, next as ServiceDefaults | undefined)
       return checkServices(txn, proposal)
     case 'proxy-defaults':
       if (name !== PROXY_CONFIG_GLOBAL) return
-      refusePermissive(txn, next as ProxyDefaults | undefined)
+      validatePermissiveMode(txn, next as ProxyDefaults | undefined)
       return checkServices(txn, proposal)
     case 'ingress-gateway':
       rejectNameClash(txn, name, kind, 'terminating-gateway')
@@ -61,10 +61,10 @@ export function checkGraph(txn: ReadTxn, proposal: Proposal): void {
       return checkServices(txn, proposal)
     case 'service-intentions':
       if (next === undefined) return
-      refuseMissingProviders(txn, next as ServiceIntentions)
+      validateProvidersExist(txn, next as ServiceIntentions)
       return checkServices(txn, proposal)
     case 'jwt-provider':
-      if (next === undefined) refuseUsedProvider(txn, name)
+      if (next === undefined) validateProviderUnused(txn, name)
       return checkServices(txn, proposal)
     case 'exported-services':
       if (next !== undefined) checkExported(txn, next as ExportedServices)
@@ -113,8 +113,8 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
     const summary = summarizeChain(service, entries)
     compiled.set(service, summary)
     if (!exported(service)) continue
-    refuseCrossing(service, entries)
-    if (!isHttpLike(summary.protocol)) refuseNewTargets(txn, service, entries)
+    validateChainIsLocal(service, entries)
+    if (!isHttpLike(summary.protocol)) validateNoNewTargets(txn, service, entries)
   }
   // Protocols are checked more strictly when the gateway is edited than when one of its services is.
   for (const gateway of gateways) checkListeners(gateway, compiled, kind === 'ingress-gateway')

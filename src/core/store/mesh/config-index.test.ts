@@ -15,11 +15,18 @@ import { compileChain, isHttpLike } from '../../discovery-chain/discovery-chain.
 import { memoryRows } from '../engine/memory.ts'
 import type { ReadTxn, Rows } from '../engine/rows.ts'
 import { configKey, fold } from '../engine/tables.ts'
-import { CHAIN_KINDS, chainEntries, entriesOf, type Proposal, questionFor, relatedServices } from './chain-entries.ts'
+import {
+  CHAIN_KINDS,
+  chainEntries,
+  entriesOf,
+  type Proposal,
+  relatedServices,
+  validationRequest,
+} from './chain-entries.ts'
 import { deleteEntry, putConfigEntry, upsertEntry } from './config-entry.ts'
 import { checkGraph } from './config-graph.ts'
 import { hasL7Permissions } from './config-index.ts'
-import { refuseCrossing, refuseNewTargets } from './config-links.ts'
+import { validateChainIsLocal, validateNoNewTargets } from './config-links.ts'
 import { intentions, intentionsCovering, matchingIntentions } from './intention.ts'
 
 const SEED = Number(process.env.FUZZ_SEED ?? 1)
@@ -112,12 +119,12 @@ function validateByScan(txn: ReadTxn, proposal: Proposal): void {
     exported = chainEntriesStored.map(({ Name }) => Name).filter((each) => each !== name)
     if (next !== undefined) exported.push(name)
   }
-  const compile = (service: string) => compileChain(questionFor(service), chainEntries(txn, service, proposal))
+  const compile = (service: string) => compileChain(validationRequest(service), chainEntries(txn, service, proposal))
   for (const service of chains) {
     const { Protocol } = compile(service)
     if (!exported.includes(service)) continue
-    refuseCrossing(service, chainEntries(txn, service, proposal))
-    if (!isHttpLike(Protocol)) refuseNewTargets(txn, service, chainEntries(txn, service, proposal))
+    validateChainIsLocal(service, chainEntries(txn, service, proposal))
+    if (!isHttpLike(Protocol)) validateNoNewTargets(txn, service, chainEntries(txn, service, proposal))
   }
   for (const listener of gateways.flatMap(({ Listeners }) => Listeners ?? [])) {
     for (const { Name } of listener.Services ?? []) {

@@ -16,10 +16,10 @@ import { ConsulError } from '../../../model/errors.ts'
 import { type ChainEntries, compileChain } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey } from '../engine/tables.ts'
-import { CHAIN_KINDS, chainEntries, entriesOf, type Proposal, questionFor } from './chain-entries.ts'
+import { CHAIN_KINDS, chainEntries, entriesOf, type Proposal, validationRequest } from './chain-entries.ts'
 
 /** Permissive mTLS can only be switched on if the mesh config entry allows it. */
-export function refusePermissive(txn: ReadTxn, next: ServiceDefaults | ProxyDefaults | undefined): void {
+export function validatePermissiveMode(txn: ReadTxn, next: ServiceDefaults | ProxyDefaults | undefined): void {
   if (next?.MutualTLSMode !== 'permissive') return
   const before = txn.get('config-entries', configKey(next.Kind, next.Name)) as typeof next | undefined
   const mesh = txn.get('config-entries', configKey('mesh', MESH_NAME)) as Mesh | undefined
@@ -35,14 +35,14 @@ function providersOf({ JWT, Sources }: ServiceIntentions): Set<string> {
   return new Set([JWT, ...requirements].flatMap((each) => (each?.Providers ?? []).map(({ Name }) => Name)))
 }
 
-export function refuseMissingProviders(txn: ReadTxn, entry: ServiceIntentions): void {
+export function validateProvidersExist(txn: ReadTxn, entry: ServiceIntentions): void {
   for (const name of providersOf(entry)) {
     if (txn.get('config-entries', configKey('jwt-provider', name)) !== undefined) continue
     throw new ConsulError('refused', `Referenced JWT Provider does not exist. Provider Name: ${name}`)
   }
 }
 
-export function refuseUsedProvider(txn: ReadTxn, name: string): void {
+export function validateProviderUnused(txn: ReadTxn, name: string): void {
   for (const entry of entriesOf(txn, 'service-intentions')) {
     if (!providersOf(entry).has(name)) continue
     const where = `Provider name: ${name}, intention name: ${entry.Name}`
@@ -75,11 +75,11 @@ function exportsOf(txn: ReadTxn, entry: ExportedServices): Set<string> {
 }
 
 export function checkExported(txn: ReadTxn, entry: ExportedServices): void {
-  for (const name of exportsOf(txn, entry)) refuseCrossing(name, chainEntries(txn, name))
+  for (const name of exportsOf(txn, entry)) validateChainIsLocal(name, chainEntries(txn, name))
 }
 
 /** The chain of an exported service must stay within this datacenter. */
-export function refuseCrossing(service: string, entries: ChainEntries): void {
+export function validateChainIsLocal(service: string, entries: ChainEntries): void {
   const what = crossingOf(entries)
   if (what !== undefined) throw new ConsulError('refused', `peer exported service "${service}" contains ${what}`)
 }
@@ -98,9 +98,9 @@ export function crossingOf({ resolvers }: ChainEntries): string | undefined {
 }
 
 /** Peers identify an exported L4 service by the SPIFFE identities of its targets, so no new targets may be added. */
-export function refuseNewTargets(txn: ReadTxn, service: string, entries: ChainEntries): void {
-  const chain = compileChain(questionFor(service), entries)
-  const before = identities(compileChain(questionFor(service), chainEntries(txn, service)))
+export function validateNoNewTargets(txn: ReadTxn, service: string, entries: ChainEntries): void {
+  const chain = compileChain(validationRequest(service), entries)
+  const before = identities(compileChain(validationRequest(service), chainEntries(txn, service)))
   for (const [identity, target] of identities(chain)) {
     if (before.has(identity)) continue
     throw new ConsulError(

@@ -3,7 +3,7 @@
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { CaConfiguration, CaLeafRequest, CaProviderState, CaRequest, CaRoot } from '../../../model/connect-ca.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'
 
@@ -15,7 +15,7 @@ const SERIAL_KEY = 'connect-ca-builtin-serial'
 /** The index is the higher of the roots' and the configuration's. */
 export function rootsAndConfig(txn: ReadTxn): { Index: Index; roots: CaRoot[]; config: CaConfiguration | undefined } {
   const config = txn.get('ca-config', CA_CONFIG_KEY)
-  const Index = Math.max(txn.counter(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0)
+  const Index = Math.max(txn.tableIndex(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0)
   return { Index, roots: [...txn.prefix('ca-roots', '')], config }
 }
 
@@ -44,8 +44,8 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
       deleteProviderState(txn, index, body.ProviderState.ID)
       return { kind: 'bool', value: true }
     case 'increment-provider-serial': {
-      const serial = (txn.counter(SERIAL_KEY) || txn.counter(PROVIDER_INDEX_KEY)) + 1
-      setCounter(txn, SERIAL_KEY, serial)
+      const serial = (txn.tableIndex(SERIAL_KEY) || txn.tableIndex(PROVIDER_INDEX_KEY)) + 1
+      setTableIndex(txn, SERIAL_KEY, serial)
       return { kind: 'number', value: serial }
     }
     default:
@@ -80,7 +80,7 @@ function setConfigCas(txn: WriteTxn, index: Index, config: CaConfiguration, know
  */
 export function expectedIndex(txn: ReadTxn): Index {
   const ModifyIndex = txn.get('ca-config', CA_CONFIG_KEY)?.ModifyIndex ?? 0
-  if (ModifyIndex === 0 || ModifyIndex !== txn.counter(ROOTS_INDEX_KEY)) return ModifyIndex
+  if (ModifyIndex === 0 || ModifyIndex !== txn.tableIndex(ROOTS_INDEX_KEY)) return ModifyIndex
   for (const _later of txn.prefix('system-metadata', '')) return ModifyIndex
   return ModifyIndex + 1
 }
@@ -101,7 +101,7 @@ function setRoots(txn: WriteTxn, index: Index, { Roots, Index: seen }: CaRequest
   if (roots.filter(({ Active }) => Active).length !== 1) {
     return { kind: 'failed', message: 'there must be exactly one active CA' }
   }
-  if (txn.counter(ROOTS_INDEX_KEY) !== seen) return { kind: 'bool', value: false }
+  if (txn.tableIndex(ROOTS_INDEX_KEY) !== seen) return { kind: 'bool', value: false }
   if (roots.some(({ ID }) => ID === '')) return { kind: 'failed', message: 'Missing CA Root ID' }
   const known = new Map([...txn.prefix('ca-roots', '')].map((root) => [exactKey(root.ID), root]))
   for (const key of known.keys()) txn.delete('ca-roots', key)
@@ -113,7 +113,7 @@ function setRoots(txn: WriteTxn, index: Index, { Roots, Index: seen }: CaRequest
     }
     txn.put('ca-roots', created)
   }
-  setCounter(txn, ROOTS_INDEX_KEY, index)
+  setTableIndex(txn, ROOTS_INDEX_KEY, index)
   return { kind: 'bool', value: true }
 }
 
@@ -122,12 +122,12 @@ function setProviderState(txn: WriteTxn, index: Index, state: CaProviderState): 
     return { kind: 'failed', message: 'failed updating built-in CA state: object missing primary index' }
   const before = txn.get('ca-provider-state', exactKey(state.ID))
   txn.put('ca-provider-state', { ...state, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  setCounter(txn, PROVIDER_INDEX_KEY, index)
+  setTableIndex(txn, PROVIDER_INDEX_KEY, index)
   return { kind: 'bool', value: true }
 }
 
 function deleteProviderState(txn: WriteTxn, index: Index, id: string): void {
   if (txn.get('ca-provider-state', exactKey(id)) === undefined) return
   txn.delete('ca-provider-state', exactKey(id))
-  setCounter(txn, PROVIDER_INDEX_KEY, index)
+  setTableIndex(txn, PROVIDER_INDEX_KEY, index)
 }

@@ -7,14 +7,14 @@ import type { IndexedServiceNodes, ServiceRow } from '../../../model/catalog.ts'
 import type { GatewayService, IndexedGatewayServices, IndexedServiceDump, ServiceInfo } from '../../../model/gateway.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../../model/health-methods.ts'
 import type { Found } from '../../../model/query.ts'
-import { type MetaFilters, orNull, pairs, satisfies, serviceNodeOf } from '../catalog/catalog-reads.ts'
+import { type MetaFilters, matchesMeta, metaPairs, orNull, serviceNodeOf } from '../catalog/catalog-reads.ts'
 import { checkServiceNodes, instanceOf, instancesOf } from '../catalog/health-reads.ts'
 import { serviceIndex } from '../catalog/service-counters.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { serviceNamePrefix } from '../engine/tables.ts'
 import { protocolOf } from './chain-entries.ts'
-import { CONFIG_COUNTER } from './config-entry.ts'
-import { GATEWAY_COUNTER, gatewayMappings, gatewaysOf } from './gateway-services.ts'
+import { CONFIG_INDEX_KEY } from './config-entry.ts'
+import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-services.ts'
 
 const WILDCARD = '*'
 
@@ -28,8 +28,8 @@ export function connectNodes(txn: ReadTxn, name: string, meta?: MetaFilters): Fo
     namesIndex(txn, gateways.rows, false),
     serviceIndex(txn, name, rows.length > 0, false),
   )
-  const wanted = pairs(meta)
-  const found = rows.map((row) => serviceNodeOf(txn, row)).filter((row) => satisfies(row.NodeMeta, wanted))
+  const wanted = metaPairs(meta)
+  const found = rows.map((row) => serviceNodeOf(txn, row)).filter((row) => matchesMeta(row.NodeMeta, wanted))
   return { Index, ServiceNodes: orNull(found) }
 }
 
@@ -67,12 +67,12 @@ export function ingressInstances(txn: ReadTxn, name: string, meta?: MetaFilters)
  * protocol.
  */
 export function gatewayServices(txn: ReadTxn, gateway: string): Found<IndexedGatewayServices> {
-  let Index = txn.counter(GATEWAY_COUNTER)
+  let Index = txn.tableIndex(GATEWAY_INDEX_KEY)
   const found: GatewayService[] = []
   for (const row of gatewayMappings(txn, gateway)) {
     if (row.Service.Name === WILDCARD) continue
     if (row.GatewayKind === 'ingress-gateway' && row.FromWildcard) {
-      Index = Math.max(Index, txn.counter(CONFIG_COUNTER))
+      Index = Math.max(Index, txn.tableIndex(CONFIG_INDEX_KEY))
       if (protocolOf(txn, row.Service.Name) !== row.Protocol) continue
     }
     found.push(row)
@@ -99,8 +99,8 @@ export function gatewayInstances(txn: ReadTxn, gateway: string): Found<IndexedSe
  * relevant.
  */
 function watchAllServices(txn: ReadTxn): void {
-  txn.counter('services')
-  txn.counter(GATEWAY_COUNTER)
+  txn.tableIndex('services')
+  txn.tableIndex(GATEWAY_INDEX_KEY)
 }
 
 /** Returns the instances of a service's gateways of one kind, with the index of those rows and their mappings. */
@@ -122,6 +122,6 @@ function namesIndex(txn: ReadTxn, rows: ServiceRow[], withChecks: boolean): Inde
 }
 
 function filtered(found: CheckServiceNode[], meta: MetaFilters): CheckServiceNode[] | null {
-  const wanted = pairs(meta)
-  return orNull(wanted.length === 0 ? found : found.filter(({ Node }) => satisfies(Node.Meta, wanted)))
+  const wanted = metaPairs(meta)
+  return orNull(wanted.length === 0 ? found : found.filter(({ Node }) => matchesMeta(Node.Meta, wanted)))
 }

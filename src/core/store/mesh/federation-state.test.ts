@@ -19,7 +19,7 @@ test('keeps one row per datacenter with its CreateIndex, and raises the table in
   const apply = (index: number, Op: 'upsert' | 'delete', State: FederationState | null) =>
     store.apply(index, { type: 'FederationState', body: { Op, State } }).result
   const row = () => store.read((txn) => txn.get('federation-states', 'dc1'))
-  const tableIndex = () => store.read((txn) => txn.counter('federation-states'))
+  const tableIndex = () => store.read((txn) => txn.tableIndex('federation-states'))
 
   assert.deepEqual(apply(5, 'upsert', state), { kind: 'bool', value: true })
   assert.deepEqual(row(), { ...state, CreateIndex: 5, ModifyIndex: 5, PrimaryModifyIndex: 5 })

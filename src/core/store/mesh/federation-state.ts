@@ -6,7 +6,7 @@
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { FederationState, FederationStateRequest } from '../../../model/federation-state.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { fold } from '../engine/tables.ts'
 
@@ -27,12 +27,12 @@ export function applyFederationState(txn: WriteTxn, index: Index, { Op, State }:
         // Only a state replicated from the primary already has this index.
         PrimaryModifyIndex: State.PrimaryModifyIndex || index,
       })
-      setCounter(txn, INDEX_KEY, index)
+      setTableIndex(txn, INDEX_KEY, index)
       return { kind: 'bool', value: true }
     case 'delete':
       if (existing === undefined) return { kind: 'done' }
       txn.delete('federation-states', fold(datacenter))
-      setCounter(txn, INDEX_KEY, index)
+      setTableIndex(txn, INDEX_KEY, index)
       return { kind: 'done' }
     default:
       return { kind: 'failed', message: `invalid federation state operation type: ${String(Op)}` }
@@ -40,10 +40,10 @@ export function applyFederationState(txn: WriteTxn, index: Index, { Op, State }:
 }
 
 export function federationState(txn: ReadTxn, datacenter: string): { Index: Index; State: FederationState | null } {
-  return { Index: txn.counter(INDEX_KEY), State: txn.get('federation-states', fold(datacenter)) ?? null }
+  return { Index: txn.tableIndex(INDEX_KEY), State: txn.get('federation-states', fold(datacenter)) ?? null }
 }
 
 /** Ordered by datacenter. */
 export function federationStates(txn: ReadTxn): { Index: Index; States: FederationState[] } {
-  return { Index: txn.counter(INDEX_KEY), States: [...txn.prefix('federation-states', '')] }
+  return { Index: txn.tableIndex(INDEX_KEY), States: [...txn.prefix('federation-states', '')] }
 }

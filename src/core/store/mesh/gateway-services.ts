@@ -14,11 +14,11 @@ import {
 } from '../../../model/config-entries/config-entry.ts'
 import type { GatewayService } from '../../../model/gateway.ts'
 import { deepEqual } from '../catalog/same.ts'
-import { raiseCounter } from '../engine/counters.ts'
+import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
 
-export const GATEWAY_COUNTER = 'gateway-services'
+export const GATEWAY_INDEX_KEY = 'gateway-services'
 /** The servers' own service, which "*" never matches. */
 const CONSUL_SERVICE = 'consul'
 
@@ -31,16 +31,16 @@ export function updateGateway(txn: WriteTxn, index: Index, entry: IngressGateway
     if (mapping.Service.Name === WILDCARD) addAllServices(txn, index, mapping)
     putMapping(txn, index, mapping)
   }
-  raiseCounter(txn, GATEWAY_COUNTER, index)
+  raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
 }
 
 export function deleteGateway(txn: WriteTxn, index: Index, gateway: string): void {
   for (const row of [...gatewayMappings(txn, gateway)]) txn.delete('gateway-services', keyOf(row))
-  raiseCounter(txn, GATEWAY_COUNTER, index)
+  raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
 }
 
 /** Adds the service to wildcard gateways. Called before an instance is stored. */
-export function meetInstance(txn: WriteTxn, index: Index, service: NodeService): void {
+export function addInstanceToGateways(txn: WriteTxn, index: Index, service: NodeService): void {
   const isProxy = service.Kind === 'connect-proxy'
   const pending = isProxy || service.Connect.Native ? { inMesh: true } : { outOfMesh: true }
   if (service.Kind === '' && service.Service !== CONSUL_SERVICE && !service.PeerName) {
@@ -52,7 +52,7 @@ export function meetInstance(txn: WriteTxn, index: Index, service: NodeService):
 }
 
 /** Removes wildcard mappings that no longer apply. Called after an instance is deleted. */
-export function leaveInstance(txn: WriteTxn, index: Index, service: NodeService): void {
+export function removeInstanceFromGateways(txn: WriteTxn, index: Index, service: NodeService): void {
   if (service.Kind === 'connect-proxy' || service.Connect.Native) {
     const name = service.Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
     if (!isInMesh(txn, name)) dropFromWildcards(txn, index, name)
@@ -107,7 +107,7 @@ function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDesti
     if (!row.FromWildcard) setServiceKind(txn, index, row.Service.Name, serviceKindOf(txn, row.Service.Name))
     else if (!wildcardMatches(row, inMesh, outOfMesh)) {
       txn.delete('gateway-services', keyOf(row))
-      raiseCounter(txn, GATEWAY_COUNTER, index)
+      raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
     }
   }
 }
@@ -223,7 +223,7 @@ function putMapping(txn: WriteTxn, index: Index, mapping: GatewayService): void 
   const before = txn.get('gateway-services', keyOf(mapping))
   if (before !== undefined && sameMapping(before, mapping)) return
   txn.put('gateway-services', { ...mapping, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  raiseCounter(txn, GATEWAY_COUNTER, index)
+  raiseTableIndex(txn, GATEWAY_INDEX_KEY, index)
 }
 
 function sameMapping(a: GatewayService, b: GatewayService): boolean {

@@ -14,12 +14,12 @@ import type {
 } from '../../../model/intention.ts'
 import { precedenceOf } from '../../../model/intention-rules.ts'
 import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { fold, intentionEndPrefix, intentionEndsPrefix } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
-import { CONFIG_COUNTER, deleteEntry, upsertEntry } from './config-entry.ts'
-import { finishMigration, INTENTION_COUNTER, isKeptInEntry, mutated } from './service-intentions.ts'
+import { CONFIG_INDEX_KEY, deleteEntry, upsertEntry } from './config-entry.ts'
+import { evaluateMutation, finishMigration, INTENTION_INDEX_KEY, isStoredInEntry } from './service-intentions.ts'
 
 export function applyIntention(txn: WriteTxn, index: Index, request: IntentionRequest): Result {
   const { Op, Intention: requested, Mutation } = request
@@ -33,7 +33,7 @@ export function applyIntention(txn: WriteTxn, index: Index, request: IntentionRe
       if (before === undefined) return { kind: 'done' }
       if (before.fromEntry) return { kind: 'failed', message: storedInEntryError(before.DestinationName) }
       txn.delete('intentions', fold(before.ID))
-      setCounter(txn, INTENTION_COUNTER, index)
+      setTableIndex(txn, INTENTION_INDEX_KEY, index)
       return { kind: 'done' }
     }
     case 'delete-all':
@@ -48,7 +48,7 @@ function applyMutation(txn: WriteTxn, index: Index, Op: IntentionRequest['Op'], 
   if (systemMetadata(txn, INTENTION_FORMAT) !== CONFIG_ENTRIES) {
     return { kind: 'failed', message: 'intentions are not kept in service-intentions entries yet' }
   }
-  const change = mutated(txn, Op, mutation)
+  const change = evaluateMutation(txn, Op, mutation)
   if (change === undefined) return { kind: 'done' }
   if ('failed' in change) return { kind: 'failed', message: change.failed }
   if ('put' in change) upsertEntry(txn, index, change.put)
@@ -63,7 +63,7 @@ function storedInEntryError(destination: string): string {
 
 function setIntention(txn: WriteTxn, index: Index, requested: Intention | null): Result {
   if (requested === null || requested.ID === '') return { kind: 'failed', message: 'Missing Intention ID' }
-  if (isKeptInEntry(txn, requested.DestinationName))
+  if (isStoredInEntry(txn, requested.DestinationName))
     return { kind: 'failed', message: storedInEntryError(requested.DestinationName) }
   const Precedence = precedenceOf(requested)
   const before = txn.get('intentions', fold(requested.ID))
@@ -77,7 +77,7 @@ function setIntention(txn: WriteTxn, index: Index, requested: Intention | null):
     CreateIndex: before?.CreateIndex ?? index,
     ModifyIndex: index,
   })
-  setCounter(txn, INTENTION_COUNTER, index)
+  setTableIndex(txn, INTENTION_INDEX_KEY, index)
   return { kind: 'done' }
 }
 
@@ -103,7 +103,7 @@ function describe(row: Intention): string {
  */
 function intentionIndex(txn: ReadTxn): Index {
   const inEntries = systemMetadata(txn, INTENTION_FORMAT) === CONFIG_ENTRIES
-  return Math.max(1, txn.counter(inEntries ? CONFIG_COUNTER : INTENTION_COUNTER))
+  return Math.max(1, txn.tableIndex(inEntries ? CONFIG_INDEX_KEY : INTENTION_INDEX_KEY))
 }
 
 export function intentionById(txn: ReadTxn, id: string): { Index: Index; Intention: Intention | undefined } {

@@ -6,7 +6,7 @@
 import type { NodeService } from '../../../model/catalog.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
-import { counterKey, fold } from '../engine/tables.ts'
+import { fold, tableIndexKey } from '../engine/tables.ts'
 
 export interface MeshLinks {
   /** For each upstream, by lower-case name, the services whose proxies declare it. */
@@ -14,47 +14,47 @@ export interface MeshLinks {
   /**
    * Services that can call any other because they use a transparent proxy or are Connect-native, by lower-case name.
    */
-  free: ReadonlyMap<string, string>
+  unrestricted: ReadonlyMap<string, string>
   /** Services that are neither proxies nor gateways, by lower-case name. */
-  plain: ReadonlyMap<string, string>
+  typical: ReadonlyMap<string, string>
 }
 
-const NONE: MeshLinks = { callers: new Map(), free: new Map(), plain: new Map() }
+const NONE: MeshLinks = { callers: new Map(), unrestricted: new Map(), typical: new Map() }
 /** Cache keyed by the `services` row of the index table, which every registration replaces. */
 const cache = new WeakMap<object, MeshLinks>()
 
 export function* meshLinks(txn: ReadTxn): Slices<MeshLinks> {
-  txn.counter('services')
-  const version = txn.get('index', counterKey('services'))
+  txn.tableIndex('services')
+  const version = txn.get('index', tableIndexKey('services'))
   if (version === undefined) return NONE
   const cached = cache.get(version)
   if (cached !== undefined) return cached
 
   const callers = new Map<string, Set<string>>()
-  const free = new Map<string, string>()
-  const plain = new Map<string, string>()
+  const unrestricted = new Map<string, string>()
+  const typical = new Map<string, string>()
   const slice = new SliceCounter()
   for (const { Service } of txn.prefix('services', '')) {
     if (slice.full()) yield
-    if (Service.Kind === '') plain.set(fold(Service.Service), Service.Service)
-    if (Service.Connect.Native) free.set(fold(Service.Service), Service.Service)
+    if (Service.Kind === '') typical.set(fold(Service.Service), Service.Service)
+    if (Service.Connect.Native) unrestricted.set(fold(Service.Service), Service.Service)
     if (Service.Kind !== 'connect-proxy') continue
     const caller = Service.Proxy.DestinationServiceName
-    if (Service.Proxy.Mode === 'transparent') free.set(fold(caller), caller)
-    for (const name of registeredCalls(Service)) {
+    if (Service.Proxy.Mode === 'transparent') unrestricted.set(fold(caller), caller)
+    for (const name of upstreamServices(Service)) {
       const upstream = fold(name)
       const all = callers.get(upstream)
       if (all === undefined) callers.set(upstream, new Set([caller]))
       else all.add(caller)
     }
   }
-  const links = { callers, free, plain }
+  const links = { callers, unrestricted, typical }
   cache.set(version, links)
   return links
 }
 
 /** Returns a proxy's upstream services. Prepared query upstreams are skipped, since their targets are unknown here. */
-export function registeredCalls(proxy: NodeService): string[] {
+export function upstreamServices(proxy: NodeService): string[] {
   return (proxy.Proxy.Upstreams ?? [])
     .filter(({ DestinationType }) => DestinationType !== 'prepared_query')
     .map(({ DestinationName }) => DestinationName)

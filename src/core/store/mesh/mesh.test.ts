@@ -32,7 +32,7 @@ suite('config entries', () => {
   test('keep their CreateIndex, raise the table index, and support CAS', () => {
     const store = makeStore(memoryRows())
     const apply = applier(store)
-    const tableIndex = () => store.read((txn) => txn.counter('config-entries'))
+    const tableIndex = () => store.read((txn) => txn.tableIndex('config-entries'))
     const plain = { ...defaults, ExternalSNI: '' }
     assert.deepEqual(apply('upsert-cas', { ...plain, ModifyIndex: 5 }), { kind: 'bool', value: false })
     assert.equal(tableIndex(), 0)
@@ -119,7 +119,7 @@ suite('config entries', () => {
       ['web', true],
     ])
     assert.equal(
-      store.read((txn) => txn.counter('gateway-services')),
+      store.read((txn) => txn.tableIndex('gateway-services')),
       22,
     )
     for (const [index, ServiceID] of [
@@ -130,7 +130,7 @@ suite('config entries', () => {
     }
     assert.deepEqual(mapped(), [['*', false]])
     assert.equal(
-      store.read((txn) => txn.counter('gateway-services')),
+      store.read((txn) => txn.tableIndex('gateway-services')),
       24,
     )
     store.apply(30, { type: 'ConfigEntry', body: { Op: 'delete', Entry: terminating } })
@@ -206,12 +206,12 @@ suite('intentions', () => {
     assert.deepEqual(Matches[0]![0]!.Meta, {})
     apply('delete', '', '', '9')
     assert.equal(
-      store.read((txn) => txn.counter('connect-intentions')),
+      store.read((txn) => txn.tableIndex('connect-intentions')),
       4,
     )
     apply('delete', '', '', '4')
     assert.equal(
-      store.read((txn) => txn.counter('connect-intentions')),
+      store.read((txn) => txn.tableIndex('connect-intentions')),
       7,
     )
   })

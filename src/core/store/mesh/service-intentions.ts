@@ -21,27 +21,27 @@ import {
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
 import { withHash } from '../../../model/config-entries/content-hash.ts'
-import { normalizedSources, serviceIntentionsFault } from '../../../model/config-entries/rules-intentions.ts'
+import { normalizedSources, serviceIntentionsError } from '../../../model/config-entries/rules-intentions.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type Intention, type IntentionMutation, type IntentionOp, NO_INTENTION } from '../../../model/intention.ts'
 import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'
 import { type GoTime, ZERO_TIME } from '../../../model/time.ts'
 import { deepEqual } from '../catalog/same.ts'
-import { raiseCounter } from '../engine/counters.ts'
+import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, fold, intentionEndPrefix, TABLES } from '../engine/tables.ts'
 import { setSystemMetadata, systemMetadata } from '../system-metadata.ts'
 
 const KIND = 'service-intentions'
 const NAMESPACE = 'default'
-export const INTENTION_COUNTER = 'connect-intentions'
+export const INTENTION_INDEX_KEY = 'connect-intentions'
 
 export function storedIntentions(txn: ReadTxn, destination: string): ServiceIntentions | undefined {
   return txn.get('config-entries', configKey(KIND, destination)) as ServiceIntentions | undefined
 }
 
 /** Whether changes must go to a config entry, because one exists or the cluster has migrated to entries. */
-export function isKeptInEntry(txn: ReadTxn, destination: string): boolean {
+export function isStoredInEntry(txn: ReadTxn, destination: string): boolean {
   return storedIntentions(txn, destination) !== undefined || systemMetadata(txn, INTENTION_FORMAT) === CONFIG_ENTRIES
 }
 
@@ -143,7 +143,7 @@ export function replaceIntentions(
 ): void {
   for (const row of intentionsTo(txn, name)) txn.delete('intentions', TABLES.intentions.key(row))
   for (const source of next?.Sources ?? []) txn.put('intentions', rowOf(next!, source))
-  raiseCounter(txn, INTENTION_COUNTER, index)
+  raiseTableIndex(txn, INTENTION_INDEX_KEY, index)
 }
 
 /**
@@ -152,7 +152,7 @@ export function replaceIntentions(
  * @param now the update time for the sources that change
  * @throws ConsulError if a source without an ID has legacy metadata
  */
-export function withKeptIds(
+export function withPreservedIds(
   entry: ServiceIntentions,
   before: ServiceIntentions | undefined,
   now: GoTime,
@@ -206,8 +206,8 @@ export function finishMigration(txn: WriteTxn, index: Index): Result {
   for (const row of [...txn.prefix('intentions', '')]) {
     if (!row.fromEntry) txn.delete('intentions', TABLES.intentions.key(row))
   }
-  raiseCounter(txn, INTENTION_COUNTER, index)
-  raiseCounter(txn, 'config-entries', index)
+  raiseTableIndex(txn, INTENTION_INDEX_KEY, index)
+  raiseTableIndex(txn, 'config-entries', index)
   setSystemMetadata(txn, index, INTENTION_FORMAT, CONFIG_ENTRIES)
   return { kind: 'done' }
 }
@@ -216,7 +216,7 @@ export function finishMigration(txn: WriteTxn, index: Index): Result {
  * Computes the effect of a mutation: an entry to store, the name of one to delete, an error, or nothing. Must be
  * deterministic, since every server applies it.
  */
-export function mutated(
+export function evaluateMutation(
   txn: ReadTxn,
   Op: IntentionOp,
   mutation: IntentionMutation,
@@ -278,6 +278,6 @@ function finalize(entry: ServiceIntentions, sources: SourceIntention[], legacy: 
   const withMeta = (source: SourceIntention) => ({ ...source, LegacyMeta: source.LegacyMeta ?? {} })
   const next = { ...entry, Sources: sources.map(legacy ? withMeta : withoutId) }
   const put = { ...next, Sources: normalizedSources(next) }
-  const error = serviceIntentionsFault(put)
+  const error = serviceIntentionsError(put)
   return error === undefined ? { put: withHash(put) } : { failed: error }
 }

@@ -32,7 +32,7 @@ const UPSTREAM = {
 } as unknown as NonNullable<NodeService['Proxy']['Upstreams']>[number]
 
 function readTopology(store: Store, service: string, kind: ServiceKind = '') {
-  const { value, footprint } = store.trace((txn) => {
+  const { value, watchSet } = store.trace((txn) => {
     const slices = serviceTopology(txn, service, kind, true)
     const first = slices.next()
     const yielded = first.done !== true
@@ -41,7 +41,7 @@ function readTopology(store: Store, service: string, kind: ServiceKind = '') {
   const names = (sources: Record<string, string> | null) => Object.keys(sources ?? {}).sort()
   const { UpstreamSources, DownstreamSources } = value.value.ServiceTopology
   return {
-    ...{ index: value.value.Index, inSlices: value.whole, footprint },
+    ...{ index: value.value.Index, inSlices: value.whole, footprint: watchSet },
     ...{ calls: names(UpstreamSources), callers: names(DownstreamSources) },
   }
 }

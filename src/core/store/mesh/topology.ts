@@ -19,12 +19,19 @@ import { checkServiceNodes } from '../catalog/health-reads.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { configKey, fold } from '../engine/tables.ts'
-import { CHAIN_KINDS, chainEntries, entriesOf, protocolOf, questionFor, relatedServices } from './chain-entries.ts'
-import { CONFIG_COUNTER } from './config-entry.ts'
+import {
+  CHAIN_KINDS,
+  chainEntries,
+  entriesOf,
+  protocolOf,
+  relatedServices,
+  validationRequest,
+} from './chain-entries.ts'
+import { CONFIG_INDEX_KEY } from './config-entry.ts'
 import { connectInstances, connectRows } from './connect-reads.ts'
-import { GATEWAY_COUNTER, gatewayMappings, gatewaysOf } from './gateway-services.ts'
+import { GATEWAY_INDEX_KEY, gatewayMappings, gatewaysOf } from './gateway-services.ts'
 import { matchingIntentions } from './intention.ts'
-import { meshLinks, registeredCalls } from './mesh-links.ts'
+import { meshLinks, upstreamServices } from './mesh-links.ts'
 
 const VIRTUAL_IP_INDEX_KEY = 'service-virtual-ips'
 /** The servers' own service, to which intentions do not apply. */
@@ -63,7 +70,8 @@ export function* serviceTopology(
 
   const upstreams: Links = new Map()
   for (const name of registeredUpstreams(txn, service, kind, proxies)) upstreams.set(name, 'proxy-registration')
-  if (isUnrestricted) addAllowed(upstreams, service, [...links.plain.values(), ...virtualServices(txn)], upstreamRules)
+  if (isUnrestricted)
+    addAllowed(upstreams, service, [...links.typical.values(), ...virtualServices(txn)], upstreamRules)
   const up = yield* instancesOfAll(txn, upstreams.keys())
   const Upstreams = up.found.filter(
     ({ Service }) => isUnrestricted || upstreams.get(destinationOf(Service)) === 'proxy-registration',
@@ -84,7 +92,7 @@ export function* serviceTopology(
     if (servicesBehind(entry).includes(service)) downstreams.set(entry.Name, 'proxy-registration')
   }
   // Gateways are excluded: their upstreams come from their config entries.
-  const callers = [...links.free].filter(([key]) => links.plain.has(key)).map(([, name]) => name)
+  const callers = [...links.unrestricted].filter(([key]) => links.typical.has(key)).map(([, name]) => name)
   addAllowed(downstreams, service, callers, downstreamRules)
   const down = yield* instancesOfAll(txn, downstreams.keys())
   const Downstreams = down.found.filter(({ Service }) => downstreams.has(destinationOf(Service)))
@@ -106,8 +114,8 @@ export function* serviceTopology(
 
 /** Watches the tables that affect the topology and returns their highest index. Checks do not affect it. */
 function topologyIndex(txn: ReadTxn): Index {
-  const indexKeys = ['services', CONFIG_COUNTER, GATEWAY_COUNTER, VIRTUAL_IP_INDEX_KEY]
-  return Math.max(1, ...indexKeys.map((name) => txn.counter(name)))
+  const indexKeys = ['services', CONFIG_INDEX_KEY, GATEWAY_INDEX_KEY, VIRTUAL_IP_INDEX_KEY]
+  return Math.max(1, ...indexKeys.map((name) => txn.tableIndex(name)))
 }
 
 function* registeredUpstreams(
@@ -117,7 +125,7 @@ function* registeredUpstreams(
   proxies: readonly NodeService[],
 ): Iterable<string> {
   for (const proxy of proxies) {
-    if (proxy.Kind === 'connect-proxy') yield* registeredCalls(proxy)
+    if (proxy.Kind === 'connect-proxy') yield* upstreamServices(proxy)
   }
   for (const { GatewayKind, Service } of gatewayMappings(txn, service)) {
     if (GatewayKind === 'ingress-gateway' && Service.Name !== WILDCARD) yield Service.Name
@@ -176,7 +184,7 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
         found.set(`${instance.Node.Node}/${instance.Service.ID}`, instance)
         if (!slice.full(INSTANCE_BYTES)) continue
         // The instances read after this yield are not in the watch set, so watch all nodes and checks.
-        for (const indexKey of ['nodes', 'checks']) txn.counter(indexKey)
+        for (const indexKey of ['nodes', 'checks']) txn.tableIndex(indexKey)
         yield
       }
     }
@@ -208,7 +216,7 @@ function namesRoutedTo(txn: ReadTxn, service: string): string[] {
   // Iterating a Set also visits the items added meanwhile.
   for (const name of names) for (const next of referrers.get(name) ?? []) names.add(next)
   return [...names].filter((name) => {
-    const { Targets } = compileChain(questionFor(name), chainEntries(txn, name))
+    const { Targets } = compileChain(validationRequest(name), chainEntries(txn, name))
     return Object.values(Targets ?? {}).some((target) => target.Service === service)
   })
 }

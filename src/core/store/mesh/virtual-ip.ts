@@ -11,15 +11,15 @@ import { ConsulError } from '../../../model/errors.ts'
 import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/system-metadata.ts'
 import type { ServiceVirtualIp } from '../../../model/virtual-ip.ts'
 import { deepEqual } from '../catalog/same.ts'
-import { raiseNodeCounters, raiseServiceCounters } from '../catalog/service-counters.ts'
-import { raiseCounter } from '../engine/counters.ts'
+import { raiseNodeIndexes, raiseServiceIndexes } from '../catalog/service-counters.ts'
+import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { configKey, serviceNamePrefix, virtualIpKey } from '../engine/tables.ts'
 import { systemMetadata } from '../system-metadata.ts'
 
 const INDEX_KEY = 'service-virtual-ips'
 /** The tagged address that holds the virtual IP. A terminating gateway has one per service, with the name as suffix. */
-export const VIRTUAL = 'consul-virtual'
+export const VIRTUAL_TAG = 'consul-virtual'
 const WILDCARD = '*'
 
 /** Go's net.IP has 16 bytes, of which the last four hold the number. */
@@ -38,8 +38,8 @@ const isEnabled = (txn: ReadTxn) => Boolean(systemMetadata(txn, VIRTUAL_IPS))
 const isEnabledAtGateways = (txn: ReadTxn) => Boolean(systemMetadata(txn, GATEWAY_VIRTUAL_IPS))
 
 function raiseIndexes(txn: WriteTxn, index: Index, peer: string): void {
-  raiseCounter(txn, INDEX_KEY, index)
-  if (peer !== '') raiseCounter(txn, `${INDEX_KEY}.imported`, index)
+  raiseTableIndex(txn, INDEX_KEY, index)
+  if (peer !== '') raiseTableIndex(txn, `${INDEX_KEY}.imported`, index)
 }
 
 export function virtualIp(txn: ReadTxn, service: string, peer = ''): ServiceVirtualIp | undefined {
@@ -110,7 +110,7 @@ export function withVirtualIps(txn: WriteTxn, index: Index, service: NodeService
   if (Kind === 'connect-proxy' || service.Connect.Native) {
     const name = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName : service.Service
     if (name !== '' && isEnabled(txn)) {
-      added[VIRTUAL] = { Address: assign(txn, index, name, PeerName), Port: service.Port }
+      added[VIRTUAL_TAG] = { Address: assign(txn, index, name, PeerName), Port: service.Port }
     }
   }
   if (Kind === 'terminating-gateway' && PeerName === '' && isEnabledAtGateways(txn)) {
@@ -130,16 +130,16 @@ export function lacksVirtualIps(txn: ReadTxn, service: NodeService): boolean {
   if (Kind === 'terminating-gateway') {
     if (PeerName !== '' || !isEnabledAtGateways(txn)) return false
     const entry = txn.get('config-entries', configKey(Kind, service.Service)) as TerminatingGateway | undefined
-    return entry?.Services?.some(({ Name }) => !has(`${VIRTUAL}:${Name}`)) ?? false
+    return entry?.Services?.some(({ Name }) => !has(`${VIRTUAL_TAG}:${Name}`)) ?? false
   }
   const isMeshEndpoint = Kind === 'connect-proxy' ? service.Proxy.DestinationServiceName !== '' : Connect.Native
-  return isMeshEndpoint && !has(VIRTUAL) && isEnabled(txn)
+  return isMeshEndpoint && !has(VIRTUAL_TAG) && isEnabled(txn)
 }
 
 function gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway | undefined) {
   const services = entry?.Services ?? []
   return Object.fromEntries(
-    services.map(({ Name }) => [`${VIRTUAL}:${Name}`, { Address: assign(txn, index, Name), Port: 0 }]),
+    services.map(({ Name }) => [`${VIRTUAL_TAG}:${Name}`, { Address: assign(txn, index, Name), Port: 0 }]),
   )
 }
 
@@ -160,7 +160,9 @@ function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingG
   if (before !== undefined && deepEqual(before.Services, entry.Services)) return
   const addresses = gatewayAddresses(txn, index, entry)
   for (const row of [...txn.by('services-by-name', serviceNamePrefix(entry.Name))]) {
-    const own = Object.entries(row.Service.TaggedAddresses ?? {}).filter(([name]) => !name.startsWith(`${VIRTUAL}:`))
+    const own = Object.entries(row.Service.TaggedAddresses ?? {}).filter(
+      ([name]) => !name.startsWith(`${VIRTUAL_TAG}:`),
+    )
     const TaggedAddresses = { ...Object.fromEntries(own), ...addresses }
     // As in Consul, an empty map always counts as a change.
     const isEmpty = Object.keys(TaggedAddresses).length === 0
@@ -170,12 +172,12 @@ function updateGatewayInstances(txn: WriteTxn, index: Index, entry: TerminatingG
     const { Tags, Meta } = row.Service
     const changed = { ...row.Service, Tags: Tags ?? [], Meta: Meta ?? {}, TaggedAddresses, ModifyIndex: index }
     txn.put('services', { ...row, Service: changed })
-    raiseCounter(txn, 'services', index)
-    raiseServiceCounters(txn, index, changed)
-    raiseNodeCounters(txn, index, row.Node)
+    raiseTableIndex(txn, 'services', index)
+    raiseServiceIndexes(txn, index, changed)
+    raiseNodeIndexes(txn, index, row.Node)
   }
   for (const { Name } of before?.Services ?? []) {
-    if (`${VIRTUAL}:${Name}` in addresses || isInMesh(txn, Name)) continue
+    if (`${VIRTUAL_TAG}:${Name}` in addresses || isInMesh(txn, Name)) continue
     freeVirtualIp(txn, index, Name, '', entry.Name)
   }
 }
@@ -191,7 +193,7 @@ function isInMesh(txn: ReadTxn, service: string): boolean {
 }
 
 /** Returns the other services that currently hold one of these manual virtual IPs. */
-export function manualVirtualIpLosers(txn: ReadTxn, service: string, given: readonly string[]): PeeredServiceName[] {
+export function manualVirtualIpHolders(txn: ReadTxn, service: string, given: readonly string[]): PeeredServiceName[] {
   return [...txn.prefix('service-virtual-ips', '')]
     .filter(
       ({ Service, ManualIPs }) => Service.ServiceName.Name !== service && ManualIPs?.some((ip) => given.includes(ip)),

@@ -56,7 +56,7 @@ suite('imported catalogs', () => {
     })
     assert.deepEqual(readCatalog(store, 'other').nodes, [])
     assert.deepEqual(
-      store.read((txn) => ['nodes', 'peer.west:nodes', 'peer.East:service.web'].map((name) => txn.counter(name))),
+      store.read((txn) => ['nodes', 'peer.west:nodes', 'peer.East:service.web'].map((name) => txn.tableIndex(name))),
       [2, 3, 4],
     )
     // Each cluster's service gets its own virtual IP.

@@ -41,7 +41,7 @@ const HIDDEN_FROM_READS = new Set([...NEVER_IMPORTED, ...GATEWAYS])
 const PER_PEER_INDEXES =
   /^(?:nodes|services|checks|node_last_extinction|service_last_extinction|(?:node|service(?:_kind)?)\..*)$/is
 
-export function importedCounter(peer: string, name: string): string {
+export function importedIndexKey(peer: string, name: string): string {
   return PER_PEER_INDEXES.test(name) ? `peer.${peer}:${name}` : name
 }
 
@@ -49,13 +49,13 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
   protected readonly txn: Txn
   protected readonly peer: string
   /** Key prefix of the peer's rows. */
-  protected readonly under: string
+  protected readonly keyPrefix: string
   protected hidden: ReadonlySet<TableName | IndexName> = HIDDEN_FROM_READS
 
   constructor(txn: Txn, peer: string) {
     this.txn = txn
     this.peer = peer
-    this.under = `${fold(peer)}\0`
+    this.keyPrefix = `${fold(peer)}\0`
   }
 
   get<T extends TableName>(table: T, key: string): Tables[T] | undefined {
@@ -76,23 +76,23 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {
     if (this.hidden.has(index)) return []
     const own = INDEX_OF[index]
-    return own === undefined ? this.txn.by(index, prefix) : this.txn.by(own as I, this.under + prefix)
+    return own === undefined ? this.txn.by(index, prefix) : this.txn.by(own as I, this.keyPrefix + prefix)
   }
 
-  counter(name: string): number {
-    return this.txn.counter(importedCounter(this.peer, name))
+  tableIndex(name: string): number {
+    return this.txn.tableIndex(importedIndexKey(this.peer, name))
   }
 
   protected keyOf(table: TableName, key: string): string {
-    if (table === 'index') return fold(importedCounter(this.peer, key))
-    return TABLE_OF[table] === undefined ? key : this.under + key
+    if (table === 'index') return fold(importedIndexKey(this.peer, key))
+    return TABLE_OF[table] === undefined ? key : this.keyPrefix + key
   }
 }
 
 class PeerWrite extends PeerRead<WriteTxn> implements WriteTxn {
   protected override hidden = NEVER_IMPORTED
 
-  get home(): WriteTxn {
+  get local(): WriteTxn {
     return this.txn
   }
 
@@ -101,7 +101,7 @@ class PeerWrite extends PeerRead<WriteTxn> implements WriteTxn {
     if (table !== 'index') this.txn.put((TABLE_OF[table] ?? table) as T, row)
     else {
       const { Key, Value } = row as Tables['index']
-      this.txn.put('index', { Key: importedCounter(this.peer, Key), Value })
+      this.txn.put('index', { Key: importedIndexKey(this.peer, Key), Value })
     }
   }
 
@@ -125,6 +125,6 @@ export function writableCatalogOf(txn: WriteTxn, peer: string | undefined): Writ
 }
 
 /** Returns the transaction of the local catalog that underlies a view. */
-export function homeOf(txn: WriteTxn): WriteTxn {
-  return txn instanceof PeerWrite ? txn.home : txn
+export function localCatalogOf(txn: WriteTxn): WriteTxn {
+  return txn instanceof PeerWrite ? txn.local : txn
 }

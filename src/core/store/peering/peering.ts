@@ -3,7 +3,7 @@
  * registrations (imported.ts). Source: Consul's agent/consul/state/peering.go.
  */
 import type { Index } from '../../../base/units.ts'
-import { uuidFault } from '../../../base/uuid.ts'
+import { uuidError } from '../../../base/uuid.ts'
 import type { Result } from '../../../model/command.ts'
 import {
   DELETING,
@@ -18,12 +18,12 @@ import {
   type RemoteCluster,
   TERMINATED,
 } from '../../../model/peering.ts'
-import { setCounter } from '../engine/counters.ts'
+import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { fold } from '../engine/tables.ts'
 
-export const PEERING_COUNTER = 'peering'
-export const TRUST_BUNDLE_COUNTER = 'peering-trust-bundles'
+export const PEERING_INDEX_KEY = 'peering'
+export const TRUST_BUNDLE_INDEX_KEY = 'peering-trust-bundles'
 
 const DONE: Result = { kind: 'done' }
 const failed = (message: string): Result => ({ kind: 'failed', message })
@@ -53,7 +53,7 @@ function dials({ PeerServerAddresses, ManualServerAddresses }: Peering): boolean
 
 function put(txn: WriteTxn, index: Index, row: Peering): void {
   txn.put('peerings', row)
-  setCounter(txn, PEERING_COUNTER, index)
+  setTableIndex(txn, PEERING_INDEX_KEY, index)
 }
 
 export function applyPeeringWrite(txn: WriteTxn, index: Index, body: PeeringWriteRequest): Result {
@@ -93,7 +93,7 @@ function peeringError({ ID, Name, State, DeletedAt }: Peering): string | undefin
   if (State !== DELETING && isSet(DeletedAt)) {
     return `Unexpected state for peering with deletion time: ${PEERING_STATES[State] ?? PEERING_STATES[0]}`
   }
-  const error = uuidFault(ID)
+  const error = uuidError(ID)
   return error === undefined ? undefined : `failed peering lookup: ${error}`
 }
 
@@ -116,13 +116,13 @@ export function applyPeeringDelete(txn: WriteTxn, index: Index, name: string): R
   if (before === undefined) return DONE
   if (isActive(before)) return failed('cannot delete a peering without first marking for deletion')
   txn.delete('peerings', fold(before.ID))
-  setCounter(txn, PEERING_COUNTER, index)
+  setTableIndex(txn, PEERING_INDEX_KEY, index)
   return DONE
 }
 
 /** Marks a peering as terminated by the peer. */
 export function applyPeeringTerminate(txn: WriteTxn, index: Index, id: string): Result {
-  const error = uuidFault(id)
+  const error = uuidError(id)
   if (error !== undefined) return failed(`failed to read peering "${id}": ${error}`)
   const before = txn.get('peerings', fold(id))
   if (before !== undefined) put(txn, index, { ...before, State: TERMINATED, ModifyIndex: index })
@@ -141,14 +141,14 @@ export function applyTrustBundleWrite(txn: WriteTxn, index: Index, bundle: Peeri
   put(txn, index, { ...peering, PeerCAPems, ModifyIndex: index })
   const before = txn.get('peering-trust-bundles', fold(bundle.PeerName))
   txn.put('peering-trust-bundles', { ...bundle, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index })
-  setCounter(txn, TRUST_BUNDLE_COUNTER, index)
+  setTableIndex(txn, TRUST_BUNDLE_INDEX_KEY, index)
   return DONE
 }
 
 export function applyTrustBundleDelete(txn: WriteTxn, index: Index, name: string): Result {
   if (txn.get('peering-trust-bundles', fold(name)) === undefined) return DONE
   txn.delete('peering-trust-bundles', fold(name))
-  setCounter(txn, TRUST_BUNDLE_COUNTER, index)
+  setTableIndex(txn, TRUST_BUNDLE_INDEX_KEY, index)
   return DONE
 }
 
@@ -173,7 +173,7 @@ function writeSecrets(txn: WriteTxn, request: PeeringSecretsRequest | null): str
   if (secret === undefined) return undefined
   if (PeerID === '') return 'invalid secret write request: missing peer ID'
   if (secret === '') return 'invalid secret write request: missing secret ID'
-  const error = uuidFault(PeerID)
+  const error = uuidError(PeerID)
   if (error !== undefined) return `failed to read peering by id: ${error}`
   const peering = txn.get('peerings', fold(PeerID))
   if (peering === undefined) return `unknown peering "${PeerID}" for secret`
@@ -186,7 +186,7 @@ function writeSecrets(txn: WriteTxn, request: PeeringSecretsRequest | null): str
   }
   if (Establish !== null) return 'an accepting peer should not have called Establish RPC'
   if (PromotePending === null) {
-    const secretError = uuidFault(secret)
+    const secretError = uuidError(secret)
     if (secretError !== undefined) return `failed to check peering secret ID: ${secretError}`
     if (isUsed(txn, secret)) return 'peering secret is already in use, retry the operation'
   }

@@ -26,7 +26,7 @@ const hash: Decode<null> = (value, at) => {
 }
 
 /** Fills omitted fields from `blank`. */
-export function whole<T extends object>(blank: T, decode: Decode<Partial<T>>): Decode<T> {
+export function withDefaults<T extends object>(blank: T, decode: Decode<Partial<T>>): Decode<T> {
   return (value, at) => {
     const decoded = decode(value, at)
     return decoded && { ...blank, ...decoded }
@@ -48,16 +48,16 @@ const expiration: Decode<GoTime | null> = (value, at) => {
 }
 
 const token: Decode<AclToken> = decoderOf(aclToken, {
-  own: true,
+  customUnmarshaler: true,
   overrides: { ...GRANTS, Roles: links('structs.ACLTokenRoleLink'), ExpirationTime: expiration, Hash: hash },
 })
-const policy: Decode<AclPolicy> = decoderOf(aclPolicy, { own: true, overrides: { Hash: hash } })
-const role: Decode<AclRole> = decoderOf(aclRole, { own: true, overrides: { ...GRANTS, Hash: hash } })
+const policy: Decode<AclPolicy> = decoderOf(aclPolicy, { customUnmarshaler: true, overrides: { Hash: hash } })
+const role: Decode<AclRole> = decoderOf(aclRole, { customUnmarshaler: true, overrides: { ...GRANTS, Hash: hash } })
 const bindingRule: Decode<AclBindingRule> = decoderOf(aclBindingRule)
-const authMethod: Decode<AclAuthMethod> = decoderOf(aclAuthMethod, { own: true })
+const authMethod: Decode<AclAuthMethod> = decoderOf(aclAuthMethod, { customUnmarshaler: true })
 
 const authorizations = list(
-  whole<AclAuthorization>(
+  withDefaults<AclAuthorization>(
     { Resource: '', Segment: '', Access: '' },
     struct<AclAuthorization>(
       { Resource: text, Segment: text, Access: text },
@@ -94,6 +94,6 @@ export const readPolicy = reader(policy, blank(policy), 'Policy decoding failed'
 export const readRole = reader(role, blank(role), 'Role decoding failed')
 export const readBindingRule = reader(bindingRule, blank(bindingRule), 'BindingRule decoding failed')
 export const readAuthMethod = reader(authMethod, blank(authMethod), 'AuthMethod decoding failed')
-export const readQuestions = reader(authorizations, [], 'Failed to decode request body')
+export const readAuthorizations = reader(authorizations, [], 'Failed to decode request body')
 export const readBootstrap = reader(bootstrap, {}, 'Request decoding failed')
 export const readAgentToken = reader(agentToken, {}, 'Request decode failed')

@@ -54,12 +54,12 @@ const RAFT_INDEX = { CreateIndex: uint64, ModifyIndex: uint64 }
 const locality = decoderOf(localityStruct)
 
 const nodeService = decoderOf(nodeServiceStruct, {
-  later: LATER_SERVICE_FIELDS,
+  addedIn: LATER_SERVICE_FIELDS,
   overrides: {
     Proxy: proxy,
     // The catalog only checks whether a sidecar definition is present.
     Connect: decoderOf(serviceConnect, {
-      own: true,
+      customUnmarshaler: true,
       ignoreUnknown: true,
       snakeCase: ['SidecarService'],
       overrides: { SidecarService: untyped },
@@ -70,7 +70,7 @@ const nodeService = decoderOf(nodeServiceStruct, {
 const healthCheck = decoderOf(healthCheckStruct, {
   overrides: {
     Definition: decoderOf(healthCheckDefinition, {
-      own: true,
+      customUnmarshaler: true,
       ignoreUnknown: true,
       overrides: { OutputMaxSize: uint },
     }),
@@ -118,7 +118,7 @@ const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
     ...{ Datacenter: text, Node: text, ServiceID: text, CheckID: textOf('types.CheckID'), Token: text, Address: text },
     PeerName: sparse(text),
   },
-  { type: 'structs.DeregisterRequest', own: true },
+  { type: 'structs.DeregisterRequest', customUnmarshaler: true },
 )
 
 export async function decodeDeregister(exchange: Exchange): Promise<DeregisterRequest> {
@@ -154,7 +154,7 @@ const session = struct<Session>(
     Checks: list<string>((item, at) => checkId(item, at) ?? '', '[]types.CheckID'),
     ...RAFT_INDEX,
   },
-  { type: 'structs.Session', own: true, ignoreUnknown: true },
+  { type: 'structs.Session', customUnmarshaler: true, ignoreUnknown: true },
 )
 
 /** By default the session is on this node and tied to its serfHealth check. */

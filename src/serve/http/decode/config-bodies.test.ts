@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { Resumable } from '../../../base/resumable.ts'
-import { nothingFound, readEntry } from './config-bodies.ts'
+import { emptyFindings, readEntry } from './config-bodies.ts'
 
 const KINDS = [
   ...['service-defaults', 'proxy-defaults', 'service-router', 'service-splitter', 'service-resolver'],
@@ -34,7 +34,7 @@ test('any slice size gives the same entry or the same errors', () => {
     fc.property(entries, fc.integer({ min: 1, max: 6 }), ([Kind, fields], iterations) => {
       const body = { Kind, ...fields }
       const expected = readEntry(body)
-      const findings = nothingFound()
+      const findings = emptyFindings()
       const resumable = new Resumable(() => readEntry(body, findings))
       while (!resumable.step(iterations)) {}
       assert.deepEqual(resumable.result, expected)

@@ -7,9 +7,17 @@ import {
   ENTRY_FIELDS,
   isConfigKind,
 } from '../../../model/config-entries/config-entry.ts'
-import { listed } from '../../../model/service-rules.ts'
+import { formatMultiError } from '../../../model/service-rules.ts'
 import { badRequest } from '../framework/errors.ts'
-import { asMap, type Findings, faultText, type Weak, weakDuration, weakStruct, weakText } from './weak-decode.ts'
+import {
+  asMap,
+  type Findings,
+  formatDecodeErrors,
+  type Weak,
+  weakDuration,
+  weakString,
+  weakStruct,
+} from './weak-decode.ts'
 import { weakOf } from './weak-fields.ts'
 
 /** Accepted in exactly this spelling and ignored: clients send them back after a read, but only servers set them. */
@@ -42,29 +50,29 @@ export function decodeEntry(body: unknown, findings?: Findings): ConfigEntry {
  * @param findings initially empty; pass the same object for every time slice of a resumable decode
  * @returns the entry, or an error message
  */
-export function readEntry(body: unknown, findings: Findings = nothingFound()): ConfigEntry | string {
-  const rootFindings: Findings = nothingFound()
+export function readEntry(body: unknown, findings: Findings = emptyFindings()): ConfigEntry | string {
+  const rootFindings: Findings = emptyFindings()
   const raw = asMap(body ?? {}, '', rootFindings)
-  if (raw === undefined) return rootFindings.faults[0]!
+  if (raw === undefined) return rootFindings.errors[0]!
   const rawKind = Object.hasOwn(raw, 'Kind') ? raw.Kind : raw.kind
   if (rawKind === undefined) return 'Payload does not contain a kind/Kind key at the top level'
   if (typeof rawKind !== 'string') return 'Kind value in payload is not a string'
   if (rawKind === 'sameness-group') return 'sameness-groups are an enterprise-only feature'
   if (!isConfigKind(rawKind)) return `invalid config entry kind: ${rawKind}`
   const entry = ENTRIES.get(rawKind)!(raw, '', findings)
-  const error = faultText(findings)
+  const error = formatDecodeErrors(findings)
   if (error !== undefined) return error
   const unknown = [...findings.unused, ...Object.keys(raw).filter(isMisspeltIndex)].map((name) =>
     name.toLowerCase().endsWith('namespace')
       ? `invalid config key ${JSON.stringify(name)}, namespaces are a consul enterprise feature`
       : `invalid config key ${JSON.stringify(name)}`,
   )
-  if (unknown.length > 0) return listed(unknown)
+  if (unknown.length > 0) return formatMultiError(unknown)
   return entry
 }
 
-export function nothingFound(): Findings {
-  return { faults: [], unused: [] }
+export function emptyFindings(): Findings {
+  return { errors: [], unused: [] }
 }
 
 export interface ChainOverrides {
@@ -74,7 +82,7 @@ export interface ChainOverrides {
 }
 
 const overrides = weakStruct<ChainOverrides>(
-  { OverrideMeshGateway: weakOf(meshGateway), OverrideProtocol: weakText, OverrideConnectTimeout: weakDuration },
+  { OverrideMeshGateway: weakOf(meshGateway), OverrideProtocol: weakString, OverrideConnectTimeout: weakDuration },
   {
     override_mesh_gateway: 'OverrideMeshGateway',
     override_protocol: 'OverrideProtocol',
@@ -87,9 +95,9 @@ const overrides = weakStruct<ChainOverrides>(
  * @throws HttpError 400
  */
 export function decodeOverrides(raw: Record<string, unknown>): ChainOverrides {
-  const findings = nothingFound()
+  const findings = emptyFindings()
   const decoded = overrides(raw, '', findings)
-  const error = faultText(findings)
+  const error = formatDecodeErrors(findings)
   if (error !== undefined) throw undecodable(error)
   return decoded
 }

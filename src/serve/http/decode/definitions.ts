@@ -10,9 +10,9 @@ import { type CheckRun, checkRun } from '../../../model/check-run.ts'
 import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
-import { metaFault, runFault, taggedAddressFault, weightsFault } from '../../../model/registration-rules.ts'
+import { checkRunError, serviceMetaError, taggedAddressError, weightsError } from '../../../model/registration-rules.ts'
 import { SERVICE_SETTINGS } from '../../../model/service.ts'
-import { serviceFault } from '../../../model/service-rules.ts'
+import { serviceError } from '../../../model/service-rules.ts'
 import { expandSidecar, type PortRange } from '../../../model/sidecar.ts'
 import { bool, type Decode, type Fields, list, struct, text, textOf, texts } from '../../../wire/json/decode.ts'
 import { type Decoding, decodingOf } from '../../../wire/json/decode-fields.ts'
@@ -60,13 +60,13 @@ function checkFields({ decoders }: Decoding<CheckRun>): Fields<CheckFields> {
 /** A check embedded in a service definition. */
 const checkOfService = struct<CheckFields & { CheckID: string; ProxyHTTP: string; ProxyGRPC: string }>(
   { ...checkFields(embeddedRun), CheckID: textOf('types.CheckID'), ProxyHTTP: text, ProxyGRPC: text },
-  { type: 'structs.CheckType', own: true },
+  { type: 'structs.CheckType', customUnmarshaler: true },
 )
 
 /** A standalone check. */
 const standaloneCheck = struct<CheckFields & { ID: string; Token: string }>(
   { ...checkFields(standaloneRun), ID: textOf('types.CheckID'), Token: text },
-  { type: 'structs.CheckDefinition', own: true },
+  { type: 'structs.CheckDefinition', customUnmarshaler: true },
 )
 
 export interface CheckDefinition {
@@ -135,7 +135,7 @@ const serviceFields = struct<ServiceFields>(
     Connect: (value, at) => connectBlock(value, at),
     tagged_addresses: settings.decoders.TaggedAddresses,
   },
-  { type: 'structs.ServiceDefinition', own: true, later: LATER_SERVICE_FIELDS },
+  { type: 'structs.ServiceDefinition', customUnmarshaler: true, addedIn: LATER_SERVICE_FIELDS },
 )
 
 export interface ServiceDefinition {
@@ -154,7 +154,7 @@ const connectBlock = struct<{ Native: boolean; SidecarService: ServiceDefinition
     SidecarService: (value, at) => sidecarDefinition(value, at),
     sidecar_service: (value, at) => sidecarDefinition(value, at),
   },
-  { type: 'structs.ServiceConnect', own: true, ignoreUnknown: true },
+  { type: 'structs.ServiceConnect', customUnmarshaler: true, ignoreUnknown: true },
 )
 
 const sidecarDefinition: Decode<ServiceDefinition> = (value, at) =>
@@ -221,9 +221,9 @@ export function serviceRegistrations(
     throw new HttpError(400, 'Invalid service address')
   }
   const error =
-    prefixed('Invalid Weights: ', weightsFault(service.Weights)) ??
-    prefixed('Invalid Service Meta: ', metaFault(service)) ??
-    serviceFault(service) ??
+    prefixed('Invalid Weights: ', weightsError(service.Weights)) ??
+    prefixed('Invalid Service Meta: ', serviceMetaError(service)) ??
+    serviceError(service) ??
     checksError(checks, 'Invalid check')
   if (error !== undefined) throw new HttpError(400, error)
   const sidecarError = checksError(sidecar?.checks ?? [], 'Invalid check in sidecar_service')
@@ -231,7 +231,7 @@ export function serviceRegistrations(
   const sidecarResult = sidecarRegistration(definition, token, options.services, options.sidecarPorts)
   if (typeof sidecarResult === 'string') throw new HttpError(400, `Invalid SidecarService: ${sidecarResult}`)
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
-    const addressError = taggedAddressFault(one.service)
+    const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)
     for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
   }
@@ -260,7 +260,7 @@ export function sidecarRegistration(
   ports: PortRange,
 ): ServiceRegistration | string | undefined {
   if (sidecar === undefined) return undefined
-  const meta = sidecar.service.Meta === null ? undefined : metaFault(sidecar.service)
+  const meta = sidecar.service.Meta === null ? undefined : serviceMetaError(sidecar.service)
   if (meta !== undefined) return meta
   const own = ownRegistration(sidecar, sidecar.token || token)
   const expanded = expandSidecar(service, own, services, ports)
@@ -270,14 +270,14 @@ export function sidecarRegistration(
 }
 
 /** Validates a standalone check. Throws like `serviceRegistrations`. */
-export function soleCheckRegistration(
+export function standaloneCheckRegistration(
   check: CheckDefinition,
   token: string,
   options: { scriptsAllowed: boolean },
 ): CheckRegistration {
   if (check.name === '') throw new HttpError(400, 'Missing check name')
   if (!isStatus(check.status)) throw new HttpError(400, 'Bad check status')
-  const error = runFault(check.run)
+  const error = checkRunError(check.run)
   if (error !== undefined) throw new HttpError(400, `Invalid check: ${error}`)
   rejectScriptCheck(check, options.scriptsAllowed)
   const registration = checkRegistration({ ...check, id: check.id || check.name }, token)
@@ -310,7 +310,7 @@ function isStatus(status: string): boolean {
 
 function checksError(checks: CheckDefinition[], prefix: string): string | undefined {
   for (const check of checks) {
-    const error = runFault(check.run)
+    const error = checkRunError(check.run)
     if (error !== undefined) return `${prefix}: ${error}`
   }
   const known = checks.every(({ status }) => isStatus(status))

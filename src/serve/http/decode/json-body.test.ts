@@ -1,7 +1,7 @@
 /** Large bodies that are decoded in time slices: fairness, ordering and client disconnects. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor, type TestDoor } from '../../../../test/support/http-api.ts'
+import { makeTestHttpApi, type TestHttpApi } from '../../../../test/support/http-api.ts'
 
 const VALUES = 10_000
 
@@ -11,16 +11,16 @@ function body(name: string): string {
 }
 
 /** Which nodes were registered, in order. */
-function registered({ calls }: TestDoor): unknown[] {
+function registered({ calls }: TestHttpApi): unknown[] {
   return calls.filter(({ method }) => method === 'Catalog.Register').map(({ args }) => args.Node)
 }
 
-const put = (api: TestDoor, text: string, onGone?: (run: () => void) => void) =>
-  api.ask('PUT', '/v1/catalog/register', { body: text, ...(onGone === undefined ? {} : { onGone }) })
+const put = (api: TestHttpApi, text: string, onGone?: (run: () => void) => void) =>
+  api.request('PUT', '/v1/catalog/register', { body: text, ...(onGone === undefined ? {} : { onGone }) })
 
 suite('large bodies', () => {
   test('other requests are served between the slices of a large body', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const large = put(api, body('large'))
     for (let i = 0; i < 5; i++) {
       const small = await put(api, JSON.stringify({ Node: `small ${i}`, Address: '10.0.0.2' }))
@@ -35,7 +35,7 @@ suite('large bodies', () => {
   })
 
   test('are decoded in order, also after a malformed or abandoned one', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     let leave = () => {}
     const responses = await Promise.all([
       put(api, body('first')),
@@ -55,7 +55,7 @@ suite('large bodies', () => {
   })
 
   test('report a late error exactly as a small body does', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const large = body('x').slice(0, -1)
     for (const end of [',"Zzz":1}', ',"SkipNodeUpdate":"x"}', ',"NodeMeta":{"a":1}}', 'x', ',}']) {
       const small = `{"Node":"x"${end}`

@@ -4,7 +4,7 @@
  * one at a time, because a decoded body takes many times the memory of its text.
  */
 import { Resumable } from '../../../base/resumable.ts'
-import { type Decode, decodeJson, decodeJsonSlowly, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
+import { type Decode, decodeJson, decodeJsonInSlices, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import type { Slices } from '../framework/slicer.ts'
@@ -27,7 +27,7 @@ export async function readJson<T>(
   const { request } = exchange
   try {
     if (isSmall(exchange)) return decodeJson(request.body, decode)
-    return await exchange.door.slicer.run(exchange, decodeJsonSlowly(request.body, decode))
+    return await exchange.context.slicer.run(exchange, decodeJsonInSlices(request.body, decode))
   } catch (error) {
     if (error instanceof JsonTooLarge) throw tooLarge()
     if (error instanceof JsonError) throw makeError(error.message)
@@ -39,8 +39,8 @@ export async function readJson<T>(
  * Runs a computation on the decoded body, in time slices if the body is large.
  * @param compute must meet the requirements of `Resumable`
  */
-export async function makeOfBody<T>(exchange: Exchange, compute: () => T): Promise<T> {
-  return isSmall(exchange) ? compute() : exchange.door.slicer.run(exchange, inSlices(compute))
+export async function computeFromBody<T>(exchange: Exchange, compute: () => T): Promise<T> {
+  return isSmall(exchange) ? compute() : exchange.context.slicer.run(exchange, inSlices(compute))
 }
 
 function isSmall({ request }: Exchange): boolean {

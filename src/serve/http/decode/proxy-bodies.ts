@@ -6,14 +6,17 @@ import * as tables from '../../../model/proxy.ts'
 import { type Decode, list } from '../../../wire/json/decode.ts'
 import { decoderOf, orZero } from '../../../wire/json/decode-fields.ts'
 
-const exposePath = decoderOf(tables.exposePath, { own: true, snakeCase: ['LocalPathPort', 'ListenerPort'] })
+const exposePath = decoderOf(tables.exposePath, {
+  customUnmarshaler: true,
+  snakeCase: ['LocalPathPort', 'ListenerPort'],
+})
 
 const expose = decoderOf(tables.exposeConfig, {
   overrides: { Paths: list(orZero(tables.exposePath, exposePath), '[]structs.ExposePath') },
 })
 
 const upstream = decoderOf(tables.upstream, {
-  own: true,
+  customUnmarshaler: true,
   snakeCase: [
     'DestinationType',
     'DestinationNamespace',
@@ -30,7 +33,7 @@ const upstream = decoderOf(tables.upstream, {
 const extensions = list(orZero(tables.envoyExtension, decoderOf(tables.envoyExtension)), 'structs.EnvoyExtensions')
 
 export const proxy: Decode<tables.ConnectProxyConfig> = decoderOf(tables.connectProxyConfig, {
-  own: true,
+  customUnmarshaler: true,
   snakeCase: [
     'DestinationServiceName',
     'DestinationServiceID',

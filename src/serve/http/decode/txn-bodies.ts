@@ -23,7 +23,7 @@ export const txnNode: Decode<Node> = decoderOf(node, { type: 'api.Node' })
 
 export const txnService: Decode<NodeService> = decoderOf(nodeService, {
   type: 'api.AgentService',
-  later: LATER_SERVICE_FIELDS,
+  addedIn: LATER_SERVICE_FIELDS,
   overrides: {
     Kind: textOf('api.ServiceKind'),
     Weights: decoderOf(weights, { type: 'api.AgentWeights' }),
@@ -40,7 +40,7 @@ const apiDefinition = decoderOf(
     TimeoutDuration: nanos,
     DeregisterCriticalServiceAfterDuration: nanos,
   }),
-  { type: 'api.HealthCheckDefinition', own: true, ignoreUnknown: true },
+  { type: 'api.HealthCheckDefinition', customUnmarshaler: true, ignoreUnknown: true },
 )
 
 const definition: Decode<HealthCheckDefinition> = (value, at) => {

@@ -6,14 +6,14 @@
  * Loops over large inputs are resumable (base/resumable.ts), so that a long entry is decoded in time slices. To be
  * reported only once, a finding must be recorded in a loop's initializer or steps, or by a decoder without a loop.
  */
-import { goDurationFault, parseGoDuration } from '../../../base/go-duration.ts'
+import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
-import { saysNothing } from '../../../wire/json/unset.ts'
+import { isZeroValue } from '../../../wire/json/unset.ts'
 
 /** The problems found while decoding, with their paths: errors and unknown fields. */
 export interface Findings {
-  faults: string[]
+  errors: string[]
   unused: string[]
 }
 
@@ -21,19 +21,19 @@ export interface Findings {
 export type Weak<T> = (value: unknown, at: string, found: Findings) => T
 
 /** @param type the Go type's name for error messages, since some are named string types */
-export function weakTextOf(type: string): Weak<string> {
+export function weakStringOf(type: string): Weak<string> {
   return (given, at, found) => {
     const value = single(given)
     if (value === null || value === undefined) return ''
     if (typeof value === 'string') return value
     if (typeof value === 'number') return String(value)
     if (typeof value === 'boolean') return value ? '1' : '0'
-    found.faults.push(`'${at}' expected type '${type}', got unconvertible type '${typeName(value)}'`)
+    found.errors.push(`'${at}' expected type '${type}', got unconvertible type '${typeName(value)}'`)
     return ''
   }
 }
 
-export const weakText: Weak<string> = weakTextOf('string')
+export const weakString: Weak<string> = weakStringOf('string')
 
 /** From this magnitude on, Go's float-to-int conversion yields the minimum int64. */
 const INT64_END = 2 ** 63
@@ -49,10 +49,10 @@ function weakIntOf(type: string): Weak<number> {
     if (typeof value === 'boolean') return value ? 1 : 0
     if (typeof value === 'string') {
       if (/^[+-]?\d+$/.test(value)) return Number(value)
-      found.faults.push(`cannot parse '${at}' as int: strconv.ParseInt: parsing ${quoteGo(value)}: invalid syntax`)
+      found.errors.push(`cannot parse '${at}' as int: strconv.ParseInt: parsing ${quoteGo(value)}: invalid syntax`)
       return 0
     }
-    found.faults.push(`'${at}' expected type '${type}', got unconvertible type '${typeName(value)}'`)
+    found.errors.push(`'${at}' expected type '${type}', got unconvertible type '${typeName(value)}'`)
     return 0
   }
 }
@@ -70,7 +70,7 @@ export const weakUint32: Weak<number> = (given, at, found) => {
     const digits = /^\d+$/.test(value)
     if (digits && Number(value) < UINT32_END) return Number(value)
     const reason = digits ? 'value out of range' : 'invalid syntax'
-    found.faults.push(`cannot parse '${at}' as uint: strconv.ParseUint: parsing ${quoteGo(value)}: ${reason}`)
+    found.errors.push(`cannot parse '${at}' as uint: strconv.ParseUint: parsing ${quoteGo(value)}: ${reason}`)
     return 0
   }
   return weakIntOf('uint32')(value, at, found)
@@ -90,7 +90,7 @@ export const weakFloat: Weak<number> = (given, at, found) => {
   if (typeof value === 'string' && value.trim() === value && Number.isFinite(Number(value))) {
     return Math.fround(Number(value))
   }
-  found.faults.push(
+  found.errors.push(
     typeof value === 'string'
       ? `cannot parse '${at}' as float: strconv.ParseFloat: parsing ${quoteGo(value)}: invalid syntax`
       : `'${at}' expected type 'float32', got unconvertible type '${typeName(value)}'`,
@@ -109,10 +109,10 @@ export const weakBool: Weak<boolean> = (given, at, found) => {
   if (typeof value === 'string') {
     if (TRUE.has(value)) return true
     if (FALSE.has(value)) return false
-    found.faults.push(`cannot parse '${at}' as bool: strconv.ParseBool: parsing ${quoteGo(value)}: invalid syntax`)
+    found.errors.push(`cannot parse '${at}' as bool: strconv.ParseBool: parsing ${quoteGo(value)}: invalid syntax`)
     return false
   }
-  found.faults.push(`'${at}' expected type 'bool', got unconvertible type '${typeName(value)}'`)
+  found.errors.push(`'${at}' expected type 'bool', got unconvertible type '${typeName(value)}'`)
   return false
 }
 
@@ -124,7 +124,7 @@ export const weakDuration: Weak<number> = (given, at, found) => {
   if (typeof value !== 'string') return weakNanos(value, at, found)
   const nanos = parseGoDuration(value)
   if (nanos !== undefined) return nanos
-  found.faults.push(`error decoding '${at}': ${goDurationFault(value)}`)
+  found.errors.push(`error decoding '${at}': ${goDurationError(value)}`)
   return 0
 }
 
@@ -147,7 +147,7 @@ export function weakMap<T>(item: Weak<T>): Weak<Record<string, T> | null> {
       return merged
     }
     if (!isMap(value)) {
-      found.faults.push(`'${at}' expected a map, got '${kindName(value)}'`)
+      found.errors.push(`'${at}' expected a map, got '${kindName(value)}'`)
       return null
     }
     return mappedFields(value, (each, name) => item(each, `${at}[${name}]`, found))
@@ -166,15 +166,15 @@ function mapped<T>(list: readonly unknown[], make: (each: unknown, i: number) =>
 }
 
 function mappedFields<T>(map: Record<string, unknown>, make: (each: unknown, name: string) => T): Record<string, T> {
-  const makeNext = (state: { names: string[]; made: T[] }) => {
-    const name = state.names[state.made.length]
+  const makeNext = (state: { names: string[]; results: T[] }) => {
+    const name = state.names[state.results.length]
     if (name === undefined) return false
-    state.made.push(make(map[name], name))
+    state.results.push(make(map[name], name))
     return true
   }
-  const { names, made } = loop(map, () => ({ names: Object.keys(map), made: [] }), makeNext)
+  const { names, results } = loop(map, () => ({ names: Object.keys(map), results: [] }), makeNext)
   // fromEntries defines each name as an own property, `__proto__` too.
-  return Object.fromEntries(names.map((name, i) => [name, made[i]!]))
+  return Object.fromEntries(names.map((name, i) => [name, results[i]!]))
 }
 
 /**
@@ -205,7 +205,7 @@ export function weakStruct<T extends object>(
       const known = byName.get(lower)
       const canonical = known ?? byAlias.get(lower)
       if (canonical === undefined) {
-        if (!saysNothing(each)) found.unused.push(at === '' ? name : `${at}.${name}`)
+        if (!isZeroValue(each)) found.unused.push(at === '' ? name : `${at}.${name}`)
       } else if (known !== undefined || !given.has(canonical)) given.set(canonical, each)
     }
     return { given, next: 0, out: {} as T }
@@ -215,7 +215,7 @@ export function weakStruct<T extends object>(
   return (value, at, found) => {
     const map = single(value)
     if (!isMap(map)) {
-      if (map !== null && map !== undefined) found.faults.push(`'${at}' expected a map, got '${kindName(map)}'`)
+      if (map !== null && map !== undefined) found.errors.push(`'${at}' expected a map, got '${kindName(map)}'`)
       const out = {} as T
       for (const name of names) out[name] = readField(name, undefined, at, found)
       return out
@@ -239,7 +239,7 @@ export function weakOptional<T>(item: Weak<T>): Weak<T | null> {
 /** @returns undefined, after recording an error, if the value is not a map */
 export function asMap(value: unknown, at: string, found: Findings): Record<string, unknown> | undefined {
   if (isMap(value)) return value
-  found.faults.push(`'${at}' expected a map, got '${kindName(value)}'`)
+  found.errors.push(`'${at}' expected a map, got '${kindName(value)}'`)
   return undefined
 }
 
@@ -264,9 +264,9 @@ function kindName(value: unknown): string {
 }
 
 /** Formats the errors as mapstructure does; undefined if there are none. */
-export function faultText({ faults }: Findings): string | undefined {
-  if (faults.length === 0) return undefined
-  return `${faults.length} error(s) decoding:\n\n${[...faults]
+export function formatDecodeErrors({ errors }: Findings): string | undefined {
+  if (errors.length === 0) return undefined
+  return `${errors.length} error(s) decoding:\n\n${[...errors]
     .sort()
     .map((error) => `* ${error}`)
     .join('\n')}`

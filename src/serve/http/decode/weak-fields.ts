@@ -12,14 +12,14 @@ import {
   weakList,
   weakMap,
   weakOptional,
+  weakString,
   weakStruct,
-  weakText,
   weakUint32,
   weakUint64,
 } from './weak-decode.ts'
 
 const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
-  string: weakText,
+  string: weakString,
   boolean: weakBool,
   integer: weakInt,
   uint32: weakUint32,
@@ -28,7 +28,7 @@ const SCALARS: { readonly [K in ScalarKind]: Weak<unknown> } = {
   nanos: weakDuration,
   duration: weakDuration,
   bytes: (value, at, found) => {
-    const text = weakText(value, at, found)
+    const text = weakString(value, at, found)
     return text === '' ? null : bytesFromText(text)
   },
   // Timestamps are set by the servers, so those in an entry that a client sends back are ignored.

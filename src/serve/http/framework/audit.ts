@@ -12,7 +12,7 @@ import type { HttpHandler, HttpRequest, HttpResponse } from '../../../host/host.
 import type { AclToken } from '../../../model/acl.ts'
 import { timeJson } from '../../../wire/json/fields.ts'
 import type { Backend } from '../../backend.ts'
-import { shownToken } from './options.ts'
+import { requestToken } from './options.ts'
 import { NO_PARAMS, parseQuery } from './params.ts'
 
 export interface AuditOptions {
@@ -43,7 +43,7 @@ export function audited(handle: HttpHandler, options: AuditOptions): HttpHandler
     const more =
       token === undefined
         ? ''
-        : `,"description":${JSON.stringify(secrets.shown(token.Description))},"create_time":${timeJson(token.CreateTime)}`
+        : `,"description":${JSON.stringify(secrets.redact(token.Description))},"create_time":${timeJson(token.CreateTime)}`
     const text = `"auth":{${accessor}${more}},`
     authCache.set(authorizer, text)
     return text
@@ -69,7 +69,7 @@ export function audited(handle: HttpHandler, options: AuditOptions): HttpHandler
     const at = backend.date()
     const secret = secretOf(request)
     const auth = authOf(secret || (backend.tokens?.get('default') ?? ''))
-    const requestField = requestJson(request, secret, nextId(), secrets.shown)
+    const requestField = requestJson(request, secret, nextId(), secrets.redact)
     const started = (authField: string) => event('OperationStart', at, authField, requestField)
     if (typeof auth === 'string') started(auth)
     else void auth.then(started)
@@ -92,7 +92,7 @@ const UNKNOWN_AUTH = '"auth":{"accessor_id":""},'
 function secretOf(request: HttpRequest): string {
   const mark = request.url.indexOf('?')
   const params = mark < 0 ? NO_PARAMS : (parseQuery(request.url.slice(mark + 1)) ?? NO_PARAMS)
-  return shownToken({ request, params })
+  return requestToken({ request, params })
 }
 
 function requestJson(request: HttpRequest, secret: string, id: string, redactKnown: (text: string) => string): string {

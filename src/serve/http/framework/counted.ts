@@ -9,37 +9,37 @@ import { HttpError } from './errors.ts'
 import type { Exchange, Handler } from './exchange.ts'
 
 interface Counters {
-  asked: Instrument
-  answered: Instrument
-  failed: Instrument
+  requests: Instrument
+  successes: Instrument
+  errors: Instrument
 }
 
 /** @param requestName name of the request counter, if it differs from that of the result counters */
 export function counted(name: string, handler: Handler, requestName = name): Handler {
   const cache = new WeakMap<Metrics, Counters>()
 
-  function countersOf({ backend: { measured, self } }: Exchange): Counters {
-    const cached = cache.get(measured)
+  function countersOf({ backend: { registry, self } }: Exchange): Counters {
+    const cached = cache.get(registry)
     if (cached !== undefined) return cached
-    const counter = (of: string) => measured.counter(`client.${of}`, { node: self.nodeName })
+    const counter = (of: string) => registry.counter(`client.${of}`, { node: self.nodeName })
     const created = {
-      asked: counter(`api.${requestName}`),
-      answered: counter(`api.success.${name}`),
-      failed: counter(`rpc.error.${name}`),
+      requests: counter(`api.${requestName}`),
+      successes: counter(`api.success.${name}`),
+      errors: counter(`rpc.error.${name}`),
     }
-    cache.set(measured, created)
+    cache.set(registry, created)
     return created
   }
 
   return (exchange) => {
     const counters = countersOf(exchange)
-    counters.asked.add(1)
+    counters.requests.add(1)
     const count = (response: HttpResponse) => {
-      if (response.status < 400) counters.answered.add(1)
+      if (response.status < 400) counters.successes.add(1)
       return response
     }
     const fail = (error: unknown): never => {
-      if (!(error instanceof HttpError)) counters.failed.add(1)
+      if (!(error instanceof HttpError)) counters.errors.add(1)
       throw error
     }
     let response: HttpResponse | Promise<HttpResponse>

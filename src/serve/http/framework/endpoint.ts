@@ -5,7 +5,7 @@
  * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those tables
  * until the OpenAPI document is requested.
  */
-import type { Needs, Right } from '../../../core/acl/needs.ts'
+import type { RequiredPermissions, Permission as Right } from '../../../core/acl/needs.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { HeaderName } from '../openapi/descriptions/headers.ts'
 import type { ParameterName } from '../openapi/descriptions/parameters.ts'
@@ -73,15 +73,15 @@ export type Content = SchemaName | `${SchemaName}${'[]' | '?' | '[]?'}` | 'binar
  * The ACL permissions that an operation checks. The handler or its RPC methods enforce them, because they depend on the
  * names in the request. An end-to-end test compares each declaration with what a running agent enforces.
  */
-export type Permission = Needs | { rpc: readonly Method[] }
+export type Permission = RequiredPermissions | { rpc: readonly Method[] }
 
-export const NO_PERMISSION: Needs = {}
+export const NO_PERMISSION: RequiredPermissions = {}
 
 /** The request is denied without those of the permissions that apply to it. */
-export const requires = (...refused: Right[]): Needs => ({ refused })
+export const requires = (...refused: Right[]): RequiredPermissions => ({ refused })
 
 /** Results that the permissions do not cover are omitted. */
-export const filteredBy = (...filtered: Right[]): Needs => ({ filtered })
+export const filteredBy = (...filtered: Right[]): RequiredPermissions => ({ filtered })
 
 /** Whatever the RPC methods that the handler calls require (core/acl/needs.ts). */
 export const viaRpc = (...rpc: Method[]): Permission => ({ rpc })

@@ -8,16 +8,16 @@ import { isAuthenticated } from '../../../model/acl.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend } from '../../backend.ts'
-import type { MetricsDoor } from '../endpoints/ui/metrics-target.ts'
+import type { MetricsProxyConfig } from '../endpoints/ui/metrics-target.ts'
 import { badRequest } from './errors.ts'
 import { NO_PARAMS, type Params } from './params.ts'
 import type { Slicer } from './slicer.ts'
 
 /** Dependencies and settings shared by all requests. */
-export interface Door {
+export interface HttpContext {
   backend: Backend
   /** Handles an internal subrequest of the same client as if it were a separate request. */
-  ask(request: HttpRequest): HttpResponse | Promise<HttpResponse>
+  subrequest(request: HttpRequest): HttpResponse | Promise<HttpResponse>
   /** Decodes bodies that are too large to decode in one event loop tick. */
   slicer: Slicer
   /** Pretty-print every JSON response (dev mode). */
@@ -45,7 +45,7 @@ export interface Door {
   debug: boolean
   /** Whether the web UI is served. `metrics` and `relay` are the configuration and HTTP client of its metrics proxy. */
   hasUi: boolean
-  metrics: MetricsDoor | undefined
+  metrics: MetricsProxyConfig | undefined
   relay: Host['relay']
   /** Configured headers (http_config.response_headers), as alternating canonical names and values. */
   headers: readonly string[]
@@ -54,7 +54,7 @@ export interface Door {
 export type Handler = (exchange: Exchange) => HttpResponse | Promise<HttpResponse>
 
 export class Exchange {
-  readonly door: Door
+  readonly context: HttpContext
   readonly request: HttpRequest
   readonly method: string
   readonly path: string
@@ -68,10 +68,10 @@ export class Exchange {
   /** Set by endpoints whose error responses report a cache miss. */
   missOnFailure = false
   /** Set when the client is known to have disconnected, so the response is never delivered. */
-  left = false
+  disconnected = false
 
-  constructor(door: Door, request: HttpRequest, path: string, params: Params, rest: string) {
-    this.door = door
+  constructor(door: HttpContext, request: HttpRequest, path: string, params: Params, rest: string) {
+    this.context = door
     this.request = request
     this.method = request.method
     this.path = path
@@ -81,7 +81,7 @@ export class Exchange {
   }
 
   get backend(): Backend {
-    return this.door.backend
+    return this.context.backend
   }
 }
 
@@ -130,7 +130,7 @@ export function pushMeta(headers: string[], meta: QueryMeta, consistency = ''): 
 const FILTERED = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
 /** For agent-local reads: adds the header that reports ACL filtering, if the request has a token. */
-export function tellFiltered(response: HttpResponse, isFiltered: boolean, token: string): HttpResponse {
+export function markFiltered(response: HttpResponse, isFiltered: boolean, token: string): HttpResponse {
   if (isFiltered && isAuthenticated(token)) response.headers.push(...FILTERED)
   return response
 }

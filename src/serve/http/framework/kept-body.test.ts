@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gunzipSync } from 'node:zlib'
-import { compressedBody, keptBody } from './kept-body.ts'
+import { cachedBody, compressedBody } from './kept-body.ts'
 
 // Long bodies are compressed asynchronously.
 for (const text of ['{"a":["é"]}', 'x'.repeat(100_000)]) {
   test(`a cached body of ${text.length} characters is compressed once`, async () => {
-    const body = keptBody(text)
+    const body = cachedBody(text)
     assert.equal(Buffer.from(body).toString(), text)
     const compressed = await compressedBody(body)
     assert.equal(gunzipSync(compressed).toString(), text)

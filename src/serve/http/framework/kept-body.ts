@@ -8,7 +8,7 @@ const utf8 = new TextEncoder()
 /** The gzipped form of each cached body; `bytes` is undefined until first needed. */
 const compressed = new WeakMap<Uint8Array, { bytes: Uint8Array | undefined }>()
 
-export function keptBody(text: string): Uint8Array {
+export function cachedBody(text: string): Uint8Array {
   const bytes = utf8.encode(text)
   compressed.set(bytes, { bytes: undefined })
   return bytes

@@ -18,7 +18,7 @@ export type ReadOptions = QueryOptions & ToDatacenter
 /** Throws `HttpError` (400) for an invalid option. */
 export function readOptions(exchange: Exchange): ReadOptions {
   const options: ReadOptions = { Datacenter: datacenter(exchange), Token: token(exchange) }
-  if (exchange.params !== NO_PARAMS || exchange.door.discoveryMaxStale > 0) readConsistency(exchange, options)
+  if (exchange.params !== NO_PARAMS || exchange.context.discoveryMaxStale > 0) readConsistency(exchange, options)
   const cacheControl = exchange.request.header('cache-control')
   if (cacheControl !== undefined) readCacheControl(cacheControl, options)
   if (exchange.params !== NO_PARAMS) readWait(exchange, options)
@@ -32,11 +32,11 @@ export function datacenter({ params, backend }: Exchange): string {
 
 /** Returns the request's token, or else the agent's default token, which may be "". */
 export function token(exchange: Exchange): string {
-  return shownToken(exchange) || (exchange.backend.tokens?.get('default') ?? '')
+  return requestToken(exchange) || (exchange.backend.tokens?.get('default') ?? '')
 }
 
 /** `?token`, then `X-Consul-Token`, then `Authorization: Bearer`; "" when there is none. */
-export function shownToken({ params, request }: Pick<Exchange, 'params' | 'request'>): string {
+export function requestToken({ params, request }: Pick<Exchange, 'params' | 'request'>): string {
   return (params !== NO_PARAMS && params.get('token')) || headerToken(request)
 }
 
@@ -54,7 +54,7 @@ export function readConsistency(exchange: Exchange, options: QueryOptions): void
   const { params } = exchange
   if (params.has('stale')) options.AllowStale = true
   if (params.has('consistent')) options.RequireConsistent = true
-  if (params.has('cached') && exchange.door.useCache) options.UseCache = true
+  if (params.has('cached') && exchange.context.useCache) options.UseCache = true
   const maxStale = params.get('max_stale')
   if (maxStale !== '') {
     const nanos = parseGoDuration(maxStale)
@@ -72,11 +72,11 @@ export function readConsistency(exchange: Exchange, options: QueryOptions): void
 }
 
 /** Applies discovery_max_stale to catalog and health reads that specify no consistency mode. */
-function preferStale({ door, params, path }: Exchange, options: QueryOptions): void {
-  if (door.discoveryMaxStale <= 0 || params.has('leader')) return
+function preferStale({ context, params, path }: Exchange, options: QueryOptions): void {
+  if (context.discoveryMaxStale <= 0 || params.has('leader')) return
   if (!path.startsWith('/v1/catalog') && !path.startsWith('/v1/health')) return
   options.AllowStale = true
-  options.MaxStaleDuration = door.discoveryMaxStale
+  options.MaxStaleDuration = context.discoveryMaxStale
 }
 
 /** Reads three directives: must-revalidate, max-age and stale-if-error. Both values are integer seconds. */
@@ -125,12 +125,12 @@ export function readSource(exchange: Exchange): QuerySource {
   const source: QuerySource = { Datacenter: datacenter(exchange) }
   if (near === '') return source
   source.Node = near === '_agent' ? exchange.backend.self.nodeName : near
-  source.Ip = askerIp(exchange)
+  source.Ip = clientIp(exchange)
   return source
 }
 
 /** Returns the client's IP address, from X-Forwarded-For if present. */
-export function askerIp({ request }: Exchange): string {
+export function clientIp({ request }: Exchange): string {
   const forwarded = (request.header('x-forwarded-for') ?? '').split(',')[0]!.trim()
   return /^(\d{1,3}(\.\d{1,3}){3}|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*)$/.test(forwarded) ? forwarded : request.remote.host
 }

@@ -14,7 +14,7 @@ test('parameters keep their order and duplicates; a value may be missing', () =>
 
 test('a malformed escape is reported', () => {
   for (const query of ['a=%', 'a=%2', 'a=%zz', '%g0=1']) assert.equal(parseQuery(query), undefined, query)
-  for (const path of ['/%', '/a%2', '/%zz']) assert.deepEqual(decodePath(path), { fault: 'malformed' }, path)
+  for (const path of ['/%', '/a%2', '/%zz']) assert.deepEqual(decodePath(path), { error: 'malformed' }, path)
 })
 
 test('paths: plus is literal, bytes are preserved, unprintable characters are reported', () => {
@@ -22,7 +22,7 @@ test('paths: plus is literal, bytes are preserved, unprintable characters are re
   assert.deepEqual(decodePath('/%c3%a9%ff'), { path: '/é\udcff' })
   assert.deepEqual(decodePath('/\u00c3\u00a9'), { path: '/é' })
   for (const path of ['/%00', '/%0a', '/%7f', '/%c2%a0', '/%e2%80%8b']) {
-    assert.deepEqual(decodePath(path), { fault: 'unprintable' }, path)
+    assert.deepEqual(decodePath(path), { error: 'unprintable' }, path)
   }
 })
 
@@ -33,7 +33,7 @@ test('arbitrary percent-encoded bytes round-trip', () => {
       assert.deepEqual(bytesFromText(parseQuery(`a=${escaped}`)!.get('a')), bytes)
       const decoded = decodePath(`/${escaped}`)
       if ('path' in decoded) assert.deepEqual(bytesFromText(decoded.path.slice(1)), bytes)
-      else assert.equal(decoded.fault, 'unprintable')
+      else assert.equal(decoded.error, 'unprintable')
     }),
   )
 })

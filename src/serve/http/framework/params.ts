@@ -71,14 +71,14 @@ export function parseQuery(query: string): Params | undefined {
   return names.length === 0 ? NO_PARAMS : new Params(names, values)
 }
 
-export type PathFault = 'malformed' | 'unprintable'
+export type PathError = 'malformed' | 'unprintable'
 
 /** Returns the decoded path, or the reason why it is invalid. */
-export function decodePath(raw: string, printableOnly = true): { path: string } | { fault: PathFault } {
+export function decodePath(raw: string, printableOnly = true): { path: string } | { error: PathError } {
   if (!NOT_PLAIN.test(raw)) return { path: raw }
   const path = unescapePercent(raw, false)
-  if (path === undefined) return { fault: 'malformed' }
-  return printableOnly && NOT_PRINTABLE.test(path) ? { fault: 'unprintable' } : { path }
+  if (path === undefined) return { error: 'malformed' }
+  return printableOnly && NOT_PRINTABLE.test(path) ? { error: 'unprintable' } : { path }
 }
 
 /** Decodes percent escapes to bytes, then to a string. Raw non-ASCII bytes arrive as one character each (Latin-1). */

@@ -5,7 +5,7 @@
 import type { HttpResponse } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
-import type { Args, CallContext, Gone, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, CallContext, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { CachedMethod } from '../../backend.ts'
 import type { Exchange } from './exchange.ts'
 
@@ -13,7 +13,7 @@ import type { Exchange } from './exchange.ts'
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
 
 /** @param finish builds the response, or throws to fail the request */
-export function ask<M extends Method>(
+export function callRpc<M extends Method>(
   exchange: Exchange,
   method: M,
   args: Args<M>,
@@ -29,7 +29,7 @@ export function ask<M extends Method>(
  * Like `callRpc`, for catalog reads, which honor `?max_stale`: a reply that is too stale is retried on the leader.
  * Error responses also carry index headers.
  */
-export function askCatalog<M extends IndexedMethod>(
+export function callCatalog<M extends IndexedMethod>(
   exchange: Exchange,
   method: M,
   args: Args<M> & QueryOptions,
@@ -37,7 +37,7 @@ export function askCatalog<M extends IndexedMethod>(
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
   if (!args.AllowStale || !(args.MaxStaleDuration! > 0)) {
-    return ask(exchange, method, args, (_, reply) => finish(exchange, reply, args))
+    return callRpc(exchange, method, args, (_, reply) => finish(exchange, reply, args))
   }
   const context = contextOf(exchange)
   const { backend } = exchange
@@ -55,14 +55,14 @@ const SILENT_MISSES: ReadonlySet<CachedMethod> = new Set(['Catalog.ListDatacente
  * Like `callRpc`, for cacheable methods: uses the agent cache, and adds its headers, if the request has `?cached` and
  * http_config.use_cache allows it.
  */
-export function askCached<M extends CachedMethod>(
+export function callCached<M extends CachedMethod>(
   exchange: Exchange,
   method: M,
   args: Args<M> & QueryOptions,
   uncached: () => HttpResponse | Promise<HttpResponse>,
   finish: (exchange: Exchange, reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
-  return args.UseCache && exchange.door.useCache ? fromCache(exchange, method, args, finish) : uncached()
+  return args.UseCache && exchange.context.useCache ? fromCache(exchange, method, args, finish) : uncached()
 }
 
 /** Like `callRpc`, but always uses the agent cache. */
@@ -93,14 +93,14 @@ export function contextOf(exchange: Exchange): CallContext {
 }
 
 /** A signal that aborts when the client disconnects. */
-class DisconnectSignal implements Gone {
+class DisconnectSignal implements CancelSignal {
   aborted = false
   readonly #listeners: (() => void)[] = []
   readonly #exchange: Exchange
 
   constructor(exchange: Exchange) {
     this.#exchange = exchange
-    exchange.request.onGone(() => this.#abort())
+    exchange.request.onAbort(() => this.#abort())
   }
 
   addEventListener(_: 'abort', listener: () => void): void {
@@ -114,7 +114,7 @@ class DisconnectSignal implements Gone {
 
   #abort(): void {
     this.aborted = true
-    this.#exchange.left = true
+    this.#exchange.disconnected = true
     for (const listener of this.#listeners.splice(0)) listener()
   }
 }

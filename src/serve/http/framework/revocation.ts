@@ -24,8 +24,8 @@ export function onRevoked(
     try {
       const resolved = await exchange.backend.resolveToken?.(token(exchange))
       if (resolved === undefined || done.aborted) return
-      check(resolved.can)
-      unsubscribe = resolved.onEnd(() => void recheck())
+      check(resolved.authorizer)
+      unsubscribe = resolved.onRevoke(() => void recheck())
     } catch (error) {
       if (!done.aborted) revoked(error)
     }
@@ -45,8 +45,8 @@ export function whileAuthorized<T>(
 ): Promise<T> {
   const cancelled = new AbortController()
   const done = new AbortController()
-  exchange.request.onGone(() => {
-    exchange.left = true
+  exchange.request.onAbort(() => {
+    exchange.disconnected = true
     cancelled.abort()
   })
   return new Promise<T>((resolve, reject) => {

@@ -19,7 +19,7 @@ export class Slicer {
   /** Rejects if a slice throws or the client disconnects. */
   run<T>({ request }: { request: HttpRequest }, slices: Slices<T>): Promise<T> {
     let disconnected = false
-    request.onGone(() => {
+    request.onAbort(() => {
       disconnected = true
     })
     const work = async () => {

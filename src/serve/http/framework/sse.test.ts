@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { aRequest, makeDoor } from '../../../../test/support/http-api.ts'
+import { aRequest, makeTestHttpApi } from '../../../../test/support/http-api.ts'
 import { makeLog } from '../../../base/log.ts'
 import { Registry } from '../../../base/metrics.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -12,11 +12,11 @@ const EVENTS = { headers: { Accept: 'text/event-stream' } }
 
 /** Opens an event stream on a server whose RPC replies the test controls. */
 function watch(url: string, headers: Record<string, string> = {}) {
-  const server = makeDoor()
+  const server = makeTestHttpApi()
   server.local = false
   const asked: Record<string, unknown>[] = []
   const waiting: ((reply: unknown) => void)[] = []
-  server.answers.set('Catalog.ListNodes', (args) => {
+  server.stubs.set('Catalog.ListNodes', (args) => {
     asked.push(args)
     return new Promise((resolve) => waiting.push(resolve))
   })
@@ -106,22 +106,22 @@ suite('event streams', () => {
   })
 
   test('apply only to blocking endpoints; others respond as usual', async () => {
-    const server = makeDoor()
-    const plain = await server.ask('GET', '/v1/status/leader', EVENTS)
+    const server = makeTestHttpApi()
+    const plain = await server.request('GET', '/v1/status/leader', EVENTS)
     assert.deepEqual([plain.status, plain.live, plain.text], [200, undefined, '"127.0.0.1:8300"\n'])
-    assert.equal((await server.ask('GET', '/v1/health/service/', EVENTS)).status, 400)
-    assert.equal((await server.ask('PUT', '/v1/kv/a', { ...EVENTS, body: 'x' })).text, 'true\n')
+    assert.equal((await server.request('GET', '/v1/health/service/', EVENTS)).status, 400)
+    assert.equal((await server.request('PUT', '/v1/kv/a', { ...EVENTS, body: 'x' })).text, 'true\n')
   })
 
   test('limit the event size and the backlog of a slow reader', async () => {
-    const server = makeDoor()
+    const server = makeTestHttpApi()
     const row = { ID: 'x'.repeat(3000), Node: 'n', Address: '', Datacenter: '', TaggedAddresses: null, Meta: null }
     const rows = Array.from({ length: 2000 }, () => ({ ...row, CreateIndex: 1, ModifyIndex: 1 }))
-    server.answers.set('Catalog.ListNodes', () => ({ Index: 5, KnownLeader: true, LastContact: 0, Nodes: rows }))
-    const response = await server.ask('GET', '/v1/catalog/nodes', EVENTS)
+    server.stubs.set('Catalog.ListNodes', () => ({ Index: 5, KnownLeader: true, LastContact: 0, Nodes: rows }))
+    const response = await server.request('GET', '/v1/catalog/nodes', EVENTS)
     assert.deepEqual([response.status, response.text], [500, 'the result is too large to be followed as events'])
 
-    const measured = new Registry({ prefix: '', host: '', allow: [], block: [], otherwise: true }, 0)
+    const measured = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
     const log = makeLog(
       '',
       () => {},
@@ -143,11 +143,11 @@ suite('event streams', () => {
   })
 
   test('are used only if the client prefers them to JSON', async () => {
-    const server = makeDoor()
+    const server = makeTestHttpApi()
     const typeFor = async (accept: string) => {
       let disconnect = () => {}
       const request = aRequest('GET', '/v1/catalog/nodes', { headers: { accept } })
-      request.onGone = (run) => {
+      request.onAbort = (run) => {
         disconnect = run
       }
       const { headers } = await server.handle(request)
@@ -166,7 +166,7 @@ suite('event streams', () => {
 
   test('end when the agent stops, including multiplexed streams', async () => {
     for (const url of ['/v1/catalog/nodes', '/v1/follow?url=/v1/agent/members&url=/v1/catalog/nodes']) {
-      const server = makeDoor()
+      const server = makeTestHttpApi()
       const { body } = await server.handle(aRequest('GET', url, EVENTS))
       const next = reader(body)
       assert.match((await next())!, /^id: /)
@@ -176,7 +176,7 @@ suite('event streams', () => {
   })
 
   test('report a missing key as a not-found event', async () => {
-    const server = makeDoor()
+    const server = makeTestHttpApi()
     const response = await server.handle(
       aRequest('GET', '/v1/kv/none', { headers: { accept: 'a/b, text/event-stream' } }),
     )

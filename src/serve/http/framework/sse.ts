@@ -13,7 +13,7 @@ import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
 import type { Backend } from '../../backend.ts'
 import type { Route } from './endpoint.ts'
 import { failureOf, HttpError } from './errors.ts'
-import { type Door, Exchange, type Handler } from './exchange.ts'
+import { Exchange, type Handler, type HttpContext } from './exchange.ts'
 import { openStream, type Stream } from './stream.ts'
 
 /** Keepalive interval: without a change, a comment is sent this often so that proxies keep the connection open. */
@@ -55,14 +55,14 @@ function prefersEvents(accepted: string): boolean {
 
 /** @returns the endpoint's regular response if it is an error or has no cursor to block on */
 export async function eventStream(exchange: Exchange, handler: Handler): Promise<HttpResponse> {
-  const compact = exchange.depth < 0 ? exchange.door : { ...exchange.door, pretty: false }
+  const compact = exchange.depth < 0 ? exchange.context : { ...exchange.context, pretty: false }
   const lastEventId = exchange.request.header('last-event-id') ?? ''
   const source = new Source(exchange, compact, handler)
-  exchange.request.onGone(() => source.leave())
+  exchange.request.onAbort(() => source.abort())
   // The first read does not block, even with `Last-Event-ID`: it shows at once whether the endpoint can be followed.
   let first: HttpResponse
   try {
-    first = await source.ask('')
+    first = await source.poll('')
   } catch (error) {
     if (!isTransient(error)) throw error
     return { status: 200, headers: EVENT_HEADERS.slice(), body: `retry: ${RETRY_MS}\n${failureEvent(error)}` }
@@ -105,16 +105,16 @@ async function follow(
   let cursor = start
   try {
     if (sentChars > 0) await throttle(source, stream, backend, sentChars)
-    while (!stream.gone.aborted && !backend.stopping.aborted) {
+    while (!stream.signal.aborted && !backend.stopping.aborted) {
       const startedAt = backend.now()
-      const response = await source.ask(cursor)
-      if (stream.gone.aborted) return
+      const response = await source.poll(cursor)
+      if (stream.signal.aborted) return
       const next = cursorOf(response)
       if (next === undefined) throw new Error(await textOf(response))
       if (next === cursor) {
         stream.push(':\n\n')
         // Avoid a busy loop on an endpoint that returns an index but does not block.
-        if (backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.gone)
+        if (backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.signal)
       } else {
         // An index that decreases (a snapshot restore) also counts as a change.
         cursor = next
@@ -130,11 +130,11 @@ async function follow(
 }
 
 /** Waits for the event interval. Changes in the meantime are covered by the next event, which has the full state. */
-async function throttle(source: Source, { gone }: Stream, backend: Backend, chars: number): Promise<void> {
-  if (source.apartMs === 0) return
-  const until = backend.now() + Math.max(source.apartMs, chars / CHARS_PER_MS)
-  for (let now = backend.now(); now < until && !gone.aborted && !backend.stopping.aborted; now = backend.now()) {
-    await backend.self.nextChange(until - now, gone)
+async function throttle(source: Source, { signal }: Stream, backend: Backend, chars: number): Promise<void> {
+  if (source.intervalMs === 0) return
+  const until = backend.now() + Math.max(source.intervalMs, chars / CHARS_PER_MS)
+  for (let now = backend.now(); now < until && !signal.aborted && !backend.stopping.aborted; now = backend.now()) {
+    await backend.self.nextChange(until - now, signal)
   }
 }
 
@@ -197,31 +197,31 @@ function cursorOf({ status, headers }: HttpResponse): string | undefined {
 /** Calls the endpoint's handler repeatedly on behalf of one request. */
 class Source {
   readonly #exchange: Exchange
-  readonly #context: Door
+  readonly #context: HttpContext
   readonly #handler: Handler
   /** Abort listeners of the current subrequest. */
   #abortListeners: (() => void)[] = []
 
-  constructor(exchange: Exchange, context: Door, handler: Handler) {
+  constructor(exchange: Exchange, context: HttpContext, handler: Handler) {
     this.#exchange = exchange
     this.#context = context
     this.#handler = handler
   }
 
-  get apartMs(): number {
-    return this.#exchange.request.eventsApartMs ?? 0
+  get intervalMs(): number {
+    return this.#exchange.request.eventIntervalMs ?? 0
   }
 
   get wantsJson(): boolean {
     return this.#exchange.request.header('accept') === JSON_EVENTS
   }
 
-  leave(): void {
+  abort(): void {
     for (const listener of this.#abortListeners.splice(0)) listener()
   }
 
   /** @param cursor from the latest response; "" reads without blocking */
-  async ask(cursor: string): Promise<HttpResponse> {
+  async poll(cursor: string): Promise<HttpResponse> {
     const { request, path, params, rest } = this.#exchange
     this.#abortListeners = []
     const subrequest: HttpRequest = {
@@ -231,7 +231,7 @@ class Source {
       body: request.body,
       tooLarge: false,
       remote: request.remote,
-      onGone: (listener) => void this.#abortListeners.push(listener),
+      onAbort: (listener) => void this.#abortListeners.push(listener),
     }
     const isIndex = /^\d{1,20}$/.test(cursor)
     const query = params

@@ -13,7 +13,7 @@ export interface Stream {
   /** Ends the stream; chunks already pushed are still sent. */
   end(): void
   /** Aborted once the stream has ended or the client has disconnected. */
-  gone: AbortSignal
+  signal: AbortSignal
 }
 
 const utf8 = new TextEncoder()
@@ -28,7 +28,7 @@ const reporters = new WeakMap<Backend, ReportLimit>()
 
 function reportBacklog({ backend, request }: Exchange): void {
   const report =
-    reporters.get(backend) ?? limitReporter({ now: () => backend.now(), log: backend.log, metrics: backend.measured })
+    reporters.get(backend) ?? limitReporter({ now: () => backend.now(), log: backend.log, metrics: backend.registry })
   reporters.set(backend, report)
   report(BACKLOG, { client: request.remote.host })
 }
@@ -37,7 +37,7 @@ function reportBacklog({ backend, request }: Exchange): void {
 export function openAgentStream(exchange: Exchange, queuedMax: number): Stream {
   const stream = openStream(exchange, queuedMax)
   const { nodeName } = exchange.backend.self
-  onRevoked(exchange, (authorizer) => demand(authorizer, 'agent', 'read', nodeName), stream.gone, stream.end)
+  onRevoked(exchange, (authorizer) => demand(authorizer, 'agent', 'read', nodeName), stream.signal, stream.end)
   return stream
 }
 
@@ -53,7 +53,7 @@ export function openStream(exchange: Exchange, queuedMax: number): Stream {
     controller.abort()
     wake()
   }
-  exchange.request.onGone(finish)
+  exchange.request.onAbort(finish)
 
   async function* body(): AsyncGenerator<Uint8Array> {
     try {
@@ -75,7 +75,7 @@ export function openStream(exchange: Exchange, queuedMax: number): Stream {
 
   return {
     body: body(),
-    gone: controller.signal,
+    signal: controller.signal,
     push(chunk) {
       if (ended) return false
       if (queue.length >= queuedMax || (chars > 0 && chars + chunk.length > QUEUED_CHARS_MAX)) {

@@ -7,8 +7,8 @@ import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import type { Exchange } from './exchange.ts'
 
 /** Whether results from `datacenter` must be translated. */
-function shouldTranslate({ door, backend }: Exchange, datacenter: string | undefined): boolean {
-  return door.translateWanAddrs && datacenter !== undefined && datacenter !== backend.self.datacenter
+function shouldTranslate({ context, backend }: Exchange, datacenter: string | undefined): boolean {
+  return context.translateWanAddrs && datacenter !== undefined && datacenter !== backend.self.datacenter
 }
 
 /** @returns the same array if no translation is needed */

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../test/support/http-api.ts'
-import { filledIn, HTTP_QUESTIONS } from '../../../../test/support/http-requests.ts'
+import { makeTestHttpApi } from '../../../../test/support/http-api.ts'
+import { GOLDEN_REQUESTS, withSavedIds } from '../../../../test/support/http-requests.ts'
 import { readOpenApi } from '../../../../test/support/openapi.ts'
-import { describedBy } from '../../../../test/support/openapi-responses.ts'
+import { makeOpenApiValidator } from '../../../../test/support/openapi-responses.ts'
 import { operationsOf } from '../framework/endpoint.ts'
 import { ROUTES } from '../routes.ts'
 import { openApi } from './openapi.ts'
@@ -51,7 +51,7 @@ suite('OpenAPI document', () => {
   })
 
   test('the served document passes a strict parser and has every route with its parameters, body and response', async () => {
-    const { text } = await makeDoor().ask('GET', '/v1/openapi.json')
+    const { text } = await makeTestHttpApi().request('GET', '/v1/openapi.json')
     const operations = readOpenApi(JSON.parse(text))
     const expected = ROUTES.flatMap(operationsOf)
     assert.equal(operations.length, expected.length)
@@ -98,17 +98,17 @@ suite('OpenAPI document', () => {
   })
 
   test('responses match their schemas: no undocumented fields, no missing required fields', async () => {
-    const described = describedBy(openApi(ROUTES))
-    const door = makeDoor()
+    const described = makeOpenApiValidator(openApi(ROUTES))
+    const door = makeTestHttpApi()
     const ids: Record<string, string> = {}
     const covered = new Set<string>()
     const errors = new Set<string>()
-    for (const { method, url: template, body, headers, save } of HTTP_QUESTIONS) {
-      const url = filledIn(template, ids)!
-      const { status, text, headers: lines } = await door.ask(method, url, { body, headers })
+    for (const { method, url: template, body, headers, save } of GOLDEN_REQUESTS) {
+      const url = withSavedIds(template, ids)!
+      const { status, text, headers: lines } = await door.request(method, url, { body, headers })
       if (save !== undefined) ids[save] = (JSON.parse(text) as { ID: string }).ID
       const pairs = lines.flatMap((name, i): [string, string][] => (i % 2 === 0 ? [[name, lines[i + 1]!]] : []))
-      const error = described.answerFault({ method, url, status, headers: pairs, body: text })
+      const error = described.responseError({ method, url, status, headers: pairs, body: text })
       if (error !== undefined) errors.add(`${method} ${url} ${status}: ${error}`)
       const operation = described.operationOf(method, url)
       if (status === 200 && operation !== undefined) covered.add(operation)
@@ -118,12 +118,12 @@ suite('OpenAPI document', () => {
   })
 
   test('the validator detects responses that do not match', async () => {
-    const described = describedBy(openApi(ROUTES))
+    const described = makeOpenApiValidator(openApi(ROUTES))
     const url = '/v1/catalog/nodes'
-    const { status, text, headers: lines } = await makeDoor().ask('GET', url)
+    const { status, text, headers: lines } = await makeTestHttpApi().request('GET', url)
     const headers = lines.flatMap((name, i): [string, string][] => (i % 2 === 0 ? [[name, lines[i + 1]!]] : []))
     const good = { method: 'GET', url, status, headers, body: text }
-    assert.equal(described.answerFault(good), undefined)
+    assert.equal(described.responseError(good), undefined)
     const errors: [RegExp, Partial<typeof good>][] = [
       [/^\[0\]\.Extra is not described$/, { body: text.replace('{', '{"Extra": 1,') }],
       [/^\[0\]\.Node is missing$/, { body: text.replace('"Node": "x",', '') }],
@@ -139,11 +139,11 @@ suite('OpenAPI document', () => {
       [/^status 200 has a body of type text\/html$/, { headers: [...headers.slice(2), ['Content-Type', 'text/html']] }],
       [/^status 204 has a body of type application\/json$/, { status: 204 }],
     ]
-    for (const [pattern, change] of errors) assert.match(described.answerFault({ ...good, ...change }) ?? '', pattern)
+    for (const [pattern, change] of errors) assert.match(described.responseError({ ...good, ...change }) ?? '', pattern)
   })
 
   test('the API accepts every documented request field', async () => {
-    const described = describedBy(openApi(ROUTES))
+    const described = makeOpenApiValidator(openApi(ROUTES))
     const operations = ROUTES.flatMap(operationsOf)
       .filter(({ operation: { body = 'text' } }) => !['text', 'binary'].includes(body))
       .filter(({ pattern }) => !/^\/v1\/(acl|internal\/acl|agent\/token|agent\/connect|connect\/ca)\b/.test(pattern))
@@ -152,7 +152,7 @@ suite('OpenAPI document', () => {
       const bodies = described.fullBodies(`${method} ${path}`)
       assert.ok(bodies.length > 0, path)
       for (const body of bodies) {
-        const { status, text } = await makeDoor().ask(method, path.replace(/\{\w+\}/, 'x'), {
+        const { status, text } = await makeTestHttpApi().request(method, path.replace(/\{\w+\}/, 'x'), {
           body: JSON.stringify(body),
         })
         assert.notEqual(status, 501, path)
@@ -166,7 +166,7 @@ suite('OpenAPI document', () => {
   })
 
   test('is served at /v1/openapi.json', async () => {
-    const response = await makeDoor().ask('GET', '/v1/openapi.json')
+    const response = await makeTestHttpApi().request('GET', '/v1/openapi.json')
     assert.equal(response.status, 200)
     const served = JSON.parse(response.text) as { openapi: string; paths: Record<string, unknown> }
     assert.equal(served.openapi, '3.1.0')

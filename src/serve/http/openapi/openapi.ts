@@ -7,7 +7,7 @@ import { HEADERS, type HeaderName } from './descriptions/headers.ts'
 import { PARAMETERS, type ParameterName } from './descriptions/parameters.ts'
 import { SCHEMAS } from './descriptions/schemas.ts'
 import { describePermission } from './permissions.ts'
-import { anyOf, list, listOrNull, orNull, ref, type Schema, text } from './schemas/schema.ts'
+import { anyOf, list, listOrNull, orNull, ref, type Schema, string } from './schemas/schema.ts'
 
 export function openApi(routes: readonly Route[]): Record<string, unknown> {
   const paths: Record<string, Record<string, unknown>> = {}
@@ -77,14 +77,14 @@ function describe({ method, pattern, subpath, path, operation }: RouteOperation)
         ...contents(response, blocking ? [EVENTS] : []),
       },
       ...Object.fromEntries(others),
-      default: { description: 'Error message', content: { 'text/plain': { schema: text } } },
+      default: { description: 'Error message', content: { 'text/plain': { schema: string } } },
     },
   }
 }
 
 type Media = [type: string, content: { schema: Schema }]
 
-const EVENTS: Media = ['text/event-stream', { schema: text }]
+const EVENTS: Media = ['text/event-stream', { schema: string }]
 
 function parameterRef(name: ParameterName): Schema {
   return { $ref: `#/components/parameters/${name}` }
@@ -114,7 +114,7 @@ const MEDIA: Partial<Record<Content, string>> = {
 function media(forms: readonly Content[]): Media[] {
   const plain = forms.flatMap((form): Media[] => {
     const type = MEDIA[form]
-    return type === undefined ? [] : [[type, { schema: type.startsWith('text/') ? text : {} }]]
+    return type === undefined ? [] : [[type, { schema: type.startsWith('text/') ? string : {} }]]
   })
   const schemas = forms.filter((form) => MEDIA[form] === undefined).map(jsonSchema)
   if (schemas.length === 0) return plain

@@ -1,12 +1,12 @@
 /** Resolves the permission that an operation declares to ACL permissions, and describes them. */
-import { METHOD_NEEDS, type Needs, type Right } from '../../../core/acl/needs.ts'
+import { METHOD_PERMISSIONS, type RequiredPermissions, type Permission as Right } from '../../../core/acl/needs.ts'
 import type { Permission } from '../framework/endpoint.ts'
 
-export function resolvePermission(permission: Permission): Needs {
+export function resolvePermission(permission: Permission): RequiredPermissions {
   if (!('rpc' in permission)) return permission
-  const needs: Needs = {}
+  const needs: RequiredPermissions = {}
   for (const kind of ['refused', 'filtered', 'secrets'] as const) {
-    const rights = new Set(permission.rpc.flatMap((method) => METHOD_NEEDS[method][kind] ?? []))
+    const rights = new Set(permission.rpc.flatMap((method) => METHOD_PERMISSIONS[method][kind] ?? []))
     if (rights.size > 0) needs[kind] = [...rights]
   }
   return needs

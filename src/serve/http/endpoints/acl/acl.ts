@@ -2,7 +2,7 @@
  * The `/v1/acl/…` endpoints (agent/acl_endpoint.go). The resource types share generic read, list and delete handlers.
  */
 import { quoteGo } from '../../../../base/go-quote.ts'
-import { accessNamed } from '../../../../core/acl/authorizer.ts'
+import { parseAccess } from '../../../../core/acl/authorizer.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryMeta } from '../../../../model/query.ts'
@@ -25,10 +25,10 @@ import { type Depth, indentJson } from '../../../../wire/json/json.ts'
 import {
   readAgentToken,
   readAuthMethod,
+  readAuthorizations,
   readBindingRule,
   readBootstrap,
   readPolicy,
-  readQuestions,
   readRole,
   readToken,
 } from '../../decode/acl-bodies.ts'
@@ -44,16 +44,16 @@ import {
 import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { authorizer, permitAgent } from '../../framework/permit.ts'
-import { ask, type IndexedMethod } from '../../framework/read.ts'
+import { callRpc, type IndexedMethod } from '../../framework/read.ts'
 import { explainAccess } from './explain.ts'
 
 /** Maximum number of permissions in one authorize request. */
 const AUTHORIZATIONS_MAX = 64
 
 /** Rejects the request before reading or validating it if ACLs are disabled. */
-export function guarded(endpoint: Handler): Handler {
+export function requireAcls(endpoint: Handler): Handler {
   return (exchange) => {
-    if (!exchange.door.acl.enabled) throw new ConsulError('acl-disabled')
+    if (!exchange.context.acl.enabled) throw new ConsulError('acl-disabled')
     refuseNamespace(exchange)
     return endpoint(exchange)
   }
@@ -76,7 +76,7 @@ function readHandler<M extends IndexedMethod, Row>(
   return (exchange) => {
     const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
     exchange.metaOnFailure = true
-    return ask(exchange, method, args, (_, reply) => {
+    return callRpc(exchange, method, args, (_, reply) => {
       const row = rowOf(reply)
       if (row === null) {
         exchange.metaOnFailure = false
@@ -93,11 +93,11 @@ function listHandler<M extends IndexedMethod, Row>(
   write: (row: Row) => string,
   argsOf: (exchange: Exchange) => Partial<Args<M>> = () => ({}),
 ): Handler {
-  return guarded((exchange) => {
+  return requireAcls((exchange) => {
     const args = { ...readOptions(exchange), ...argsOf(exchange) } as Args<M>
     exchange.metaOnFailure = true
     const encode = (row: Row, depth: Depth) => (depth < 0 ? write(row) : indentJson(write(row), depth))
-    return ask(exchange, method, args, (_, reply) =>
+    return callRpc(exchange, method, args, (_, reply) =>
       listWithMeta(exchange, reply as QueryMeta, rowsOf(reply) ?? [], encode),
     )
   })
@@ -117,7 +117,7 @@ function deleteHandler<M extends Method>(noun: string, method: M, argsOf: (id: s
 
 /** Dispatches GET, PUT and DELETE on one object by its ID. */
 function itemHandler(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT' | 'DELETE', Handler>): Handler {
-  return guarded((exchange) => {
+  return requireAcls((exchange) => {
     if (exchange.method === 'PUT') return PUT(exchange)
     if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
     return exchange.method === 'DELETE' ? DELETE(exchange) : GET(exchange)
@@ -125,7 +125,7 @@ function itemHandler(missing: string, { GET, PUT, DELETE }: Record<'GET' | 'PUT'
 }
 
 const named = (missing: string, endpoint: Handler): Handler =>
-  guarded((exchange) => {
+  requireAcls((exchange) => {
     if (exchange.rest === '') throw badRequest(`Missing ${missing}`)
     return endpoint(exchange)
   })
@@ -136,7 +136,7 @@ function matchingId(inBody: string, inPath: string, subject: string): string {
   return inPath
 }
 
-export const bootstrap = guarded(async (exchange) => {
+export const bootstrap = requireAcls(async (exchange) => {
   const { BootstrapSecret = '' } = exchange.request.body.byteLength === 0 ? {} : await readBootstrap(exchange)
   const { datacenter: Datacenter } = exchange.backend.self
   try {
@@ -148,8 +148,8 @@ export const bootstrap = guarded(async (exchange) => {
   }
 })
 
-export const replication = guarded((exchange) =>
-  ask(exchange, 'ACL.ReplicationStatus', readOptions(exchange), (_, reply) =>
+export const replication = requireAcls((exchange) =>
+  callRpc(exchange, 'ACL.ReplicationStatus', readOptions(exchange), (_, reply) =>
     jsonCompact(exchange, aclReplicationJson(reply)),
   ),
 )
@@ -181,13 +181,13 @@ async function writeToken(exchange: Exchange, create: boolean): Promise<HttpResp
   return jsonCompact(exchange, aclTokenJson(await exchange.backend.call('ACL.TokenSet', written)))
 }
 
-export const createToken = guarded((exchange) => writeToken(exchange, true))
+export const createToken = requireAcls((exchange) => writeToken(exchange, true))
 export const tokenById = itemHandler('token AccessorID', {
   GET: readTokenById,
   PUT: (exchange) => writeToken(exchange, false),
   DELETE: deleteHandler('token', 'ACL.TokenDelete', (TokenID) => ({ TokenID })),
 })
-export const ownToken = guarded((exchange) =>
+export const ownToken = requireAcls((exchange) =>
   readHandler(
     'token',
     'ACL.TokenRead',
@@ -215,7 +215,7 @@ async function writePolicy(exchange: Exchange, create: boolean): Promise<HttpRes
   return jsonCompact(exchange, aclPolicyJson(await exchange.backend.call('ACL.PolicySet', args)))
 }
 
-export const createPolicy = guarded((exchange) => writePolicy(exchange, true))
+export const createPolicy = requireAcls((exchange) => writePolicy(exchange, true))
 export const policyById = itemHandler('policy ID', {
   GET: readHandler(
     'policy',
@@ -246,7 +246,7 @@ async function writeRole(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, aclRoleJson(await exchange.backend.call('ACL.RoleSet', args)))
 }
 
-export const createRole = guarded(writeRole)
+export const createRole = requireAcls(writeRole)
 export const roleById = itemHandler('role ID', {
   GET: readHandler(
     'role',
@@ -284,7 +284,7 @@ async function writeBindingRule(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, aclBindingRuleJson(await exchange.backend.call('ACL.BindingRuleSet', args)))
 }
 
-export const createBindingRule = guarded(writeBindingRule)
+export const createBindingRule = requireAcls(writeBindingRule)
 export const bindingRuleById = itemHandler('binding rule ID', {
   GET: readHandler(
     'binding rule',
@@ -311,7 +311,7 @@ async function writeAuthMethod(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, aclAuthMethodJson(await exchange.backend.call('ACL.AuthMethodSet', args)))
 }
 
-export const createAuthMethod = guarded(writeAuthMethod)
+export const createAuthMethod = requireAcls(writeAuthMethod)
 export const authMethodByName = itemHandler('auth method name', {
   GET: readHandler(
     'auth method',
@@ -331,8 +331,8 @@ export const authMethods = listHandler(
 )
 
 /** Authorizes locally, unless another datacenter is requested, where the token may be local. */
-export const authorize = guarded(async (exchange) => {
-  const Requests = await readQuestions(exchange)
+export const authorize = requireAcls(async (exchange) => {
+  const Requests = await readAuthorizations(exchange)
   if (Requests !== null && Requests.length > AUTHORIZATIONS_MAX) {
     throw badRequest(`Refusing to process more than ${AUTHORIZATIONS_MAX} authorizations at once`)
   }
@@ -345,17 +345,17 @@ export const authorize = guarded(async (exchange) => {
   const can = await authorizer(exchange)
   return respond(
     Requests.map((request) => {
-      const access = accessNamed(request.Resource, request.Access)
+      const access = parseAccess(request.Resource, request.Access)
       if (typeof access === 'string') throw badRequest(access)
       return { ...request, Allow: can.allowed(access.resource, access.access, request.Segment) }
     }),
   )
 })
 
-export const explained = guarded(explainAccess)
+export const explainHandler = requireAcls(explainAccess)
 
 /** The endpoints of the legacy (pre-1.4) ACL system. */
-export const legacy = guarded(() => {
+export const legacy = requireAcls(() => {
   throw new HttpError(
     404,
     'The legacy ACL system (before Consul 1.4) is not supported: use /v1/acl/tokens and /v1/acl/policies',
@@ -374,7 +374,7 @@ const AGENT_TOKENS: ReadonlyMap<string, string> = new Map([
   ['acl_replication_token', 'replication'],
 ])
 
-export const setAgentToken = guarded(async (exchange) => {
+export const setAgentToken = requireAcls(async (exchange) => {
   await permitAgent(exchange, 'write')
   const { Token = '' } = await readAgentToken(exchange)
   const kind = AGENT_TOKENS.get(exchange.rest)

@@ -2,8 +2,8 @@
  * `/v1/acl/explain`, a Proconsul extension: whether a token has a permission, and which rule decides. It only needs an
  * expanded token read, so it also works with Consul servers.
  */
-import { accessNamed } from '../../../../core/acl/authorizer.ts'
-import { explain, type Question, type Reason, reasonOf } from '../../../../core/acl/explain.ts'
+import { parseAccess } from '../../../../core/acl/authorizer.ts'
+import { type AccessRequest, explain, type Reason, reasonOf } from '../../../../core/acl/explain.ts'
 import type { DefaultPolicy } from '../../../../core/acl/permissions.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { AclTokenResponse } from '../../../../model/acl-methods.ts'
@@ -41,14 +41,14 @@ export async function explainAccess(exchange: Exchange): Promise<HttpResponse> {
     policy: (id: string) => policies.get(id.toLowerCase()),
     role: (id: string) => roles.get(id.toLowerCase()),
   }
-  const defaultPolicy = exchange.door.acl.defaultPolicy as DefaultPolicy
+  const defaultPolicy = exchange.context.acl.defaultPolicy as DefaultPolicy
   const { allow, reason } = explain(found.Token!, from, exchange.backend.self.datacenter, defaultPolicy, check)
   return respond(allow, found.Token!.AccessorID, reason)
 }
 
 /** @throws HttpError 400 */
-function checkOf({ params }: Exchange): Question {
-  const access = accessNamed(params.get('resource'), params.get('access'))
+function checkOf({ params }: Exchange): AccessRequest {
+  const access = parseAccess(params.get('resource'), params.get('access'))
   if (typeof access === 'string') throw badRequest(access)
   return { ...access, segment: params.get('name') }
 }

@@ -6,18 +6,18 @@ import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } f
 import { aclTokenJson } from '../../../../wire/json/acl.ts'
 import { type Decode, struct, text, textMap } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
-import { reader, whole } from '../../decode/acl-bodies.ts'
+import { reader, withDefaults } from '../../decode/acl-bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { jsonCompact } from '../../framework/exchange.ts'
 import { datacenter, token } from '../../framework/options.ts'
-import { guarded } from './acl.ts'
+import { requireAcls } from './acl.ts'
 
 type Login = NonNullable<AclLoginRequest['Auth']>
 type Begin = AclOidcAuthUrlRequest['Auth']
 type Finish = AclOidcCallbackRequest['Auth']
 
 function read<T extends object>(blank: T, decode: Decode<Partial<T>>) {
-  return reader(whole(blank, decode), blank, 'Failed to decode request body')
+  return reader(withDefaults(blank, decode), blank, 'Failed to decode request body')
 }
 
 const readLogin = read<Login>(
@@ -39,26 +39,26 @@ const readFinish = read<Finish>(
   ),
 )
 
-export const login = guarded(async (exchange) => {
+export const login = requireAcls(async (exchange) => {
   const Auth = await readLogin(exchange)
   const created = await exchange.backend.call('ACL.Login', { Datacenter: datacenter(exchange), Auth })
   return jsonCompact(exchange, aclTokenJson(created))
 })
 
-export const logout = guarded(async (exchange) => {
+export const logout = requireAcls(async (exchange) => {
   const args = { Datacenter: datacenter(exchange), Token: token(exchange) }
   if (args.Token === '') throw new HttpError(401, 'Supplied token does not exist')
   await exchange.backend.call('ACL.Logout', args)
   return jsonCompact(exchange, 'true')
 })
 
-export const beginOidc = guarded(async (exchange) => {
+export const beginOidc = requireAcls(async (exchange) => {
   const Auth = await readBegin(exchange)
   const url = await exchange.backend.call('ACL.OIDCAuthURL', { Datacenter: datacenter(exchange), Auth })
   return jsonCompact(exchange, `{"AuthURL":${jsonText(url)}}`)
 })
 
-export const finishOidc = guarded(async (exchange) => {
+export const finishOidc = requireAcls(async (exchange) => {
   const Auth = await readFinish(exchange)
   const created = await exchange.backend.call('ACL.OIDCCallback', { Datacenter: datacenter(exchange), Auth })
   return jsonCompact(exchange, aclTokenJson(created))

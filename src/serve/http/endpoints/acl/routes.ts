@@ -162,7 +162,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
   },
   {
     path: '/v1/acl/explain',
-    handler: acl.explained,
+    handler: acl.explainHandler,
     methods: {
       GET: {
         summary: 'Check whether a token has a permission, and which rule decides',

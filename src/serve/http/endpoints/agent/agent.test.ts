@@ -1,33 +1,33 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 
 /** An authorizer that denies everything and records the checks. */
 function denying() {
-  const asked: string[] = []
+  const checks: string[] = []
   const can: Authorizer = {
     all: false,
     allowed(resource, access, segment) {
-      asked.push(`${resource}:${access}:${segment}`)
+      checks.push(`${resource}:${access}:${segment}`)
       return false
     },
   }
-  return { can, asked }
+  return { can, checks }
 }
 
 suite('the agent endpoints', () => {
   test("authorize with the caller's token before reading or changing anything", async () => {
-    const { can, asked } = denying()
+    const { can, checks } = denying()
     const tokens: string[] = []
     let open = true
-    const api = makeDoor({
+    const api = makeTestHttpApi({
       authorize: (token) => {
         tokens.push(token)
         return open ? { all: true, allowed: () => true } : can
       },
     })
-    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web","Check":{"TTL":"1h"}}' })
+    await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web","Check":{"TTL":"1h"}}' })
     open = false
     const cases: [string, string, number, string][] = [
       ['GET', '/v1/agent/self', 403, 'agent:read:x'],
@@ -55,7 +55,7 @@ suite('the agent endpoints', () => {
       ['GET', '/debug/pprof/heap', 403, 'operator:read:'],
     ]
     for (const [method, url, status, permission] of cases) {
-      asked.length = 0
+      checks.length = 0
       tokens.length = 0
       const body = method === 'PUT' ? '{"Name":"web","TTL":"1h"}' : ''
       const sent = url.includes('check/register')
@@ -63,30 +63,30 @@ suite('the agent endpoints', () => {
         : url.includes('register')
           ? '{"Name":"web"}'
           : body
-      const response = await api.ask(method, url, { body: sent, headers: { 'X-Consul-Token': 'secret' } })
+      const response = await api.request(method, url, { body: sent, headers: { 'X-Consul-Token': 'secret' } })
       assert.equal(response.status, status, url)
-      assert.equal(asked[0], permission, url)
+      assert.equal(checks[0], permission, url)
       assert.deepEqual(tokens, ['secret'], url)
       if (status === 200) assert.match(response.text, /^(\[\]|\{\})\s*$/, url)
     }
   })
 
   test('enable and disable service and node maintenance', async () => {
-    const api = makeDoor()
-    await api.ask('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })
-    await api.ask('PUT', '/v1/agent/service/maintenance/web?enable=true&reason=why')
-    const checks = JSON.parse((await api.ask('GET', '/v1/agent/checks')).text)
+    const api = makeTestHttpApi()
+    await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })
+    await api.request('PUT', '/v1/agent/service/maintenance/web?enable=true&reason=why')
+    const checks = JSON.parse((await api.request('GET', '/v1/agent/checks')).text)
     assert.equal(checks['_service_maintenance:web'].Notes, 'why')
     assert.equal(checks['_service_maintenance:web'].Type, 'maintenance')
-    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
-    await api.ask('PUT', '/v1/agent/service/maintenance/web?enable=false')
-    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 200)
-    await api.ask('PUT', '/v1/agent/maintenance?enable=true')
-    assert.equal((await api.ask('GET', '/v1/agent/health/service/id/web')).status, 503)
+    assert.equal((await api.request('GET', '/v1/agent/health/service/id/web')).status, 503)
+    await api.request('PUT', '/v1/agent/service/maintenance/web?enable=false')
+    assert.equal((await api.request('GET', '/v1/agent/health/service/id/web')).status, 200)
+    await api.request('PUT', '/v1/agent/maintenance?enable=true')
+    assert.equal((await api.request('GET', '/v1/agent/health/service/id/web')).status, 503)
   })
 
   test('stream the log from the requested level until the client disconnects', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     let leave = (): void => {}
     const response = await api.stream('GET', '/v1/agent/monitor?loglevel=warn&logjson', (run) => {
       leave = run
@@ -108,23 +108,23 @@ suite('the agent endpoints', () => {
     leave()
     assert.equal((await last).done, true)
     assert.equal(api.log.on('warn'), false)
-    assert.equal((await api.ask('GET', '/v1/agent/monitor?loglevel=loud')).status, 400)
+    assert.equal((await api.request('GET', '/v1/agent/monitor?loglevel=loud')).status, 400)
   })
 
   test('serve metrics, in Prometheus format only if retention is enabled', async () => {
-    const api = makeDoor({ prometheus: true })
-    api.measured.counter('rpc.request', { 'a"b': 'c"d' }).add(2)
-    api.measured.sample('took').add(3)
-    api.measured.gauge('level', () => 1.5)
-    const { text } = await api.ask('GET', '/v1/agent/metrics?format=prometheus')
+    const api = makeTestHttpApi({ prometheus: true })
+    api.metrics.counter('rpc.request', { 'a"b': 'c"d' }).add(2)
+    api.metrics.sample('took').add(3)
+    api.metrics.gauge('level', () => 1.5)
+    const { text } = await api.request('GET', '/v1/agent/metrics?format=prometheus')
     assert.match(text, /^# HELP consul_level consul_level\n# TYPE consul_level gauge\nconsul_level 1.5\n/)
     assert.match(text, /\nconsul_rpc_request\{a_b="c\\"d"\} 2\n/)
     assert.match(text, /\nconsul_took\{quantile="0.99"\} 3\nconsul_took_sum 3\nconsul_took_count 1\n/)
-    const interval = JSON.parse((await api.ask('GET', '/v1/agent/metrics')).text)
+    const interval = JSON.parse((await api.request('GET', '/v1/agent/metrics')).text)
     assert.equal(interval.Timestamp, '1970-01-01 00:00:00 +0000 UTC')
     assert.deepEqual(interval.Points, [])
     assert.deepEqual(interval.Counters[0].Labels, { 'a"b': 'c"d' })
-    const { status } = await makeDoor().ask('GET', '/v1/agent/metrics?format=prometheus')
+    const { status } = await makeTestHttpApi().request('GET', '/v1/agent/metrics?format=prometheus')
     assert.equal(status, 415)
   })
 })

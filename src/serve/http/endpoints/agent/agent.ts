@@ -2,7 +2,7 @@
 import { messageOf } from '../../../../base/message-of.ts'
 import {
   AGENT_SERVICE_FIELDS,
-  filterLate,
+  filterLazily,
   HEALTH_CHECK_FIELDS,
   MEMBER_FIELDS,
   makeFilter,
@@ -20,16 +20,16 @@ import {
   checkDefinitionBody,
   serviceDefinitionBody,
   serviceRegistrations,
-  soleCheckRegistration,
+  standaloneCheckRegistration,
 } from '../../decode/definitions.ts'
 import { HttpError } from '../../framework/errors.ts'
 import {
   done,
   type Exchange,
   jsonCompact,
+  markFiltered,
   refuseNamespace,
   refusePartition,
-  tellFiltered,
 } from '../../framework/exchange.ts'
 import { token } from '../../framework/options.ts'
 import {
@@ -71,7 +71,7 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
   const readable = all.filter((member) => can.allowed('node', 'read', member.Name))
   const shown = filter === undefined ? readable : readable.filter(filter)
   const response = jsonCompact(exchange, `[${shown.map(memberJson).join(',')}]`)
-  return tellFiltered(response, readable.length < all.length, token(exchange))
+  return markFiltered(response, readable.length < all.length, token(exchange))
 }
 
 function memberJson(member: Member): string {
@@ -94,7 +94,7 @@ export async function localServices(exchange: Exchange): Promise<HttpResponse> {
     exchange,
     jsonMap(byId, (service) => agentServiceJson(service, exchange.backend.self.datacenter)),
   )
-  return tellFiltered(response, readable.length < all.length, token(exchange))
+  return markFiltered(response, readable.length < all.length, token(exchange))
 }
 
 /** A service as filters see it: with the effective weights, and with `Proxy` only for proxies and gateways. */
@@ -114,13 +114,13 @@ export async function checks(exchange: Exchange): Promise<HttpResponse> {
   const { self } = exchange.backend
   const all = self.checks().map(({ check }) => check)
   const readable = all.filter((check) => mayRead(can, check, self.nodeName))
-  const shown = filterLate(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable)
+  const shown = filterLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable)
   const byId = Object.fromEntries(shown.map((check) => [check.CheckID, check]))
   const response = jsonCompact(
     exchange,
     jsonMap(byId, (check) => healthCheckJson(check, -1)),
   )
-  return tellFiltered(response, readable.length < all.length, token(exchange))
+  return markFiltered(response, readable.length < all.length, token(exchange))
 }
 
 export async function join(exchange: Exchange): Promise<HttpResponse> {
@@ -157,12 +157,12 @@ export async function leave(exchange: Exchange): Promise<HttpResponse> {
 
 export async function serviceRegister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
-  const { params, backend, door } = exchange
+  const { params, backend, context } = exchange
   const definition = (await decodeBody(exchange, serviceDefinitionBody))!
   const replace = params.get('replace-existing-checks')
   const registrations = serviceRegistrations(definition, token(exchange), {
     replaceExistingChecks: params.has('replace-existing-checks') && (replace === '' || replace === 'true'),
-    scriptsAllowed: door.scriptsAllowed,
+    scriptsAllowed: context.scriptsAllowed,
     services: backend.self.services().map(({ service }) => service),
     sidecarPorts: backend.self.sidecarPorts,
   })
@@ -170,7 +170,7 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   const authorize = () => {
     for (const each of registrations) {
       demandServiceRegistration(can, backend.self, each)
-      if (!door.acl.envoyOverridesUnrestricted) demandLocalOverrides(can, backend.self, each.service)
+      if (!context.acl.envoyOverridesUnrestricted) demandLocalOverrides(can, backend.self, each.service)
     }
   }
   authorize()
@@ -190,8 +190,8 @@ export async function serviceDeregister(exchange: Exchange): Promise<HttpRespons
 export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const definition = (await decodeBody(exchange, checkDefinitionBody))!
-  const { scriptsAllowed } = exchange.door
-  const registration = soleCheckRegistration(definition, token(exchange), { scriptsAllowed })
+  const { scriptsAllowed } = exchange.context
+  const registration = standaloneCheckRegistration(definition, token(exchange), { scriptsAllowed })
   const { self } = exchange.backend
   demandCheckRegistration(await authorizer(exchange), self, registration.check)
   await self.registerCheck(registration).catch((error: unknown) => {

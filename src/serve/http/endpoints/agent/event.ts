@@ -8,7 +8,7 @@ import type { UserEvent } from '../../../../model/event.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { jsonBytes, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, jsonCompact, tellFiltered } from '../../framework/exchange.ts'
+import { type Exchange, jsonCompact, markFiltered } from '../../framework/exchange.ts'
 import { datacenter, readWait, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
 import { ANY_TOKEN, whileAuthorized } from '../../framework/revocation.ts'
@@ -53,7 +53,7 @@ async function readEvents(exchange: Exchange, signal: AbortSignal): Promise<Http
     if (known === 0n || index !== known || leftMs <= 0 || signal.aborted || stopping) {
       const response = jsonCompact(exchange, `[${events.map(eventJson).join(',')}]`)
       response.headers.push('X-Consul-Index', String(index))
-      return tellFiltered(response, events.length < found.length, token(exchange))
+      return markFiltered(response, events.length < found.length, token(exchange))
     }
     const before = backend.self.events().at(-1)
     await backend.self.nextEvent(leftMs, signal)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { aRequest, makeDoor } from '../../../../../test/support/http-api.ts'
+import { aRequest, makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import { allowAll } from '../../../../core/acl/authorizer.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { Backend } from '../../../backend.ts'
@@ -8,7 +8,7 @@ import { makeHttpHandler } from '../../index.ts'
 
 /** Follows one read that always fails, on a clock that advances only in `advance`. */
 async function followFailing(url: string, error: () => Error) {
-  const { backend: base } = makeDoor()
+  const { backend: base } = makeTestHttpApi()
   const attempts: number[] = []
   const levels: string[] = []
   const waiting = new Set<() => void>()
@@ -26,8 +26,8 @@ async function followFailing(url: string, error: () => Error) {
     // Simulates a local change every second.
     self: { ...base.self, nextChange: () => new Promise((done) => waiting.add(() => done(true))) },
     resolveToken: async () => ({
-      can: allowAll,
-      onEnd(run: () => void) {
+      authorizer: allowAll,
+      onRevoke(run: () => void) {
         tokenChanged = run
         return () => {}
       },

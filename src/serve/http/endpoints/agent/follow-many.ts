@@ -12,7 +12,7 @@ import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { Route } from '../../framework/endpoint.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'
 import type { Exchange, Handler } from '../../framework/exchange.ts'
-import { shownToken } from '../../framework/options.ts'
+import { requestToken } from '../../framework/options.ts'
 import { cleanPath, decodePath } from '../../framework/params.ts'
 import { onRevoked } from '../../framework/revocation.ts'
 import { JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from '../../framework/sse.ts'
@@ -78,7 +78,7 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
     if (wasValid) for (const { failure } of reads) if (failure !== undefined) failure.retryAt = 0
     wasValid = true
   }
-  onRevoked(exchange, tokenResolved, stream.gone, (error) => {
+  onRevoked(exchange, tokenResolved, stream.signal, (error) => {
     if (!wasValid) return
     for (const read of reads) read.mark = ''
     for (const at of reads.keys()) emit(at, 'failure', JSON.stringify(failureOf(error).text))
@@ -117,12 +117,12 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
     read.mark = ''
     emitIfChanged('failure', JSON.stringify(error))
   }
-  while (!stream.gone.aborted) {
+  while (!stream.signal.aborted) {
     const done = new AbortController()
     const abort = () => done.abort()
-    stream.gone.addEventListener('abort', abort)
+    stream.signal.addEventListener('abort', abort)
     try {
-      const response = await exchange.door.ask(subRequest(exchange, done.signal, read))
+      const response = await exchange.context.subrequest(subRequest(exchange, done.signal, read))
       if (response.headers.includes('text/event-stream')) {
         last = undefined
         if (!(await forwardEvents(response, read, emit, fail))) return
@@ -141,12 +141,12 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
       if (text === TOO_LARGE) return emit('too-large', JSON.stringify(TOO_LARGE))
       fail(status, text)
     } finally {
-      stream.gone.removeEventListener('abort', abort)
+      stream.signal.removeEventListener('abort', abort)
       abort()
     }
     // A local change ends a polling interval early, but not a backoff.
-    do await self.nextChange(PAUSE_MS, stream.gone)
-    while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.gone.aborted && !stopping.aborted)
+    do await self.nextChange(PAUSE_MS, stream.signal)
+    while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.signal.aborted && !stopping.aborted)
     if (stopping.aborted) return stream.end()
   }
 }
@@ -193,7 +193,7 @@ function subRequest(exchange: Exchange, signal: AbortSignal, { url, mark, failur
   const { request } = exchange
   const headers: Record<string, string | undefined> = {
     accept: JSON_EVENTS,
-    'x-consul-token': shownToken(exchange) || undefined,
+    'x-consul-token': requestToken(exchange) || undefined,
     'accept-encoding': undefined,
     'last-event-id': mark === '' ? undefined : mark,
   }
@@ -204,15 +204,15 @@ function subRequest(exchange: Exchange, signal: AbortSignal, { url, mark, failur
     body: new Uint8Array(),
     tooLarge: false,
     remote: request.remote,
-    eventsApartMs: EVENTS_APART_MS,
+    eventIntervalMs: EVENTS_APART_MS,
     previousError: failure?.error,
-    onGone: (run) => (signal.aborted ? run() : signal.addEventListener('abort', run, { once: true })),
+    onAbort: (run) => (signal.aborted ? run() : signal.addEventListener('abort', run, { once: true })),
   }
 }
 
 async function sendKeepalives({ backend }: Exchange, stream: Stream): Promise<void> {
-  for (let lastSentAt = backend.now(); !stream.gone.aborted && !backend.stopping.aborted; ) {
-    await backend.self.nextChange(lastSentAt + KEEPALIVE_MS - backend.now(), stream.gone)
+  for (let lastSentAt = backend.now(); !stream.signal.aborted && !backend.stopping.aborted; ) {
+    await backend.self.nextChange(lastSentAt + KEEPALIVE_MS - backend.now(), stream.signal)
     if (backend.now() < lastSentAt + KEEPALIVE_MS) continue
     lastSentAt = backend.now()
     if (!stream.push(':\n\n')) return

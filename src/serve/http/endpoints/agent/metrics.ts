@@ -11,14 +11,14 @@ import { openAgentStream } from '../../framework/stream.ts'
 
 export async function metrics(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
-  const { backend, door, params } = exchange
+  const { backend, context, params } = exchange
   if (params.get('format') === 'prometheus' || prefersPrometheus(exchange)) {
-    if (!door.prometheus) return plain(415, 'Prometheus is not enabled since its retention time is not positive')
+    if (!context.prometheus) return plain(415, 'Prometheus is not enabled since its retention time is not positive')
     const { prometheusText } = await import('./prometheus.ts')
-    const body = prometheusText(backend.measured.series())
+    const body = prometheusText(backend.registry.series())
     return { status: 200, headers: ['Content-Type', 'text/plain; version=0.0.4; charset=utf-8'], body }
   }
-  return jsonCompact(exchange, intervalJson(backend.measured.latest()))
+  return jsonCompact(exchange, intervalJson(backend.registry.latest()))
 }
 
 /** Maximum intervals buffered for a slow reader; further ones are dropped. */
@@ -27,10 +27,10 @@ const WAITING_INTERVALS_MAX = 6
 export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
   await permitAgent(exchange, 'read')
   const stream = openAgentStream(exchange, WAITING_INTERVALS_MAX)
-  const unsubscribe = exchange.backend.measured.follow((interval) => {
+  const unsubscribe = exchange.backend.registry.subscribe((interval) => {
     stream.push(`${indentJson(intervalJson(interval))}\n`)
   })
-  stream.gone.addEventListener('abort', unsubscribe)
+  stream.signal.addEventListener('abort', unsubscribe)
   return {
     status: 200,
     headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
@@ -44,8 +44,8 @@ function prefersPrometheus({ request, params }: Exchange): boolean {
   return !params.has('format') && /application\/openmetrics-text/.test(request.header('accept') ?? '')
 }
 
-function intervalJson({ began, gauges, counters, samples }: Interval): string {
-  const at = new Date(began).toISOString()
+function intervalJson({ startedAt, gauges, counters, samples }: Interval): string {
+  const at = new Date(startedAt).toISOString()
   const gaugeItems = gauges.map(
     ({ series: { name, labels }, value }) =>
       `{"Name":${jsonText(name)},"Value":${jsonValue(value)},"Labels":${jsonTextMap(labels)}}`,

@@ -31,7 +31,7 @@ export async function monitor(exchange: Exchange): Promise<HttpResponse> {
   const unsubscribe = backend.log.tap(level, (record) => {
     if (!stream.push(`${format(record, backend.date())}\n`)) dropped += 1
   })
-  stream.gone.addEventListener('abort', () => {
+  stream.signal.addEventListener('abort', () => {
     unsubscribe()
     if (dropped > 0) backend.log.warn('Dropped logs during monitor request', { dropped_count: dropped })
   })

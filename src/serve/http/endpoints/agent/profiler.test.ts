@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-api.ts'
-import type { Profiler, ProfileWish } from '../../../../host/host.ts'
+import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
+import type { ProfileRequest, Profiler } from '../../../../host/host.ts'
 
 function make(options: object = { enableDebug: true }) {
-  const wishes: ProfileWish[] = []
+  const requests: ProfileRequest[] = []
   const profiler: Profiler = {
     commandLine: () => ['/bin/consul', 'agent', '-dev'],
     resources: () => [
@@ -12,24 +12,24 @@ function make(options: object = { enableDebug: true }) {
       ['Timeout', 1],
     ],
     async take(request) {
-      wishes.push(request)
+      requests.push(request)
       if (request.ms === 7000) throw new Error('cpu profiling already in use')
       return Buffer.from(request.asText ? 'text' : 'bytes')
     },
   }
-  return { door: makeDoor({ ...options, profiler }), wishes }
+  return { api: makeTestHttpApi({ ...options, profiler }), requests }
 }
 
 suite('/debug/pprof', () => {
   test('requires enable_debug or ACLs', async () => {
-    const { door } = make({ dev: false })
-    const { status, text } = await door.ask('GET', '/debug/pprof/heap')
+    const { api } = make({ dev: false })
+    const { status, text } = await api.request('GET', '/debug/pprof/heap')
     assert.deepEqual([status, text], [401, 'ACL support disabled'])
   })
 
   test('passes the query parameters to the profiler', async () => {
-    const { door, wishes } = make()
-    const cases: [string, Omit<ProfileWish, 'gone'>][] = [
+    const { api, requests } = make()
+    const cases: [string, Omit<ProfileRequest, 'signal'>][] = [
       ['profile', { kind: 'profile', ms: 30_000, asText: false, collect: false }],
       ['profile?seconds=2&debug=1', { kind: 'profile', ms: 2000, asText: false, collect: false }],
       ['profile?seconds=-1', { kind: 'profile', ms: 30_000, asText: false, collect: false }],
@@ -39,8 +39,8 @@ suite('/debug/pprof', () => {
       ['goroutine?debug=2', { kind: 'goroutine', ms: 0, asText: true, collect: false }],
     ]
     for (const [path, expected] of cases) {
-      const { status, headers, text } = await door.ask('GET', `/debug/pprof/${path}`)
-      const { gone: _, ...request } = wishes.pop()!
+      const { status, headers, text } = await api.request('GET', `/debug/pprof/${path}`)
+      const { signal: _, ...request } = requests.pop()!
       assert.deepEqual([status, request], [200, expected], path)
       assert.equal(headers.includes('application/octet-stream'), !expected.asText)
       assert.equal(text, expected.asText ? 'text' : 'bytes')
@@ -48,20 +48,20 @@ suite('/debug/pprof', () => {
   })
 
   test('aborts a profile when the client disconnects', async () => {
-    const { door, wishes } = make()
+    const { api, requests } = make()
     let leave = (): void => {}
-    await door.stream('GET', '/debug/pprof/profile', (run) => {
+    await api.stream('GET', '/debug/pprof/profile', (run) => {
       leave = run
     })
-    assert.equal(wishes[0]!.gone.aborted, false)
+    assert.equal(requests[0]!.signal.aborted, false)
     leave()
-    assert.equal(wishes[0]!.gone.aborted, true)
+    assert.equal(requests[0]!.signal.aborted, true)
   })
 
   test('reports errors and serves the auxiliary pages', async () => {
-    const { door } = make()
+    const { api } = make()
     const get = async (name: string) => {
-      const { status, text } = await door.ask('GET', `/debug/pprof/${name}`)
+      const { status, text } = await api.request('GET', `/debug/pprof/${name}`)
       return [status, text]
     }
     assert.deepEqual(await get('none'), [404, 'Unknown profile\n'])

@@ -5,14 +5,14 @@
  */
 import { messageOf } from '../../../../base/message-of.ts'
 import { demand } from '../../../../core/acl/denied.ts'
-import type { HttpResponse, Profiler, ProfileWish } from '../../../../host/host.ts'
+import type { HttpResponse, ProfileRequest, Profiler } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, plain } from '../../framework/exchange.ts'
 import { permit } from '../../framework/permit.ts'
 import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
 
-type Kind = ProfileWish['kind']
+type Kind = ProfileRequest['kind']
 
 const DESCRIPTIONS: Record<Kind | 'cmdline', string> = {
   allocs: 'Allocations during the next second, or ?seconds. Resets the heap profile',
@@ -34,7 +34,7 @@ const SECONDS_MAX = 3600
 const ROOT = '/debug/pprof/'
 
 export async function profiler(exchange: Exchange): Promise<HttpResponse> {
-  const { debug, acl } = exchange.door
+  const { debug, acl } = exchange.context
   if (!debug && !acl.enabled) throw new ConsulError('acl-disabled')
   await permit(exchange, 'operator', 'read').catch((error: unknown) => {
     throw new HttpError(403, messageOf(error))
@@ -47,7 +47,7 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
   if (name === '') return index(source)
   if (name === 'cmdline') {
     const { secrets } = exchange.backend.log
-    return noSniff(plain(200, source.commandLine().map(secrets.shown).join('\0')))
+    return noSniff(plain(200, source.commandLine().map(secrets.redact).join('\0')))
   }
   if (!isKind(name)) return failed(404, 'Unknown profile')
   const { params } = exchange
@@ -65,14 +65,14 @@ async function takeProfile(
   { params }: Exchange,
   source: Profiler,
   kind: Kind,
-  gone: AbortSignal,
+  signal: AbortSignal,
 ): Promise<HttpResponse> {
   const asText = kind !== 'profile' && wantsText(params.get('debug'))
   const seconds = Math.min(positive(params.get('seconds')) || SECONDS[kind], SECONDS_MAX)
   let body: Uint8Array
   try {
     const collect = positive(params.get('gc')) > 0
-    body = await source.take({ kind, ms: seconds * 1000, asText, collect, gone })
+    body = await source.take({ kind, ms: seconds * 1000, asText, collect, signal })
   } catch (error) {
     const reason = messageOf(error)
     return failed(500, kind === 'profile' ? `Could not enable CPU profiling: ${reason}` : reason)

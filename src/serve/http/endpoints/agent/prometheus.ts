@@ -17,8 +17,10 @@ const SAMPLE_COST = 25
 export function* prometheusText(list: readonly Series[]): Generator<string> {
   yield* formatSeries(list, ({ name }) => name)
   // Also write gauges without the host name prefix, which dashboards query. Consul lists those but never sets them.
-  const hosted = list.filter(({ kind, name, common, help }) => kind === 'gauge' && help !== '' && name !== common)
-  yield* formatSeries(hosted, ({ common }) => common)
+  const hosted = list.filter(
+    ({ kind, name, nameWithoutHost, help }) => kind === 'gauge' && help !== '' && name !== nameWithoutHost,
+  )
+  yield* formatSeries(hosted, ({ nameWithoutHost }) => nameWithoutHost)
   yield processText()
 }
 
@@ -54,9 +56,9 @@ function summary(name: string, series: Series): string {
 }
 
 /** Returns undefined if the series has no value. */
-function currentValue({ kind, total, isGiven, isDescribed, read }: Series): number | undefined {
+function currentValue({ kind, total, hasReader, isDescribed, read }: Series): number | undefined {
   if (kind !== 'gauge') return total.count === 0 ? undefined : total.sum
-  if (!isGiven) return undefined
+  if (!hasReader) return undefined
   const value = read()
   return Number.isNaN(value) && !isDescribed ? undefined : value
 }

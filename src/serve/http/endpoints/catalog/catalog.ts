@@ -30,7 +30,7 @@ import {
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
-import { keptBody } from '../../framework/kept-body.ts'
+import { cachedBody } from '../../framework/kept-body.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import {
   consistencyOf,
@@ -44,7 +44,7 @@ import {
   readSource,
   token,
 } from '../../framework/options.ts'
-import { ask, askCached, askCatalog } from '../../framework/read.ts'
+import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
 import { translateNodes, translateServiceNodes, translateServices } from '../../framework/translate.ts'
 
 export async function register(exchange: Exchange): Promise<HttpResponse> {
@@ -71,8 +71,8 @@ export function datacenters(exchange: Exchange): HttpResponse | Promise<HttpResp
   const cacheControl = exchange.request.header('cache-control')
   if (cacheControl !== undefined) readCacheControl(cacheControl, options)
   const respond = (_: Exchange, reply: string[]) => jsonCompact(exchange, jsonTexts(reply))
-  const uncached = () => ask(exchange, 'Catalog.ListDatacenters', options, respond)
-  return askCached(exchange, 'Catalog.ListDatacenters', options, uncached, respond)
+  const uncached = () => callRpc(exchange, 'Catalog.ListDatacenters', options, respond)
+  return callCached(exchange, 'Catalog.ListDatacenters', options, uncached, respond)
 }
 
 export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -83,7 +83,7 @@ export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
     Source: readSource(exchange),
     ...readFilter(exchange),
   }
-  return askCatalog(exchange, 'Catalog.ListNodes', args, (_, reply, options) => {
+  return callCatalog(exchange, 'Catalog.ListNodes', args, (_, reply, options) => {
     const rows = translateNodes(exchange, args.Datacenter, reply.Nodes ?? [])
     return listWithMeta(exchange, reply, rows, nodeJson, consistencyOf(options))
   })
@@ -95,8 +95,8 @@ export function services(exchange: Exchange): HttpResponse | Promise<HttpRespons
   const respond = (_: Exchange, reply: IndexedServices, options: QueryOptions = args) => {
     return bodyWithMeta(reply, servicesBody(reply.Services, exchange.depth), consistencyOf(options))
   }
-  const uncached = () => askCatalog(exchange, 'Catalog.ListServices', args, respond)
-  return askCached(exchange, 'Catalog.ListServices', args, uncached, respond)
+  const uncached = () => callCatalog(exchange, 'Catalog.ListServices', args, respond)
+  return callCached(exchange, 'Catalog.ListServices', args, uncached, respond)
 }
 
 interface CachedBody {
@@ -114,7 +114,7 @@ function servicesBody(services: IndexedServices['Services'], depth: Depth): stri
   const body = depth < 0 ? text : `${text}\n`
   // Only immutable lists can be cached.
   if (!Object.isFrozen(services)) return body
-  const bytes = keptBody(body)
+  const bytes = cachedBody(body)
   bodyCache.set(services, { depth, bytes })
   return bytes
 }
@@ -128,7 +128,7 @@ export function gatewayServices(exchange: Exchange): HttpResponse | Promise<Http
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), ServiceName: exchange.rest }
   if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
-  return askCatalog(exchange, 'Catalog.GatewayServices', args, (_, reply, options) => {
+  return callCatalog(exchange, 'Catalog.GatewayServices', args, (_, reply, options) => {
     return listWithMeta(exchange, reply, reply.Services ?? [], gatewayServiceJson, consistencyOf(options))
   })
 }
@@ -152,20 +152,20 @@ export function serviceNodes(exchange: Exchange, connect = false): HttpResponse 
     const rows = translateServiceNodes(exchange, args.Datacenter, reply.ServiceNodes ?? [])
     return listWithMeta(exchange, reply, rows, serviceNodeJson, consistencyOf(options))
   }
-  const uncached = () => askCatalog(exchange, 'Catalog.ServiceNodes', args, respond)
-  return askCached(exchange, 'Catalog.ServiceNodes', args, uncached, respond)
+  const uncached = () => callCatalog(exchange, 'Catalog.ServiceNodes', args, respond)
+  return callCached(exchange, 'Catalog.ServiceNodes', args, uncached, respond)
 }
 
 export function nodeServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = nodeArgs(exchange)
-  return askCatalog(exchange, 'Catalog.NodeServices', args, (_, reply, options) =>
+  return callCatalog(exchange, 'Catalog.NodeServices', args, (_, reply, options) =>
     jsonWithMeta(exchange, reply, servicesByName(exchange, reply, args.Datacenter), consistencyOf(options)),
   )
 }
 
 export function nodeServiceList(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...nodeArgs(exchange), ...readMerging(exchange) }
-  return askCatalog(exchange, 'Catalog.NodeServiceList', args, (_, reply, options) =>
+  return callCatalog(exchange, 'Catalog.NodeServiceList', args, (_, reply, options) =>
     jsonWithMeta(exchange, reply, servicesInOrder(exchange, reply, args.Datacenter), consistencyOf(options)),
   )
 }

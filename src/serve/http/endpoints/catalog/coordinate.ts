@@ -11,7 +11,7 @@ import { atDepth, jsonText } from '../../../../wire/json/json.ts'
 import { decodeBody } from '../../decode/bodies.ts'
 import { done, type Exchange, jsonCompact, jsonWithMeta, plain, refusePartition } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 /** Consul's response when coordinates are disabled. The status is odd, but clients expect it. */
 function disabled(): HttpResponse {
@@ -19,29 +19,29 @@ function disabled(): HttpResponse {
 }
 
 export function coordinateDatacenters(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  if (!exchange.door.coordinates) return disabled()
-  return ask(exchange, 'Coordinate.ListDatacenters', {}, (_, reply) => {
+  if (!exchange.context.coordinates) return disabled()
+  return callRpc(exchange, 'Coordinate.ListDatacenters', {}, (_, reply) => {
     return jsonCompact(exchange, `[${(reply ?? []).map(mapJson).join(',')}]`)
   })
 }
 
 export function coordinateNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  if (!exchange.door.coordinates) return disabled()
+  if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   const options = readOptions(exchange)
   exchange.metaOnFailure = true
-  return ask(exchange, 'Coordinate.ListNodes', options, (_, reply) => {
+  return callRpc(exchange, 'Coordinate.ListNodes', options, (_, reply) => {
     const body = `[${inSegment(exchange, reply.Coordinates).map(nodeCoordinateJson).join(',')}]`
     return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth))
   })
 }
 
 export function coordinateNode(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  if (!exchange.door.coordinates) return disabled()
+  if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   const args = { ...readOptions(exchange), Node: exchange.rest }
   exchange.metaOnFailure = true
-  return ask(exchange, 'Coordinate.Node', args, (_, reply) => {
+  return callRpc(exchange, 'Coordinate.Node', args, (_, reply) => {
     // The response spells the node's name as the request did.
     const found = inSegment(exchange, reply.Coordinates).map((entry) => ({ ...entry, Node: exchange.rest }))
     if (found.length > 0)
@@ -74,7 +74,7 @@ const updateRequest: Decode<Partial<UpdateBody>> = struct<UpdateBody>(
 )
 
 export async function coordinateUpdate(exchange: Exchange): Promise<HttpResponse> {
-  if (!exchange.door.coordinates) return disabled()
+  if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   await exchange.backend.call('Coordinate.Update', await decode(exchange))
   return done()

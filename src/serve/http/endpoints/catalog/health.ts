@@ -10,7 +10,7 @@ import type { Depth } from '../../../../wire/json/json.ts'
 import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { bodyWithMeta, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
-import { keptBody } from '../../framework/kept-body.ts'
+import { cachedBody } from '../../framework/kept-body.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import {
   consistencyOf,
@@ -21,26 +21,26 @@ import {
   readSource,
 } from '../../framework/options.ts'
 import { NO_PARAMS, type Params } from '../../framework/params.ts'
-import { askCached, askCatalog } from '../../framework/read.ts'
+import { callCached, callCatalog } from '../../framework/read.ts'
 import { translateInstances } from '../../framework/translate.ts'
 
 export function nodeChecks(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange) }
   requireRest(exchange, 'Missing node name')
-  return askCatalog(exchange, 'Health.NodeChecks', args, checkList)
+  return callCatalog(exchange, 'Health.NodeChecks', args, checkList)
 }
 
 export function serviceChecks(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...filteredOptions(exchange), ServiceName: exchange.rest }
   requireRest(exchange, 'Missing service name')
-  return askCatalog(exchange, 'Health.ServiceChecks', args, checkList)
+  return callCatalog(exchange, 'Health.ServiceChecks', args, checkList)
 }
 
 export function checksInState(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...filteredOptions(exchange), State: exchange.rest }
   requireRest(exchange, 'Missing check state')
-  return askCatalog(exchange, 'Health.ChecksInState', args, checkList)
+  return callCatalog(exchange, 'Health.ChecksInState', args, checkList)
 }
 
 export function serviceHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -74,7 +74,7 @@ function instances(
   requireRest(exchange, 'Missing service name')
   const blocksOrCached = args.UseCache || (args.MinQueryIndex ?? 0) > 0
   const streams =
-    exchange.door.streams &&
+    exchange.context.streams &&
     blocksOrCached &&
     !args.Ingress &&
     !args.MergeCentralConfig &&
@@ -92,8 +92,8 @@ function instances(
     if (reply.streamed || streams) markStreamed(response)
     return response
   }
-  const uncached = () => askCatalog(exchange, 'Health.ServiceNodes', args, respond)
-  return askCached(exchange, 'Health.ServiceNodes', args, uncached, respond)
+  const uncached = () => callCatalog(exchange, 'Health.ServiceNodes', args, respond)
+  return callCached(exchange, 'Health.ServiceNodes', args, uncached, respond)
 }
 
 /** Consul serves some queries from its streaming backend and reports that in a header. */
@@ -120,7 +120,7 @@ function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): st
   const text = checkServiceNodesJson(instances, depth)
   const body = depth < 0 ? text : `${text}\n`
   if (first === undefined) return body
-  const bytes = keptBody(body)
+  const bytes = cachedBody(body)
   bodyCache.set(first, { instances, depth, bytes })
   return bytes
 }

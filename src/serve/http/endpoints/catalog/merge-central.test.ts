@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 
 const LUA = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'x' }
 const ALL = {
@@ -44,9 +44,9 @@ async function mergedProxy(
   registered: object,
   { Kind = 'connect-proxy', merge = true } = {},
 ): Promise<MergedProxy> {
-  const api = makeDoor()
+  const api = makeTestHttpApi()
   const put = async (path: string, value: object) => {
-    const { status, text } = await api.ask('PUT', path, { body: JSON.stringify(value) })
+    const { status, text } = await api.request('PUT', path, { body: JSON.stringify(value) })
     assert.equal(status, 200, text)
   }
   for (const entry of entries) await put('/v1/config', entry)
@@ -54,7 +54,7 @@ async function mergedProxy(
     ...{ Node: 'n', Address: '10.0.0.1' },
     Service: { Kind, Service: 'proxy', Port: 1, Proxy: registered },
   })
-  const { text } = await api.ask('GET', `/v1/health/service/proxy${merge ? '?merge-central-config' : ''}`)
+  const { text } = await api.request('GET', `/v1/health/service/proxy${merge ? '?merge-central-config' : ''}`)
   return (JSON.parse(text) as [{ Service: { Proxy: MergedProxy } }])[0].Service.Proxy
 }
 

@@ -33,7 +33,7 @@ import { decodeBody } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, jsonCompact, jsonWithMeta, metaFields, plain } from '../../framework/exchange.ts'
 import {
-  askerIp,
+  clientIp,
   consistencyOf,
   datacenter,
   readOptions,
@@ -41,7 +41,7 @@ import {
   requireInt,
   token,
 } from '../../framework/options.ts'
-import { askCached, askCatalog } from '../../framework/read.ts'
+import { callCached, callCatalog } from '../../framework/read.ts'
 import { translateInstances } from '../../framework/translate.ts'
 
 const EXECUTE = '/execute'
@@ -117,7 +117,7 @@ async function remove(exchange: Exchange): Promise<HttpResponse> {
 }
 
 function listQueries(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return askCatalog(exchange, 'PreparedQuery.List', readOptions(exchange), (_, reply, options) =>
+  return callCatalog(exchange, 'PreparedQuery.List', readOptions(exchange), (_, reply, options) =>
     queriesResponse(exchange, reply, options),
   )
 }
@@ -125,7 +125,7 @@ function listQueries(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
 function getQuery(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), QueryID: exchange.rest }
   return orNotFound(() =>
-    askCatalog(exchange, 'PreparedQuery.Get', args, (_, reply, options) => queriesResponse(exchange, reply, options)),
+    callCatalog(exchange, 'PreparedQuery.Get', args, (_, reply, options) => queriesResponse(exchange, reply, options)),
   )
 }
 
@@ -144,15 +144,15 @@ function execute(exchange: Exchange, id: string): HttpResponse | Promise<HttpRes
     const body = executeJson(reply, instances, consistencyOf(options))
     return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
   }
-  const uncached = () => orNotFound(() => askCatalog(exchange, 'PreparedQuery.Execute', args, respond))
-  const response = askCached(exchange, 'PreparedQuery.Execute', args, uncached, respond)
+  const uncached = () => orNotFound(() => callCatalog(exchange, 'PreparedQuery.Execute', args, respond))
+  const response = callCached(exchange, 'PreparedQuery.Execute', args, uncached, respond)
   return args.UseCache && response instanceof Promise ? response.catch(rethrowAs500) : response
 }
 
 function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpResponse> {
   const args = executeArgs(exchange, id)
   return orNotFound(() =>
-    askCatalog(exchange, 'PreparedQuery.Explain', args, (_, reply, options) => {
+    callCatalog(exchange, 'PreparedQuery.Explain', args, (_, reply, options) => {
       const body = `{"Query":${queryJson(reply.Query)},${metaFields(reply, consistencyOf(options))}}`
       return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
     }),
@@ -162,7 +162,7 @@ function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpRes
 function executeArgs(exchange: Exchange, id: string): PreparedQueryExecuteRequest {
   const { nodeName, datacenter: own } = exchange.backend.self
   const Source = readSource(exchange)
-  Source.Ip = askerIp(exchange)
+  Source.Ip = clientIp(exchange)
   // The server resolves `_agent` itself, so the request also carries this agent's name.
   if (exchange.params.get('near') === '_agent') Source.Node = nodeName
   const options = readOptions(exchange)

@@ -8,7 +8,7 @@ import { type Exchange, json, jsonWithMeta, pushMeta, refuseNamespace } from '..
 import { listWithMeta } from '../../framework/lists.ts'
 import { type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
 import { NO_PARAMS } from '../../framework/params.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -32,8 +32,8 @@ function get(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<H
   if (!recurse) requireKey(exchange)
   refuseNamespace(exchange)
   const args = { ...options, Key: rest }
-  if (recurse) return ask(exchange, 'KVS.List', args, entries)
-  return ask(exchange, 'KVS.Get', args, params !== NO_PARAMS && params.has('raw') ? raw : entries)
+  if (recurse) return callRpc(exchange, 'KVS.List', args, entries)
+  return callRpc(exchange, 'KVS.Get', args, params !== NO_PARAMS && params.has('raw') ? raw : entries)
 }
 
 function entries(exchange: Exchange, reply: IndexedDirEntries): HttpResponse {
@@ -66,7 +66,7 @@ function listKeys(exchange: Exchange, options: ReadOptions): HttpResponse | Prom
   const { params, rest } = exchange
   // `seperator` is Consul's original misspelling, which clients still send.
   const separator = params.has('separator') ? params.get('separator') : params.get('seperator')
-  return ask(exchange, 'KVS.ListKeys', { ...options, Prefix: rest, Seperator: separator }, keys)
+  return callRpc(exchange, 'KVS.ListKeys', { ...options, Prefix: rest, Seperator: separator }, keys)
 }
 
 function keys(exchange: Exchange, reply: IndexedKeyList): HttpResponse {
@@ -76,7 +76,7 @@ function keys(exchange: Exchange, reply: IndexedKeyList): HttpResponse {
 }
 
 function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpResponse | Promise<HttpResponse> {
-  const { params, request, door } = exchange
+  const { params, request, context } = exchange
   refuseNamespace(exchange)
   requireKey(exchange)
   let Op: KVOp = 'set'
@@ -97,11 +97,11 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
       Op = 'unlock'
     }
   }
-  if (request.tooLarge || request.body.byteLength > door.kvValueBytesMax) {
-    const size = request.header('content-length') ?? `over ${door.kvValueBytesMax}`
+  if (request.tooLarge || request.body.byteLength > context.kvValueBytesMax) {
+    const size = request.header('content-length') ?? `over ${context.kvValueBytesMax}`
     throw new HttpError(
       413,
-      `Request body(${size} bytes) too large, max size: ${door.kvValueBytesMax} bytes. See https://www.consul.io/docs/agent/options.html#kv_max_value_size.`,
+      `Request body(${size} bytes) too large, max size: ${context.kvValueBytesMax} bytes. See https://www.consul.io/docs/agent/options.html#kv_max_value_size.`,
     )
   }
   DirEnt.Value = request.body.byteLength === 0 ? null : request.body

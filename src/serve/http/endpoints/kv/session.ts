@@ -7,7 +7,7 @@ import { decodeSession } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, json, jsonCompact, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 export async function createSession(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
@@ -51,14 +51,14 @@ export function sessionInfo(exchange: Exchange): HttpResponse | Promise<HttpResp
   refuseNamespace(exchange)
   const id = requireId(exchange)
   exchange.metaOnFailure = true
-  return ask(exchange, 'Session.Get', { ...options, SessionID: id, Session: id }, sessions)
+  return callRpc(exchange, 'Session.Get', { ...options, SessionID: id, Session: id }, sessions)
 }
 
 export function listSessions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
   exchange.metaOnFailure = true
-  return ask(exchange, 'Session.List', options, sessions)
+  return callRpc(exchange, 'Session.List', options, sessions)
 }
 
 export function nodeSessions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -66,7 +66,7 @@ export function nodeSessions(exchange: Exchange): HttpResponse | Promise<HttpRes
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
   exchange.metaOnFailure = true
-  return ask(exchange, 'Session.NodeSessions', { ...options, Node: exchange.rest }, sessions)
+  return callRpc(exchange, 'Session.NodeSessions', { ...options, Node: exchange.rest }, sessions)
 }
 
 function requireId({ rest }: Exchange): string {

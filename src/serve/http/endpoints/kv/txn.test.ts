@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import { bodyBytesMax } from '../../index.ts'
 
 const kv = (Verb: string, Key: string, fields = {}) => ({ KV: { Verb, Key, ...fields } })
@@ -12,21 +12,21 @@ const body = (...ops: object[]) => ({ body: JSON.stringify(ops) })
 suite('transactions over HTTP', () => {
   test('oversized bodies and values get a 413 that names the limit', async () => {
     const limits = { kvMaxValueSize: 4, txnMaxReqLen: 1000 }
-    const api = makeDoor(limits)
+    const api = makeTestHttpApi(limits)
     const long = { tooLarge: true, headers: { 'Content-Length': '1001' } }
     const docs = 'See https://www.consul.io/docs/agent/options.html#txn_max_req_len.'
-    const withLength = await api.ask('PUT', '/v1/txn', long)
+    const withLength = await api.request('PUT', '/v1/txn', long)
     assert.deepEqual(
       [withLength.status, withLength.text],
       [413, `Request body(1001 bytes) too large, max size: 1000 bytes. ${docs}`],
     )
-    const chunked = await api.ask('PUT', '/v1/txn', { tooLarge: true })
+    const chunked = await api.request('PUT', '/v1/txn', { tooLarge: true })
     assert.equal(chunked.text, `Request body too large, max size: 1000 bytes. ${docs}`)
-    const value = await api.ask('PUT', '/v1/txn', body(kv('set', 'a "b"', { Value: 'MTIzNDU=' })))
+    const value = await api.request('PUT', '/v1/txn', body(kv('set', 'a "b"', { Value: 'MTIzNDU=' })))
     assert.deepEqual([value.status, value.text], [413, 'Value for key "a \\"b\\"" is too large (5 > 4 bytes)'])
-    assert.equal((await api.ask('PUT', '/v1/txn', body(kv('set', 'a', { Value: 'MTIzNA==' })))).status, 200)
+    assert.equal((await api.request('PUT', '/v1/txn', body(kv('set', 'a', { Value: 'MTIzNA==' })))).status, 200)
     const many = Array.from({ length: 129 }, () => kv('get', 'a'))
-    const counted = await api.ask('PUT', '/v1/txn', body(...many))
+    const counted = await api.request('PUT', '/v1/txn', body(...many))
     assert.deepEqual([counted.status, counted.text], [413, 'Transaction contains too many operations (129 > 128)'])
   })
 
@@ -38,39 +38,39 @@ suite('transactions over HTTP', () => {
   })
 
   test('a failed transaction returns 409 and changes nothing', async () => {
-    const api = makeDoor()
-    const failed = await api.ask('PUT', '/v1/txn', body(kv('set', 'a'), kv('get', 'none')))
+    const api = makeTestHttpApi()
+    const failed = await api.request('PUT', '/v1/txn', body(kv('set', 'a'), kv('get', 'none')))
     assert.equal(failed.status, 409)
     assert.deepEqual(JSON.parse(failed.text), {
       Results: null,
       Errors: [{ OpIndex: 1, What: 'key "none" doesn\'t exist' }],
     })
-    assert.equal((await api.ask('GET', '/v1/kv/a')).status, 404)
+    assert.equal((await api.request('GET', '/v1/kv/a')).status, 404)
   })
 
   test('flags keep all 64 bits', async () => {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const text = '[{"KV":{"Verb":"set","Key":"f","Flags":18446744073709551615}},{"KV":{"Verb":"get","Key":"f"}}]'
-    assert.match((await api.ask('PUT', '/v1/txn', { body: text })).text, /"Flags": ?18446744073709551615/)
+    assert.match((await api.request('PUT', '/v1/txn', { body: text })).text, /"Flags": ?18446744073709551615/)
   })
 })
 
 suite('prepared queries over HTTP', () => {
   test('are created, executed, updated and deleted', async () => {
-    const api = makeDoor()
-    const created = await api.ask('POST', '/v1/query', { body: '{"Name":"q","Service":{"Service":"web"}}' })
+    const api = makeTestHttpApi()
+    const created = await api.request('POST', '/v1/query', { body: '{"Name":"q","Service":{"Service":"web"}}' })
     const { ID } = JSON.parse(created.text) as { ID: string }
-    const found = await api.ask('GET', '/v1/query/q/execute')
+    const found = await api.request('GET', '/v1/query/q/execute')
     assert.deepEqual(JSON.parse(found.text).Nodes, [])
     assert.equal(
-      (await api.ask('PUT', `/v1/query/${ID}`, { body: '{"Name":"r","Service":{"Service":"db"}}' })).text,
+      (await api.request('PUT', `/v1/query/${ID}`, { body: '{"Name":"r","Service":{"Service":"db"}}' })).text,
       '',
     )
-    assert.equal(JSON.parse((await api.ask('GET', '/v1/query/r/explain')).text).Query.Service.Service, 'db')
-    const unknown = await api.ask('GET', '/v1/query/q/execute')
+    assert.equal(JSON.parse((await api.request('GET', '/v1/query/r/explain')).text).Query.Service.Service, 'db')
+    const unknown = await api.request('GET', '/v1/query/q/execute')
     assert.deepEqual([unknown.status, unknown.text], [404, 'Query not found'])
     assert.equal(unknown.headers.includes('X-Consul-Index'), true)
-    assert.equal((await api.ask('DELETE', `/v1/query/${ID}`)).status, 200)
-    assert.deepEqual(JSON.parse((await api.ask('GET', '/v1/query')).text), [])
+    assert.equal((await api.request('DELETE', `/v1/query/${ID}`)).status, 200)
+    assert.deepEqual(JSON.parse((await api.request('GET', '/v1/query')).text), [])
   })
 })

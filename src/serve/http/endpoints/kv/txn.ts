@@ -24,7 +24,7 @@ import { checkOf, nodeOf, serviceOf, txnCheck, txnNode, txnService } from '../..
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, metaFields } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 const LIMIT_DOCS = 'https://www.consul.io/docs/agent/options.html#txn_max_req_len'
 
@@ -32,7 +32,7 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
   const { ops, writes } = convert(exchange, await decode(exchange))
   if (!writes) {
     const args = { ...readOptions(exchange), Ops: ops }
-    return ask(exchange, 'Txn.Read', args, (_, reply) => readResponse(exchange, reply))
+    return callRpc(exchange, 'Txn.Read', args, (_, reply) => readResponse(exchange, reply))
   }
   const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops }
   return exchange.backend.call('Txn.Apply', args).then((reply) => {
@@ -92,11 +92,14 @@ const op = struct<OpBody>(
 const ops = list(op, 'api.TxnOps')
 
 async function decode(exchange: Exchange): Promise<Partial<OpBody>[]> {
-  const { request, door } = exchange
+  const { request, context } = exchange
   if (request.tooLarge) {
     const length = request.header('content-length')
     const size = length === undefined ? '' : `(${length} bytes)`
-    throw new HttpError(413, `Request body${size} too large, max size: ${door.txnBytesMax} bytes. See ${LIMIT_DOCS}.`)
+    throw new HttpError(
+      413,
+      `Request body${size} too large, max size: ${context.txnBytesMax} bytes. See ${LIMIT_DOCS}.`,
+    )
   }
   return (await readJson(exchange, ops, (reason) => new HttpError(400, `Failed to parse body: ${reason}`))) ?? []
 }
@@ -134,12 +137,12 @@ function convert(exchange: Exchange, input: readonly Partial<OpBody>[]): { ops: 
   return { ops: converted, writes }
 }
 
-function kvOf({ door }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnOp['KV']> {
+function kvOf({ context }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnOp['KV']> {
   const Key = input.Key ?? ''
   const Value = input.Value ?? null
   const size = Value?.length ?? 0
-  if (size > door.kvValueBytesMax) {
-    throw new HttpError(413, `Value for key ${quoteGo(Key)} is too large (${size} > ${door.kvValueBytesMax} bytes)`)
+  if (size > context.kvValueBytesMax) {
+    throw new HttpError(413, `Value for key ${quoteGo(Key)} is too large (${size} > ${context.kvValueBytesMax} bytes)`)
   }
   const DirEnt = {
     LockIndex: 0,

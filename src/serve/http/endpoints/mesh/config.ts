@@ -10,21 +10,21 @@ import { type Decode, untyped, untypedMap } from '../../../../wire/json/decode.t
 import { inside, jsonObject } from '../../../../wire/json/json.ts'
 import { chainJson, configEntryJson } from '../../../../wire/json/mesh.ts'
 import { emptyEntry } from '../../../../wire/structs/config-entry.ts'
-import { decodeEntry, decodeOverrides, nothingFound, undecodable } from '../../decode/config-bodies.ts'
-import { makeOfBody, readJson } from '../../decode/json-body.ts'
+import { decodeEntry, decodeOverrides, emptyFindings, undecodable } from '../../decode/config-bodies.ts'
+import { computeFromBody, readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { type Exchange, json, jsonWithMeta, plain, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, readFilter, readOptions, requireUint64, token } from '../../framework/options.ts'
-import { ask, askCached, askCatalog } from '../../framework/read.ts'
+import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
 
 const MESH_GATEWAY_MODES = ['none', 'local', 'remote']
 
 /** Ignores `?dc`: as in Consul, config entries are always written in the primary datacenter. */
 export async function applyConfig(exchange: Exchange): Promise<HttpResponse> {
   const body = await readBody(exchange, untyped)
-  const found = nothingFound()
-  const requested = await makeOfBody(exchange, () => decodeEntry(body, found))
+  const found = emptyFindings()
+  const requested = await computeFromBody(exchange, () => decodeEntry(body, found))
   refuseNamespace(exchange)
   const cas = exchange.params.get('cas')
   const Entry = cas === '' ? requested : ({ ...requested, ModifyIndex: Number(requireUint64(cas)) } as ConfigEntry)
@@ -52,11 +52,11 @@ function readConfig(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const [Kind, Name] = pathParts(exchange)
   refuseNamespace(exchange)
   if (Name === undefined) {
-    return ask(exchange, 'ConfigEntry.List', { ...options, ...readFilter(exchange), Kind }, (_, reply) =>
+    return callRpc(exchange, 'ConfigEntry.List', { ...options, ...readFilter(exchange), Kind }, (_, reply) =>
       listWithMeta(exchange, reply, reply.Entries, configEntryJson),
     )
   }
-  return ask(exchange, 'ConfigEntry.Get', { ...options, Kind, Name }, (_, reply) => {
+  return callRpc(exchange, 'ConfigEntry.Get', { ...options, Kind, Name }, (_, reply) => {
     if (reply.Entry === null) {
       const missing = plain(404, `Config entry not found for ${quoteGo(Kind)} / ${quoteGo(Name)}`)
       pushMeta(missing.headers, reply)
@@ -108,8 +108,8 @@ export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> 
     const chain = reply.Chain === null ? 'null' : chainJson(reply.Chain, inside(depth))
     return jsonWithMeta(exchange, reply, jsonObject(['Chain', chain], depth), consistencyOf(effective))
   }
-  const uncached = () => askCatalog(exchange, 'DiscoveryChain.Get', args, respond)
-  return askCached(exchange, 'DiscoveryChain.Get', args, uncached, respond)
+  const uncached = () => callCatalog(exchange, 'DiscoveryChain.Get', args, respond)
+  return callCached(exchange, 'DiscoveryChain.Get', args, uncached, respond)
 }
 
 async function chainOverrides(exchange: Exchange) {

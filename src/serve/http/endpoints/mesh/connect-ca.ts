@@ -12,7 +12,7 @@ import { readJson } from '../../decode/json-body.ts'
 import { badRequest } from '../../framework/errors.ts'
 import { done, type Exchange, jsonCompact, jsonWithMeta } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
-import { ask, fromCache } from '../../framework/read.ts'
+import { callRpc, fromCache } from '../../framework/read.ts'
 
 export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = readOptions(exchange)
@@ -20,21 +20,21 @@ export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
   const pem = pemParam !== '' && parseGoBool(pemParam)
   if (pem === undefined) throw badRequest("The 'pem' query parameter must be a boolean value")
   exchange.metaOnFailure = true
-  return ask(exchange, 'ConnectCA.Roots', args, pem ? pemResponse : rootsResponse)
+  return callRpc(exchange, 'ConnectCA.Roots', args, pem ? pemResponse : rootsResponse)
 }
 
 /** Served from the agent cache unless that is disabled, because every local proxy requests the roots. */
 export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   // Roots are public. With the token in the cache key, anyone could add cache entries by inventing tokens.
   const { Token: _token, ...args } = readOptions(exchange)
-  if (!exchange.door.useCache) return ask(exchange, 'ConnectCA.Roots', args, rootsResponse)
+  if (!exchange.context.useCache) return callRpc(exchange, 'ConnectCA.Roots', args, rootsResponse)
   return fromCache(exchange, 'ConnectCA.Roots', args, rootsResponse)
 }
 
 export function configuration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   if (exchange.method === 'PUT') return configure(exchange)
   const respond = (_: Exchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
-  return ask(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), respond)
+  return callRpc(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), respond)
 }
 
 const configurationBody = struct<ConfigurationBody>(
@@ -42,7 +42,7 @@ const configurationBody = struct<ConfigurationBody>(
     ...{ ClusterID: text, Provider: text, Config: map(untyped, 'map[string]interface {}'), State: textMap },
     ...{ ForceWithoutCrossSigning: bool, force_without_cross_signing: bool, CreateIndex: uint64, ModifyIndex: uint64 },
   },
-  { type: 'structs.CAConfiguration', own: true },
+  { type: 'structs.CAConfiguration', customUnmarshaler: true },
 )
 
 type ConfigurationBody = CaConfiguration & { force_without_cross_signing: boolean }

@@ -12,12 +12,12 @@ import { badRequest } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, metaFields, plain } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { readOptions } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 export function federationStates(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = readOptions(exchange)
   exchange.metaOnFailure = true
-  return ask(exchange, 'FederationState.List', args, (_, reply) =>
+  return callRpc(exchange, 'FederationState.List', args, (_, reply) =>
     listWithMeta(exchange, reply, reply.States ?? [], stateJson),
   )
 }
@@ -25,7 +25,7 @@ export function federationStates(exchange: Exchange): HttpResponse | Promise<Htt
 export function federationMeshGateways(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = readOptions(exchange)
   exchange.metaOnFailure = true
-  return ask(exchange, 'FederationState.ListMeshGateways', args, (_, reply) => {
+  return callRpc(exchange, 'FederationState.ListMeshGateways', args, (_, reply) => {
     const text = jsonMap(reply.DatacenterNodes ?? {}, (nodes) => instancesJson(nodes ?? []))
     return jsonWithMeta(exchange, reply, atDepth(text, exchange.depth))
   })
@@ -37,7 +37,7 @@ export function federationState(exchange: Exchange): HttpResponse | Promise<Http
   const { Datacenter: TargetDatacenter = '', ...options } = readOptions(exchange)
   exchange.metaOnFailure = true
   const args = { ...options, TargetDatacenter, Datacenter: rest }
-  return ask(exchange, 'FederationState.Get', args, (_, reply) => {
+  return callRpc(exchange, 'FederationState.Get', args, (_, reply) => {
     if (reply.State === null) return plain(404, '')
     const text = `{"State":${stateJson(reply.State, -1)},${metaFields(reply, '')}}`
     return jsonWithMeta(exchange, reply, atDepth(text, exchange.depth))

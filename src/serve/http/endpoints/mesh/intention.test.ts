@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { makeDoor } from '../../../../../test/support/http-api.ts'
+import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 
 suite('namespaces and partitions in /v1/connect/intentions/exact', () => {
   function setUp() {
-    const api = makeDoor()
+    const api = makeTestHttpApi()
     const send = (method: string, query: string) =>
-      api.ask(method, `/v1/connect/intentions/exact?${query}`, { body: '{"Action":"deny"}' })
+      api.request(method, `/v1/connect/intentions/exact?${query}`, { body: '{"Action":"deny"}' })
     const stored = async () => {
-      const rows: Record<string, string>[] = JSON.parse((await api.ask('GET', '/v1/connect/intentions')).text)
+      const rows: Record<string, string>[] = JSON.parse((await api.request('GET', '/v1/connect/intentions')).text)
       return rows.map((row) => `${row.SourceNS}/${row.SourceName} ${row.DestinationNS}/${row.DestinationName}`)
     }
     return { send, stored }

@@ -28,15 +28,15 @@ import {
 } from '../../../../wire/json/decode.ts'
 import { inside, jsonArray, jsonObject, jsonText } from '../../../../wire/json/json.ts'
 import { intentionJson } from '../../../../wire/json/mesh.ts'
-import { nothingFound } from '../../decode/config-bodies.ts'
+import { emptyFindings } from '../../decode/config-bodies.ts'
 import { readJson } from '../../decode/json-body.ts'
-import { faultText } from '../../decode/weak-decode.ts'
+import { formatDecodeErrors } from '../../decode/weak-decode.ts'
 import { weakOf } from '../../decode/weak-fields.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { type Exchange, json, jsonCompact, jsonWithMeta, refuseOtherNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, datacenter, readFilter, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 export function intentionsEndpoint(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
@@ -58,7 +58,7 @@ export function intentionEndpoint(exchange: Exchange): HttpResponse | Promise<Ht
 function listIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), ...readFilter(exchange), Legacy: false }
   exchange.metaOnFailure = true
-  return ask(exchange, 'Intention.List', args, (_, reply) =>
+  return callRpc(exchange, 'Intention.List', args, (_, reply) =>
     listWithMeta(exchange, reply, reply.Intentions ?? [], intentionJson),
   )
 }
@@ -103,7 +103,7 @@ function readIntention(exchange: Exchange): Promise<HttpResponse> {
 
 async function getIntention(exchange: Exchange, args: IntentionQueryRequest): Promise<HttpResponse> {
   try {
-    return await ask(exchange, 'Intention.Get', args, (_, reply) => {
+    return await callRpc(exchange, 'Intention.Get', args, (_, reply) => {
       const found = reply.Intentions?.[0]
       if (found === undefined) throw new HttpError(404, '')
       // As in Consul, the response has no index header, although a request with an index blocks.
@@ -185,7 +185,7 @@ export function matchIntentions(exchange: Exchange): HttpResponse | Promise<Http
   if (names.length === 0) throw new HttpError(500, "required query parameter 'name' not set")
   const Entries = names.map((name) => parseName(name, 'name'))
   const Match: IntentionQueryMatch = { Type: by, Entries }
-  return ask(exchange, 'Intention.Match', { ...options, Match }, (_, reply) => {
+  return callRpc(exchange, 'Intention.Match', { ...options, Match }, (_, reply) => {
     const { Matches } = reply
     const { depth } = exchange
     const found = new Map(names.map((name, i) => [name, Matches?.[i] ?? null]))
@@ -225,7 +225,7 @@ export function checkIntention(exchange: Exchange): HttpResponse | Promise<HttpR
     DestinationName: destination.Name,
     SourceType,
   }
-  return ask(exchange, 'Intention.Check', { ...options, Check }, (_, { Allowed }) =>
+  return callRpc(exchange, 'Intention.Check', { ...options, Check }, (_, { Allowed }) =>
     jsonCompact(exchange, `{"Allowed":${Allowed}}`),
   )
 }
@@ -244,9 +244,9 @@ function parseName(input: string, what: string): IntentionMatchEntry {
 const weakPermissions = weakOf(list(intentionPermission))
 
 const permissions: Decode<Intention['Permissions']> = (value, at) => {
-  const found = nothingFound()
+  const found = emptyFindings()
   const read = weakPermissions(untyped(value, at), 'Permissions', found)
-  const problem = faultText(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
+  const problem = formatDecodeErrors(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
   if (problem !== undefined) throw new JsonError(problem)
   return read
 }
@@ -275,7 +275,7 @@ const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: str
     CreateIndex: uint64,
     ModifyIndex: uint64,
   },
-  { type: 'structs.Intention', own: true },
+  { type: 'structs.Intention', customUnmarshaler: true },
 )
 
 async function readBody(exchange: Exchange, makeError: (reason: string) => Error): Promise<Intention | null> {

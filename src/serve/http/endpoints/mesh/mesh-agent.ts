@@ -8,7 +8,7 @@ import { demand } from '../../../../core/acl/denied.ts'
 import { parseMeshId } from '../../../../core/mesh/ids.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { WILDCARD } from '../../../../model/config-entries/config-entry.ts'
-import { type Intention, intentionText } from '../../../../model/intention.ts'
+import { describeIntention, type Intention } from '../../../../model/intention.ts'
 import type { Reply } from '../../../../model/rpc.ts'
 import { issuedCertJson } from '../../../../wire/json/connect-ca.ts'
 import { struct, text } from '../../../../wire/json/decode.ts'
@@ -59,7 +59,7 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
     return authorizeResponse(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
   }
   const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: Target }] } as const
-  const { backend, door } = exchange
+  const { backend, context } = exchange
   const args = {
     Datacenter: backend.self.datacenter,
     Match: { ...Match, Entries: [...Match.Entries] },
@@ -70,7 +70,7 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
       exchange,
       Matches?.[0]?.find((each) => isFrom(each, source)),
     )
-  if (!door.useCache) return respond(await backend.call('Intention.Match', args, contextOf(exchange)))
+  if (!context.useCache) return respond(await backend.call('Intention.Match', args, contextOf(exchange)))
   const { reply, hit, ageMs } = await backend.cached('Intention.Match', args, contextOf(exchange))
   const response = respond(reply)
   if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
@@ -99,12 +99,12 @@ function responseFor(exchange: Exchange, match: Intention | undefined): HttpResp
   if (match === undefined) {
     return authorizeResponse(
       exchange,
-      exchange.door.acl.defaultPolicy !== 'deny',
+      exchange.context.acl.defaultPolicy !== 'deny',
       'Default behavior configured by ACLs',
     )
   }
   const isL7 = (match.Permissions ?? []).length > 0
-  const reason = `Matched ${isL7 ? 'L7' : 'L4'} intention: ${intentionText(match)}`
+  const reason = `Matched ${isL7 ? 'L7' : 'L4'} intention: ${describeIntention(match)}`
   return authorizeResponse(exchange, !isL7 && match.Action === 'allow', reason)
 }
 

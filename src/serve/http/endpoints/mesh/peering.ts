@@ -11,7 +11,7 @@ import { done, type Exchange, type Handler, jsonWithMeta, refusePartition } from
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, readOptions, token } from '../../framework/options.ts'
 import { permit } from '../../framework/permit.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 /** A handler that returns 501 and names the missing feature. */
 function notImplemented(what: string): Handler {
@@ -37,7 +37,7 @@ function leaderOptions(exchange: Exchange): QueryOptions {
 }
 
 export function peerings(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return ask(exchange, 'Peering.List', leaderOptions(exchange), (_, reply) =>
+  return callRpc(exchange, 'Peering.List', leaderOptions(exchange), (_, reply) =>
     listWithMeta(exchange, reply, reply.Peerings, peeringJson),
   )
 }
@@ -46,11 +46,11 @@ export function peerings(exchange: Exchange): HttpResponse | Promise<HttpRespons
  * Returns an empty list that supports blocking, since watchers would otherwise poll in a tight loop. Its index is that
  * of the exported-services config entries.
  */
-export function nothingOfPeers(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function emptyPeerList(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), Kind: 'exported-services' } as const
   const respond = (_: Exchange, reply: IndexedConfigEntries) =>
     jsonWithMeta(exchange, { ...reply, ResultsFilteredByACLs: false }, '[]')
-  return ask(exchange, 'ConfigEntry.List', args, respond)
+  return callRpc(exchange, 'ConfigEntry.List', args, respond)
 }
 
 export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -60,7 +60,7 @@ export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse
   if (method === 'DELETE') {
     return exchange.backend.call('Peering.Delete', { Name: rest, Token: token(exchange) }).then(done)
   }
-  return ask(exchange, 'Peering.Read', { ...options, Name: rest }, (_, reply) => {
+  return callRpc(exchange, 'Peering.Read', { ...options, Name: rest }, (_, reply) => {
     if (reply.Peering === null) throw new HttpError(404, `Peering not found for ${quoteGo(rest)}`)
     return jsonWithMeta(exchange, reply, peeringJson(reply.Peering, exchange.depth))
   })

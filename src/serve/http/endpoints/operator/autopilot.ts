@@ -1,5 +1,5 @@
 /** `/v1/operator/autopilot/…`: autopilot's configuration, state and server health (agent/operator_endpoint.go). */
-import { formatGoDuration, goDurationFault, parseGoDuration } from '../../../../base/go-duration.ts'
+import { formatGoDuration, goDurationError, parseGoDuration } from '../../../../base/go-duration.ts'
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { AUTOPILOT_DEFAULTS, type AutopilotConfig } from '../../../../model/autopilot.ts'
@@ -12,11 +12,11 @@ import { readJson } from '../../decode/json-body.ts'
 import { badRequest } from '../../framework/errors.ts'
 import { type Exchange, json, jsonCompact, plain } from '../../framework/exchange.ts'
 import { datacenter, parseUint64, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 export function autopilotConfiguration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   if (exchange.method === 'PUT') return setAutopilot(exchange)
-  return ask(exchange, 'Operator.AutopilotGetConfiguration', readOptions(exchange), (_, config) =>
+  return callRpc(exchange, 'Operator.AutopilotGetConfiguration', readOptions(exchange), (_, config) =>
     jsonCompact(exchange, autopilotJson(config)),
   )
 }
@@ -42,7 +42,7 @@ async function setAutopilot(exchange: Exchange): Promise<HttpResponse> {
 }
 
 export function serverHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return ask(exchange, 'Operator.ServerHealth', readOptions(exchange), (_, reply) => {
+  return callRpc(exchange, 'Operator.ServerHealth', readOptions(exchange), (_, reply) => {
     const response = jsonCompact(exchange, healthJson(reply))
     // Consul writes the status before setting the content type, so Go detects the body as plain text.
     return reply.Healthy ? response : plain(429, response.body as string)
@@ -58,7 +58,7 @@ const readableDuration: Decode<number> = (value) => {
     throw new JsonError(`strconv.ParseFloat: parsing ${quoteGo(text)}: invalid syntax`)
   }
   const nanos = parseGoDuration(value)
-  if (nanos === undefined) throw new JsonError(goDurationFault(value))
+  if (nanos === undefined) throw new JsonError(goDurationError(value))
   return nanos
 }
 
@@ -85,7 +85,7 @@ async function decodeAutopilot(exchange: Exchange): Promise<Partial<AutopilotCon
 }
 
 export function autopilotState(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return ask(exchange, 'Operator.AutopilotState', readOptions(exchange), (_, state) =>
+  return callRpc(exchange, 'Operator.AutopilotState', readOptions(exchange), (_, state) =>
     jsonCompact(exchange, stateJson(state)),
   )
 }

@@ -1,39 +1,39 @@
 /** The operator endpoints respond as in Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { headerOf, makeDoor } from '../../../../../test/support/http-api.ts'
+import { headerOf, makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 
 suite('operator endpoints', () => {
   test('returns the agent version', async () => {
-    const { text } = await makeDoor({ dev: false }).ask('GET', '/v1/agent/version')
+    const { text } = await makeTestHttpApi({ dev: false }).request('GET', '/v1/agent/version')
     assert.deepEqual(Object.keys(JSON.parse(text)), ['SHA', 'BuildDate', 'HumanVersion', 'FIPS'])
   })
 
   test('streams metrics at each interval until the client disconnects', async () => {
-    const server = makeDoor({ dev: false })
+    const server = makeTestHttpApi({ dev: false })
     const abortListeners: (() => void)[] = []
-    server.measured.counter('things').add(3)
+    server.metrics.counter('things').add(3)
     const { body, headers, live } = await server.stream('GET', '/v1/agent/metrics/stream', (run) =>
       abortListeners.push(run),
     )
     assert.equal(live, true)
     assert.ok(headers.includes('application/json'))
     const chunks = (body as AsyncIterable<Uint8Array>)[Symbol.asyncIterator]()
-    server.measured.turn(10_000)
+    server.metrics.rotate(10_000)
     const first = Buffer.from((await chunks.next()).value as Uint8Array).toString()
     assert.match(first, /^\{\n {4}"Timestamp": "1970-01-01 00:00:00 \+0000 UTC",\n[\s\S]*\n\}\n$/)
     assert.equal(JSON.parse(first).Counters[0].Name, 'consul.things')
-    server.measured.turn(20_000)
+    server.metrics.rotate(20_000)
     assert.equal(JSON.parse(Buffer.from((await chunks.next()).value as Uint8Array).toString()).Counters.length, 0)
     for (const run of abortListeners) run()
     assert.equal((await chunks.next()).done, true)
   })
 
   test('omitted autopilot settings get their defaults', async () => {
-    const server = makeDoor({ dev: false })
+    const server = makeTestHttpApi({ dev: false })
     assert.equal(
-      (await server.ask('PUT', '/v1/operator/autopilot/configuration', { body: '{"MinQuorum":3}' })).text,
+      (await server.request('PUT', '/v1/operator/autopilot/configuration', { body: '{"MinQuorum":3}' })).text,
       'true',
     )
     const { args } = server.calls.at(-1)!
@@ -52,8 +52,8 @@ suite('operator endpoints', () => {
   })
 
   test('returns the autopilot state', async () => {
-    const server = makeDoor({ dev: false })
-    server.answers.set('Operator.AutopilotState', () => ({
+    const server = makeTestHttpApi({ dev: false })
+    server.stubs.set('Operator.AutopilotState', () => ({
       ...{ Healthy: true, FailureTolerance: 0, Leader: 'i', Voters: ['i'] },
       Servers: {
         i: {
@@ -67,7 +67,7 @@ suite('operator endpoints', () => {
         },
       },
     }))
-    const { text } = await server.ask('GET', '/v1/operator/autopilot/state')
+    const { text } = await server.request('GET', '/v1/operator/autopilot/state')
     assert.equal(
       text,
       '{"Healthy":true,"FailureTolerance":0,"OptimisticFailureTolerance":0,"Servers":{"i":{"ID":"i","Name":"s",' +
@@ -78,8 +78,8 @@ suite('operator endpoints', () => {
   })
 
   test('returns local and global usage', async () => {
-    const server = makeDoor({ dev: false })
-    const { text, headers } = await server.ask('GET', '/v1/operator/usage')
+    const server = makeTestHttpApi({ dev: false })
+    const { text, headers } = await server.request('GET', '/v1/operator/usage')
     assert.equal(
       text,
       '{"Usage":{"dc1":{"Services":1,"ServiceInstances":1,"ConnectServiceInstances":{"api-gateway":0,"connect-native":0,' +
@@ -88,46 +88,46 @@ suite('operator endpoints', () => {
         '"Backend":0,"ResultsFilteredByACLs":false}',
     )
     assert.ok(headers.includes('X-Consul-Effective-Consistency'))
-    await server.ask('GET', '/v1/operator/usage?global')
+    await server.request('GET', '/v1/operator/usage?global')
     assert.equal(server.calls.at(-1)!.args.Global, true)
-    assert.equal((await server.ask('GET', '/v1/operator/usage?ns=x')).status, 400)
+    assert.equal((await server.request('GET', '/v1/operator/usage?ns=x')).status, 400)
   })
 
   test('transfers leadership or returns the error', async () => {
-    const server = makeDoor({ dev: false })
-    server.answers.set('Operator.TransferLeader', ({ ID }) => {
+    const server = makeTestHttpApi({ dev: false })
+    server.stubs.set('Operator.TransferLeader', ({ ID }) => {
       if (ID === '') throw new ConsulError('refused', 'cannot find peer')
       return { Success: true }
     })
-    const ask = (query: string) => server.ask('POST', `/v1/operator/raft/transfer-leader${query}`)
+    const ask = (query: string) => server.request('POST', `/v1/operator/raft/transfer-leader${query}`)
     assert.equal((await ask('?id=i')).text, '{"Success":true}')
     const refused = await ask('')
     assert.deepEqual([refused.status, refused.text], [500, 'cannot find peer'])
   })
 
   test('an intention check ignores the index and does not block', async () => {
-    const server = makeDoor({ dev: false })
+    const server = makeTestHttpApi({ dev: false })
     let index: unknown = 0
-    server.answers.set('Intention.Check', ({ MinQueryIndex }) => {
+    server.stubs.set('Intention.Check', ({ MinQueryIndex }) => {
       index = MinQueryIndex
       return { Allowed: true }
     })
-    const { text } = await server.ask('GET', '/v1/connect/intentions/check?source=a&destination=b&index=5&wait=1m')
+    const { text } = await server.request('GET', '/v1/connect/intentions/check?source=a&destination=b&index=5&wait=1m')
     assert.equal(text, '{"Allowed":true}')
     assert.equal(index, undefined)
   })
 
   test('peerings: the list is empty and none can be created', async () => {
-    const server = makeDoor({ dev: false })
+    const server = makeTestHttpApi({ dev: false })
     const request = async (method: string, path: string) => {
-      const { status, text } = await server.ask(method, path)
+      const { status, text } = await server.request(method, path)
       return [status, text]
     }
     assert.deepEqual(await request('GET', '/v1/peerings'), [200, '[]'])
     // A blocking query for the first peering passes its index on.
     server.local = false
     for (const path of ['/v1/peerings?', '/v1/internal/ui/exported-services?peer=x&']) {
-      assert.equal(headerOf(await server.ask('GET', `${path}index=7&wait=1m`), 'X-Consul-Knownleader'), 'true')
+      assert.equal(headerOf(await server.request('GET', `${path}index=7&wait=1m`), 'X-Consul-Knownleader'), 'true')
       assert.equal(server.calls.at(-1)?.args.MinQueryIndex, 7)
     }
     assert.deepEqual(await request('GET', '/v1/peering/x'), [404, 'Peering not found for "x"'])
@@ -140,9 +140,9 @@ suite('operator endpoints', () => {
   })
 
   test('returns the web UI overviews', async () => {
-    const server = makeDoor({ dev: false })
+    const server = makeTestHttpApi({ dev: false })
     const request = async (path: string) => {
-      const { status, text } = await server.ask('GET', `/v1/internal/ui/${path}`)
+      const { status, text } = await server.request('GET', `/v1/internal/ui/${path}`)
       return [status, text]
     }
     assert.deepEqual(await request('catalog-overview'), [

@@ -16,10 +16,10 @@ import {
   refusePartition,
 } from '../../framework/exchange.ts'
 import { consistencyOf, datacenter, readOptions, token } from '../../framework/options.ts'
-import { ask } from '../../framework/read.ts'
+import { callRpc } from '../../framework/read.ts'
 
 export function raftConfiguration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  return ask(exchange, 'Operator.RaftGetConfiguration', readOptions(exchange), (_, { Servers, Index }) =>
+  return callRpc(exchange, 'Operator.RaftGetConfiguration', readOptions(exchange), (_, { Servers, Index }) =>
     jsonCompact(
       exchange,
       `{"Servers":${Servers === null ? 'null' : `[${Servers.map(raftServerJson).join(',')}]`},"Index":${Index}}`,
@@ -61,7 +61,7 @@ export function usage(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
   const args = readOptions(exchange)
   exchange.metaOnFailure = true
   if (!exchange.params.has('global')) {
-    return ask(exchange, 'Operator.Usage', args, (_, reply) => usageResponse(exchange, reply, args))
+    return callRpc(exchange, 'Operator.Usage', args, (_, reply) => usageResponse(exchange, reply, args))
   }
   return exchange.backend
     .call('Operator.Usage', { ...args, Global: true })

@@ -11,13 +11,13 @@ import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exc
 import { listWithMeta } from '../../framework/lists.ts'
 import { readOptions } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
-import { ask } from '../../framework/read.ts'
-import { nothingOfPeers } from '../mesh/peering.ts'
+import { callRpc } from '../../framework/read.ts'
+import { emptyPeerList } from '../mesh/peering.ts'
 
 export function uiCatalogOverview(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   // The reply has no index, so this is not a blocking query.
   const { MinQueryIndex: _index, MaxQueryTime: _wait, ...args } = readOptions(exchange)
-  return ask(exchange, 'Internal.CatalogOverview', args, (_, { Nodes, Services, Checks }) =>
+  return callRpc(exchange, 'Internal.CatalogOverview', args, (_, { Nodes, Services, Checks }) =>
     jsonCompact(
       exchange,
       `{"Nodes":${summariesJson(Nodes)},"Services":${summariesJson(Services)},"Checks":${summariesJson(Checks)}}`,
@@ -41,7 +41,7 @@ export function uiGatewayIntentions(exchange: Exchange): HttpResponse | Promise<
   if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
   exchange.metaOnFailure = true
   const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: exchange.rest }] } as const
-  return ask(
+  return callRpc(
     exchange,
     'Internal.GatewayIntentions',
     { ...options, Match: { ...Match, Entries: [...Match.Entries] } },
@@ -56,5 +56,5 @@ export async function uiExportedServices(exchange: Exchange): Promise<HttpRespon
   refuseNamespace(exchange)
   await authorizer(exchange)
   if (exchange.params.get('peer') === '') throw new HttpError(500, 'must provide PeerName')
-  return nothingOfPeers(exchange)
+  return emptyPeerList(exchange)
 }

@@ -2,7 +2,7 @@
 import { escapePath } from '../../framework/params.ts'
 
 /** Configuration of the metrics proxy. Reloadable. */
-export interface MetricsDoor {
+export interface MetricsProxyConfig {
   /** "" disables the proxy. */
   baseUrl: string
   headers: readonly (readonly [name: string, value: string])[]
@@ -21,7 +21,7 @@ export interface Target {
  * @param subpath the requested path, decoded
  * @returns undefined if the path escapes the base URL
  */
-export function targetOf({ baseUrl, paths }: MetricsDoor, subpath: string): Target | undefined {
+export function targetOf({ baseUrl, paths }: MetricsProxyConfig, subpath: string): Target | undefined {
   const segments: string[] = []
   for (const segment of subpath.split('/')) {
     if (segment === '' || segment === '.') continue

@@ -8,7 +8,7 @@ import type { HttpResponse } from '../../../../host/host.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, plain } from '../../framework/exchange.ts'
 import { headerToken } from '../../framework/options.ts'
-import { type MetricsDoor, targetOf } from './metrics-target.ts'
+import { type MetricsProxyConfig, targetOf } from './metrics-target.ts'
 
 /** Timeout of a proxied request; slower queries are useless for an interactive page. */
 const TIMEOUT_MS: Millis = 30_000
@@ -26,9 +26,9 @@ const STRIPPED_HEADERS = new Set([
 ])
 
 export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> {
-  const { door, request, backend } = exchange
-  if (!door.hasUi) throw new HttpError(404, 'UI is not enabled')
-  const { metrics, relay } = door
+  const { context, request, backend } = exchange
+  if (!context.hasUi) throw new HttpError(404, 'UI is not enabled')
+  const { metrics, relay } = context
   if (metrics === undefined || metrics.baseUrl === '' || relay === undefined) {
     throw new HttpError(404, 'Metrics proxy is not enabled')
   }
@@ -46,11 +46,11 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
     return plain(403, '')
   }
   const controller = new AbortController()
-  request.onGone(() => controller.abort(new Error('client disconnected')))
+  request.onAbort(() => controller.abort(new Error('client disconnected')))
   const relayRequest = {
     url: query === undefined ? target.url : `${target.url}?${query}`,
     headers: forwardedHeaders(request.headers?.() ?? [], request.remote.host, metrics.headers),
-    ...{ patienceMs: TIMEOUT_MS, bodyBytesMax: BODY_BYTES_MAX, gone: controller.signal },
+    ...{ timeoutMs: TIMEOUT_MS, bodyBytesMax: BODY_BYTES_MAX, signal: controller.signal },
   }
   log.debug('proxying request', { to: target.url })
   try {
@@ -61,7 +61,7 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
   }
 }
 
-function forwardedHeaders(incoming: readonly string[], from: string, added: MetricsDoor['headers']): string[] {
+function forwardedHeaders(incoming: readonly string[], from: string, added: MetricsProxyConfig['headers']): string[] {
   const dropped = new Set([...STRIPPED_HEADERS, 'x-forwarded-for', ...added.map(([name]) => name.toLowerCase())])
   const forwarded = incoming.filter((_, i) => !dropped.has(incoming[i - (i % 2)]!.toLowerCase()))
   const forwardedFor = incoming.flatMap((name, i) =>

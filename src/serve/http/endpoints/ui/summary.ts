@@ -25,7 +25,7 @@ export interface Summary {
   native: boolean
   behindGateway: boolean
   /** For a gateway, the number of linked services. */
-  behind: number
+  linkedServices: number
   sources: Set<string>
   /** The addresses at which a gateway exposes it. */
   addresses: Set<string>
@@ -68,7 +68,7 @@ export function withGateways(all: Summary[], rows: readonly GatewayService[]): S
   for (const { Gateway, Service } of rows) {
     const [gateway, service] = [byName.get(Gateway.Name), byName.get(Service.Name)]
     if (gateway === undefined) continue
-    gateway.behind += 1
+    gateway.linkedServices += 1
     if (service !== undefined && service.instances > 0) service.behindGateway = true
   }
   return all
@@ -84,7 +84,7 @@ export function emptySummary(name: string, peer = ''): Summary {
     addresses: new Set<string>(),
   }
   const flags = { transparent: undefined, native: false, behindGateway: false }
-  return { kind: '', name, peer, datacenter: '', instances: 0, behind: 0, ...sets, ...flags }
+  return { kind: '', name, peer, datacenter: '', instances: 0, linkedServices: 0, ...sets, ...flags }
 }
 
 export function inByteOrder(a: string, b: string): number {
@@ -109,7 +109,7 @@ export function summaryFields(summary: Summary): string {
   const counts = { passing: 0, warning: 0, critical: 0 }
   for (const status of summary.checks.values()) if (status in counts) counts[status as CheckStatus] += 1
   const gateway = [
-    ...(summary.behind === 0 ? [] : [`"AssociatedServiceCount":${summary.behind}`]),
+    ...(summary.linkedServices === 0 ? [] : [`"AssociatedServiceCount":${summary.linkedServices}`]),
     ...(summary.addresses.size === 0 ? [] : [`"Addresses":${jsonTexts([...summary.addresses])}`]),
   ]
   return [

@@ -9,7 +9,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { readOptions } from '../../framework/options.ts'
 import { emptySummary, inByteOrder, summaries, summaryFields } from './summary.ts'
-import { askAnyone } from './ui.ts'
+import { callWithStaleFallback } from './ui.ts'
 
 /** Service kinds shown in the topology: neither proxies nor intermediate gateways. */
 const KINDS = ['', 'ingress-gateway', 'api-gateway']
@@ -31,7 +31,7 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
   if (!KINDS.includes(ServiceKind)) throw new HttpError(400, `Unsupported service kind ${quoteGo(ServiceKind)}`)
 
   const args = { ...options, ServiceName: exchange.rest, ServiceKind }
-  return askAnyone(exchange, 'Internal.ServiceTopology', args, (reply) => {
+  return callWithStaleFallback(exchange, 'Internal.ServiceTopology', args, (reply) => {
     const topology = reply.ServiceTopology
     const upstreams = neighborsJson(
       topology?.Upstreams,

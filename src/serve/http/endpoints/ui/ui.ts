@@ -12,13 +12,13 @@ import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, plain, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
-import { ask, type IndexedMethod } from '../../framework/read.ts'
+import { callRpc, type IndexedMethod } from '../../framework/read.ts'
 import { emptySummary, inByteOrder, listingJson, summaries, summaryJson, withGateways } from './summary.ts'
 
 export function uiNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), ...readFilter(exchange) }
   refuseNamespace(exchange)
-  return askAnyone(exchange, 'Internal.NodeDump', args, (reply) =>
+  return callWithStaleFallback(exchange, 'Internal.NodeDump', args, (reply) =>
     listWithMeta(exchange, reply, [...(reply.Dump ?? []), ...(reply.ImportedDump ?? [])], nodeInfoJson),
   )
 }
@@ -27,7 +27,7 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
   const args = { ...readOptions(exchange), Node: exchange.rest, ...readPeer(exchange) }
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
-  return askAnyone(exchange, 'Internal.NodeInfo', args, (reply) => {
+  return callWithStaleFallback(exchange, 'Internal.NodeInfo', args, (reply) => {
     const [info] = reply.Dump ?? []
     if (info !== undefined) return jsonWithMeta(exchange, reply, nodeInfoJson(info, exchange.depth))
     return plain(404, '')
@@ -37,7 +37,7 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
 export function uiServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), ...readPeer(exchange), ...readFilter(exchange) }
   refuseNamespace(exchange)
-  return askAnyone(exchange, 'Internal.ServiceDump', args, (reply) =>
+  return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, (reply) =>
     listWithMeta(
       exchange,
       reply,
@@ -52,7 +52,7 @@ export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<Ht
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), ServiceName: exchange.rest }
   if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
-  return askAnyone(exchange, 'Internal.GatewayServiceDump', args, (reply) => {
+  return callWithStaleFallback(exchange, 'Internal.GatewayServiceDump', args, (reply) => {
     const { domain } = exchange.backend.self
     const dump = reply.Dump ?? []
     const instances = dump.flatMap(({ Node, Service, Checks }) =>
@@ -79,18 +79,18 @@ function readPeer({ params }: Exchange): { PeerName?: string } {
 }
 
 /** Retries as a stale read when there is no leader: a UI with old data is better than none. */
-export function askAnyone<M extends IndexedMethod>(
+export function callWithStaleFallback<M extends IndexedMethod>(
   exchange: Exchange,
   method: M,
   args: Args<M> & QueryOptions,
   finish: (reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
-  const response = ask(exchange, method, args, (_, reply) => finish(reply))
+  const response = callRpc(exchange, method, args, (_, reply) => finish(reply))
   if (!(response instanceof Promise) || args.AllowStale) return response
   return response.catch((error: unknown) => {
     if (!(error instanceof ConsulError) || error.code !== 'no-leader') throw error
-    return ask(exchange, method, { ...args, AllowStale: true }, (_, reply) => finish(reply))
+    return callRpc(exchange, method, { ...args, AllowStale: true }, (_, reply) => finish(reply))
   })
 }
 

@@ -1,5 +1,5 @@
 /** The response headers that endpoint declarations refer to by name. */
-import { type Schema, text, whole } from '../schemas/schema.ts'
+import { integer, type Schema, string } from '../schemas/schema.ts'
 
 interface Header {
   name: string
@@ -13,7 +13,7 @@ export const HEADERS = {
   Index: {
     name: 'X-Consul-Index',
     description: 'Index of the result; pass it as ?index to block',
-    schema: whole,
+    schema: integer,
     required: true,
   },
   KnownLeader: {
@@ -25,7 +25,7 @@ export const HEADERS = {
   LastContact: {
     name: 'X-Consul-LastContact',
     description: 'Milliseconds since the responding server last heard from the leader',
-    schema: whole,
+    schema: integer,
     required: true,
   },
   Consistency: {
@@ -63,23 +63,23 @@ export const HEADERS = {
   ReadLastContact: {
     name: 'X-Consul-LastContact',
     description: 'Read-only transactions: milliseconds since the server last heard from the leader',
-    schema: whole,
+    schema: integer,
     required: false,
   },
   ContentHash: {
     name: 'X-Consul-ContentHash',
     description: 'Hash of the content; pass it as ?hash to block',
-    schema: text,
+    schema: string,
     required: true,
   },
-  Reason: { name: 'X-Consul-Reason', description: 'Explanation of the status', schema: text, required: true },
+  Reason: { name: 'X-Consul-Reason', description: 'Explanation of the status', schema: string, required: true },
   Cache: {
     name: 'X-Cache',
     description: 'With ?cached: whether the response came from the cache',
     schema: { enum: ['HIT', 'MISS'] },
     required: false,
   },
-  Age: { name: 'Age', description: 'Age of a cached response in seconds', schema: whole, required: false },
+  Age: { name: 'Age', description: 'Age of a cached response in seconds', schema: integer, required: false },
 } satisfies Record<string, Header>
 
 export type HeaderName = keyof typeof HEADERS

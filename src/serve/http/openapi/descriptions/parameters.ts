@@ -1,12 +1,12 @@
 /** The query parameters that endpoint declarations refer to by name. */
-import { flag, goDuration, listOrNull, type Schema, text, whole } from '../schemas/schema.ts'
+import { boolean, goDuration, integer, listOrNull, type Schema, string } from '../schemas/schema.ts'
 
 interface Parameter {
   description: string
   schema: Schema
 }
 
-const parameter = (description: string, schema: Schema = text): Parameter => ({ description, schema })
+const parameter = (description: string, schema: Schema = string): Parameter => ({ description, schema })
 /** Only its presence matters; the value is ignored. */
 const present = (description: string): Parameter => ({ description, schema: { type: 'string', const: '' } })
 
@@ -18,7 +18,7 @@ export const PARAMETERS = {
   pretty: present('Indent the JSON response'),
   index: parameter(
     'Block until the index of the result exceeds this value (X-Consul-Index of the previous response)',
-    whole,
+    integer,
   ),
   hash: parameter(
     'Block until the content hash differs from this value (X-Consul-ContentHash of the previous response)',
@@ -28,14 +28,14 @@ export const PARAMETERS = {
   wait: parameter('Maximum duration of a blocking query', goDuration),
   filter: parameter('Filter expression that results must match'),
   near: parameter('Sort by estimated round-trip time from this node; _agent means the local node'),
-  'node-meta': parameter('Node metadata to match, as key:value; may be repeated', listOrNull(text)),
+  'node-meta': parameter('Node metadata to match, as key:value; may be repeated', listOrNull(string)),
   cached: present("Allow a response from the agent's cache"),
   tag: parameter(
     'Tag that instances must have, may be repeated; for events, a regular expression on tags',
-    listOrNull(text),
+    listOrNull(string),
   ),
   passing: present('Return only instances whose checks are all passing'),
-  enable: parameter('true enables maintenance mode, false disables it', flag),
+  enable: parameter('true enables maintenance mode, false disables it', boolean),
   reason: parameter('Reason for the maintenance, stored in the notes of the maintenance check'),
   loglevel: parameter('Minimum log level', { enum: ['trace', 'debug', 'info', 'warn', 'error'] }),
   logjson: present('Format log lines as JSON'),
@@ -47,7 +47,7 @@ export const PARAMETERS = {
   kind: parameter('Service kind: ingress-gateway, api-gateway, or empty for a regular service'),
   note: parameter('Output to store with the check'),
   'replace-existing-checks': parameter('true removes the checks of the service that are not in the request'),
-  cas: parameter('Check-and-set: apply only if ModifyIndex equals this value; 0 only creates', whole),
+  cas: parameter('Check-and-set: apply only if ModifyIndex equals this value; 0 only creates', integer),
   'merge-central-config': present('Merge proxy-defaults and service-defaults into proxies and gateways'),
   peer: parameter('Name of a cluster peer'),
   by: parameter('Side of the intention to match: source or destination'),
@@ -64,24 +64,24 @@ export const PARAMETERS = {
   resource: parameter('ACL resource, such as key, service, node or operator'),
   access: parameter('Access level: read, list or write'),
   authmethod: parameter('Return only items that belong to the auth method with this name'),
-  debug: parameter('Any value other than 0 returns text instead of the binary format', whole),
-  seconds: parameter('Duration of the profile in seconds', whole),
+  debug: parameter('Any value other than 0 returns text instead of the binary format', integer),
+  seconds: parameter('Duration of the profile in seconds', integer),
   node: parameter('Regular expression that selects the nodes that receive an event'),
   service: parameter('Regular expression on service names that selects the nodes that receive an event'),
   recurse: present('Treat the key as a prefix'),
   keys: present('Return only the key names with this prefix'),
   separator: parameter('With keys: list names only up to this separator'),
   raw: present('Return the raw value instead of JSON'),
-  flags: parameter('Opaque unsigned 64-bit integer stored with the value', whole),
+  flags: parameter('Opaque unsigned 64-bit integer stored with the value', integer),
   acquire: parameter('Acquire the lock on the key with this session'),
   release: parameter('Release the lock that this session holds on the key'),
   id: parameter('Raft ID of the server'),
   address: parameter('Raft address of the server, as host:port'),
-  limit: parameter('Maximum number of results', whole),
-  pem: parameter('true returns the certificates as a PEM bundle', flag),
-  connect: parameter('true returns only mesh-capable instances', flag),
-  'relay-factor': parameter('Number of other members that relay each response, 0 to 5', whole),
-  'local-only': parameter('true lists the keys of the local datacenter only', flag),
+  limit: parameter('Maximum number of results', integer),
+  pem: parameter('true returns the certificates as a PEM bundle', boolean),
+  connect: parameter('true returns only mesh-capable instances', boolean),
+  'relay-factor': parameter('Number of other members that relay each response, 0 to 5', integer),
+  'local-only': parameter('true lists the keys of the local datacenter only', boolean),
 } satisfies Record<string, Parameter>
 
 export type ParameterName = keyof typeof PARAMETERS

@@ -7,14 +7,14 @@ import { AGENT_SCHEMAS } from '../schemas/agent.ts'
 import { CATALOG_SCHEMAS } from '../schemas/catalog.ts'
 import { MESH_SCHEMAS } from '../schemas/mesh.ts'
 import { OPERATOR_SCHEMAS } from '../schemas/operator.ts'
-import { anything, flag, object, text } from '../schemas/schema.ts'
+import { anything, boolean, object, string } from '../schemas/schema.ts'
 import { STATE_SCHEMAS } from '../schemas/state.ts'
 
 export const SCHEMAS = {
   Anything: anything,
-  Boolean: flag,
-  Text: text,
-  Id: object({ ID: text }),
+  Boolean: boolean,
+  Text: string,
+  Id: object({ ID: string }),
   ...CATALOG_SCHEMAS,
   ...AGENT_SCHEMAS,
   ...STATE_SCHEMAS,

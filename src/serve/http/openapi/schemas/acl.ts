@@ -12,27 +12,27 @@ import { legacyAcl } from '../../../../wire/structs/acl.ts'
 import {
   anyOf,
   body,
-  flag,
-  given,
-  givenDuration,
+  boolean,
   goDuration,
+  integer,
   list,
   listOrNull,
   mapOrNull,
   object,
   ref,
+  requestBody,
+  requestDuration,
   row,
   type Schema,
-  text,
+  string,
   time,
   type View,
-  whole,
 } from './schema.ts'
 
 const links = list(ref('AclLink'))
 const identities = {
-  ServiceIdentities: list(object({ ServiceName: text, Datacenters: list(text) }, ['Datacenters'])),
-  NodeIdentities: list(object({ NodeName: text, Datacenter: text })),
+  ServiceIdentities: list(object({ ServiceName: string, Datacenters: list(string) }, ['Datacenters'])),
+  NodeIdentities: list(object({ NodeName: string, Datacenter: string })),
 }
 const grants = { Policies: links, Roles: links, ...identities }
 const OPTIONAL: (keyof AclToken)[] = [
@@ -45,61 +45,61 @@ const OPTIONAL: (keyof AclToken)[] = [
 ]
 /** In a request, a link needs only its ID or its name. */
 const requestGrants: Record<string, Schema> = {
-  Policies: listOrNull(body({ ID: text, Name: text })),
-  Roles: listOrNull(body({ ID: text, Name: text })),
-  ServiceIdentities: listOrNull(body({ ServiceName: text, Datacenters: listOrNull(text) })),
-  NodeIdentities: listOrNull(body({ NodeName: text, Datacenter: text })),
+  Policies: listOrNull(body({ ID: string, Name: string })),
+  Roles: listOrNull(body({ ID: string, Name: string })),
+  ServiceIdentities: listOrNull(body({ ServiceName: string, Datacenters: listOrNull(string) })),
+  NodeIdentities: listOrNull(body({ NodeName: string, Datacenter: string })),
 }
 const { Roles: _, ...requestRoleGrants } = requestGrants
-const RESOURCE = { Resource: text, Segment: text, Access: text }
+const RESOURCE = { Resource: string, Segment: string, Access: string }
 
 const TOKEN: View<AclToken> = {
   as: { ...grants, ExpirationTTL: goDuration },
 }
 const EXPANDED = {
   ...{ ExpandedPolicies: listOrNull(ref('AclPolicy')), ExpandedRoles: listOrNull(ref('AclRole')) },
-  ...{ NamespaceDefaultPolicyIDs: listOrNull(text), NamespaceDefaultRoleIDs: listOrNull(text) },
-  ...{ AgentACLDefaultPolicy: text, AgentACLDownPolicy: text, ResolvedByAgent: text },
+  ...{ NamespaceDefaultPolicyIDs: listOrNull(string), NamespaceDefaultRoleIDs: listOrNull(string) },
+  ...{ AgentACLDefaultPolicy: string, AgentACLDownPolicy: string, ResolvedByAgent: string },
 }
 
 export const ACL_SCHEMAS = {
-  AclLink: object({ ID: text, Name: text }),
+  AclLink: object({ ID: string, Name: string }),
   AclToken: row(aclToken, TOKEN),
   /** The bootstrap token also has its secret in `ID`. */
-  AclFirstToken: row(aclToken, { ...TOKEN, more: { ID: text } }),
+  AclFirstToken: row(aclToken, { ...TOKEN, more: { ID: string } }),
   AclTokenExpanded: row(aclToken, { ...TOKEN, more: EXPANDED }),
   AclTokenRead: anyOf(ref('AclToken'), ref('AclTokenExpanded')),
   AclTokenListed: object(
     {
       ...{
-        AccessorID: text,
-        SecretID: text,
-        Description: text,
+        AccessorID: string,
+        SecretID: string,
+        Description: string,
         ...grants,
-        Local: flag,
-        AuthMethod: text,
+        Local: boolean,
+        AuthMethod: string,
         ExpirationTime: time,
       },
-      ...{ CreateTime: time, Hash: text, CreateIndex: whole, ModifyIndex: whole, Legacy: flag },
+      ...{ CreateTime: time, Hash: string, CreateIndex: integer, ModifyIndex: integer, Legacy: boolean },
     },
     [...OPTIONAL, 'Legacy'],
   ),
-  GivenAclToken: given(aclToken, {
-    as: { ...requestGrants, ExpirationTTL: givenDuration },
+  GivenAclToken: requestBody(aclToken, {
+    as: { ...requestGrants, ExpirationTTL: requestDuration },
   }),
-  AclTokenCopy: body({ Description: text }),
+  AclTokenCopy: body({ Description: string }),
   AclPolicy: row(aclPolicy),
   AclPolicyListed: row(aclPolicyListed),
-  GivenAclPolicy: given(aclPolicy, { required: ['Name'] }),
+  GivenAclPolicy: requestBody(aclPolicy, { required: ['Name'] }),
   AclRole: row(aclRole, {
     as: { Policies: links, ...identities },
   }),
-  GivenAclRole: given(aclRole, {
+  GivenAclRole: requestBody(aclRole, {
     as: requestRoleGrants,
     required: ['Name'],
   }),
   AclBindingRule: row(aclBindingRule),
-  GivenAclBindingRule: given(aclBindingRule, { hidden: ['CreateIndex', 'ModifyIndex'] }),
+  GivenAclBindingRule: requestBody(aclBindingRule, { hidden: ['CreateIndex', 'ModifyIndex'] }),
   AclAuthMethod: row(aclAuthMethod, {
     as: { MaxTokenTTL: goDuration },
   }),
@@ -107,34 +107,43 @@ export const ACL_SCHEMAS = {
     as: { MaxTokenTTL: goDuration },
     hidden: ['Config'],
   }),
-  GivenAclAuthMethod: given(aclAuthMethod, {
+  GivenAclAuthMethod: requestBody(aclAuthMethod, {
     hidden: ['CreateIndex', 'ModifyIndex'],
-    as: { MaxTokenTTL: givenDuration },
+    as: { MaxTokenTTL: requestDuration },
     required: ['Name', 'Type'],
   }),
-  AclLogin: body({ AuthMethod: text, BearerToken: text, Meta: mapOrNull(text) }, ['AuthMethod', 'BearerToken']),
-  AclOidcBegin: body({ AuthMethod: text, RedirectURI: text, ClientNonce: text, Meta: mapOrNull(text) }, [
+  AclLogin: body({ AuthMethod: string, BearerToken: string, Meta: mapOrNull(string) }, ['AuthMethod', 'BearerToken']),
+  AclOidcBegin: body({ AuthMethod: string, RedirectURI: string, ClientNonce: string, Meta: mapOrNull(string) }, [
     'AuthMethod',
     'RedirectURI',
   ]),
-  AclOidcAuthUrl: object({ AuthURL: text }),
-  AclOidcFinish: body({ AuthMethod: text, State: text, Code: text, ClientNonce: text, Meta: mapOrNull(text) }, [
-    'AuthMethod',
-    'State',
-    'Code',
-  ]),
+  AclOidcAuthUrl: object({ AuthURL: string }),
+  AclOidcFinish: body(
+    { AuthMethod: string, State: string, Code: string, ClientNonce: string, Meta: mapOrNull(string) },
+    ['AuthMethod', 'State', 'Code'],
+  ),
   AclReplication: object({
-    ...{ Enabled: flag, Running: flag, SourceDatacenter: text, ReplicationType: text, ReplicatedIndex: whole },
-    ...{ ReplicatedRoleIndex: whole, ReplicatedTokenIndex: whole, LastSuccess: time, LastError: time },
-    LastErrorMessage: text,
+    ...{
+      Enabled: boolean,
+      Running: boolean,
+      SourceDatacenter: string,
+      ReplicationType: string,
+      ReplicatedIndex: integer,
+    },
+    ...{ ReplicatedRoleIndex: integer, ReplicatedTokenIndex: integer, LastSuccess: time, LastError: time },
+    LastErrorMessage: string,
   }),
-  AclBootstrap: body({ BootstrapSecret: text }),
+  AclBootstrap: body({ BootstrapSecret: string }),
   AclExplained: object({
-    ...{ ...RESOURCE, Allow: flag, AccessorID: text },
-    Reason: object({ Kind: text, ID: text, Name: text, Role: ref('AclLink'), Rule: text }, ['ID', 'Role', 'Rule']),
+    ...{ ...RESOURCE, Allow: boolean, AccessorID: string },
+    Reason: object({ Kind: string, ID: string, Name: string, Role: ref('AclLink'), Rule: string }, [
+      'ID',
+      'Role',
+      'Rule',
+    ]),
   }),
   AclQuestions: list(body(RESOURCE, ['Resource', 'Access'])),
-  AclPermission: object({ ...RESOURCE, Allow: flag }, ['Segment']),
+  AclPermission: object({ ...RESOURCE, Allow: boolean }, ['Segment']),
   LegacyAcl: row(legacyAcl),
-  GivenLegacyAcl: given(legacyAcl, { hidden: ['CreateIndex', 'ModifyIndex'] }),
+  GivenLegacyAcl: requestBody(legacyAcl, { hidden: ['CreateIndex', 'ModifyIndex'] }),
 }

@@ -6,13 +6,14 @@ import { apiHealthCheck } from '../../../../model/health.ts'
 import { apiProxyConfig, apiUpstream } from '../../../../model/proxy.ts'
 import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/service.ts'
 import { coordinate } from '../../../../wire/structs/coordinate.ts'
-import { answerOf, bodyOf } from './fields.ts'
+import { bodyOf, responseOf } from './fields.ts'
 import {
   anything,
   body,
+  boolean,
   bytes,
   choice,
-  flag,
+  integer,
   list,
   listOrNull,
   map,
@@ -23,19 +24,27 @@ import {
   ref,
   row,
   type Schema,
-  text,
+  string,
   type View,
-  whole,
 } from './schema.ts'
 
 const summary = {
-  ...{ Name: text, Count: whole, Rate: number, Sum: number, Min: number, Max: number, Mean: number, Stddev: number },
-  Labels: map(text),
+  ...{
+    Name: string,
+    Count: integer,
+    Rate: number,
+    Sum: number,
+    Min: number,
+    Max: number,
+    Mean: number,
+    Stddev: number,
+  },
+  Labels: map(string),
 }
 
 const check = {
-  ...{ Name: text, Notes: text, Status: text, ServiceID: text, Args: listOrNull(text) },
-  ...propertiesOf(bodyOf(checkRun, { Header: mapOrNull(list(text)) })),
+  ...{ Name: string, Notes: string, Status: string, ServiceID: string, Args: listOrNull(string) },
+  ...propertiesOf(bodyOf(checkRun, { Header: mapOrNull(list(string)) })),
 }
 
 const service = {
@@ -46,7 +55,7 @@ const service = {
       Locality: ref('Locality'),
     }),
   ),
-  ...{ Token: text, Check: ref('CheckOfService'), Checks: listOrNull(ref('CheckOfService')) },
+  ...{ Token: string, Check: ref('CheckOfService'), Checks: listOrNull(ref('CheckOfService')) },
 }
 
 function propertiesOf(schema: Schema): Record<string, Schema> {
@@ -57,28 +66,35 @@ function propertiesOf(schema: Schema): Record<string, Schema> {
 const AGENT_SERVICE: View<Infer<typeof apiService>> = {
   hidden: ['Namespace', 'Partition', 'ContentHash', 'Datacenter'],
   as: {
-    Tags: list(text),
-    Meta: map(text),
+    Tags: list(string),
+    Meta: map(string),
     TaggedAddresses: map(ref('ServiceAddress')),
     Weights: ref('Weights'),
     Proxy: ref('AgentProxy'),
     Connect: ref('ServiceConnect'),
   },
-  more: { Datacenter: text },
+  more: { Datacenter: string },
 }
 
 export const AGENT_SCHEMAS = {
   AgentSelf: object(
     {
       Config: object({
-        ...{ Datacenter: text, PrimaryDatacenter: text, NodeName: text, NodeID: text, Revision: text, Server: flag },
-        ...{ Version: text, BuildDate: text },
+        ...{
+          Datacenter: string,
+          PrimaryDatacenter: string,
+          NodeName: string,
+          NodeID: string,
+          Revision: string,
+          Server: boolean,
+        },
+        ...{ Version: string, BuildDate: string },
       }),
       DebugConfig: map(anything),
       Coord: orNull(ref('Coordinate')),
       Member: ref('Member'),
-      Stats: map(map(text)),
-      Meta: mapOrNull(text),
+      Stats: map(map(string)),
+      Meta: mapOrNull(string),
     },
     ['Coord'],
   ),
@@ -86,34 +102,57 @@ export const AGENT_SCHEMAS = {
     Memory: map(number),
     CPU: list(
       object({
-        ...{ cpu: whole, vendorId: text, family: text, model: text, stepping: whole, physicalId: text, coreId: text },
-        ...{ cores: whole, modelName: text, mhz: number, cacheSize: whole, flags: list(text), microcode: text },
+        ...{
+          cpu: integer,
+          vendorId: string,
+          family: string,
+          model: string,
+          stepping: integer,
+          physicalId: string,
+          coreId: string,
+        },
+        ...{
+          cores: integer,
+          modelName: string,
+          mhz: number,
+          cacheSize: integer,
+          flags: list(string),
+          microcode: string,
+        },
       }),
     ),
     Host: object({
-      ...{ hostname: text, uptime: whole, bootTime: whole, procs: whole, os: text, platform: text },
-      ...{ platformFamily: text, platformVersion: text, kernelVersion: text, kernelArch: text },
-      ...{ virtualizationSystem: text, virtualizationRole: text, hostid: text },
+      ...{ hostname: string, uptime: integer, bootTime: integer, procs: integer, os: string, platform: string },
+      ...{ platformFamily: string, platformVersion: string, kernelVersion: string, kernelArch: string },
+      ...{ virtualizationSystem: string, virtualizationRole: string, hostid: string },
     }),
     Disk: object({
-      ...{ path: text, fstype: text, total: whole, free: whole, used: whole, usedPercent: number },
-      ...{ inodesTotal: whole, inodesUsed: whole, inodesFree: whole, inodesUsedPercent: number },
+      ...{ path: string, fstype: string, total: integer, free: integer, used: integer, usedPercent: number },
+      ...{ inodesTotal: integer, inodesUsed: integer, inodesFree: integer, inodesUsedPercent: number },
     }),
-    CollectionTime: whole,
+    CollectionTime: integer,
     Errors: listOrNull(anything),
   }),
-  AgentVersion: object({ SHA: text, BuildDate: text, HumanVersion: text, FIPS: text }),
+  AgentVersion: object({ SHA: string, BuildDate: string, HumanVersion: string, FIPS: string }),
   Metrics: object({
-    Timestamp: text,
-    Gauges: list(object({ Name: text, Value: number, Labels: map(text) })),
-    Points: list(object({ Name: text, Points: list(number) })),
+    Timestamp: string,
+    Gauges: list(object({ Name: string, Value: number, Labels: map(string) })),
+    Points: list(object({ Name: string, Points: list(number) })),
     Counters: list(ref('MetricSummary')),
     Samples: list(ref('MetricSummary')),
   }),
   MetricSummary: object(summary),
   Member: object({
-    ...{ Name: text, Addr: text, Port: whole, Tags: map(text), Status: whole, ProtocolMin: whole, ProtocolMax: whole },
-    ...{ ProtocolCur: whole, DelegateMin: whole, DelegateMax: whole, DelegateCur: whole },
+    ...{
+      Name: string,
+      Addr: string,
+      Port: integer,
+      Tags: map(string),
+      Status: integer,
+      ProtocolMin: integer,
+      ProtocolMax: integer,
+    },
+    ...{ ProtocolCur: integer, DelegateMin: integer, DelegateMax: integer, DelegateCur: integer },
   }),
   Coordinate: row(coordinate),
   AgentUpstream: row(apiUpstream, { as: { MeshGateway: ref('MeshGateway') } }),
@@ -122,33 +161,33 @@ export const AGENT_SCHEMAS = {
     as: { Upstreams: list(ref('AgentUpstream')), MeshGateway: ref('MeshGateway'), Expose: ref('Expose') },
   }),
   AgentService: row(apiService, AGENT_SERVICE),
-  HashedAgentService: row(apiService, { ...AGENT_SERVICE, more: { ContentHash: text, Datacenter: text } }),
+  HashedAgentService: row(apiService, { ...AGENT_SERVICE, more: { ContentHash: string, Datacenter: string } }),
   AgentServices: map(ref('AgentService')),
   AgentChecks: map(ref('HealthCheck')),
   AgentHealth: object({
-    AggregatedStatus: text,
+    AggregatedStatus: string,
     Service: orNull(ref('AgentService')),
     Checks: listOrNull(ref('AgentHealthCheck')),
   }),
-  AgentHealthCheck: answerOf(
+  AgentHealthCheck: responseOf(
     plainStruct(apiHealthCheck.name, omit(apiHealthCheck.fields, 'Namespace', 'Partition', 'PeerName')),
   ),
   UserEvent: object({
-    ...{ ID: text, Name: text, Payload: bytes, NodeFilter: text },
-    ...{ ServiceFilter: text, TagFilter: text, Version: whole, LTime: whole },
+    ...{ ID: string, Name: string, Payload: bytes, NodeFilter: string },
+    ...{ ServiceFilter: string, TagFilter: string, Version: integer, LTime: integer },
   }),
 
-  CheckDefinition: body({ ID: text, Token: text, ...check }, ['Name']),
-  CheckOfService: body({ CheckID: text, ...check }),
-  CheckUpdate: body({ Status: choice('passing', 'warning', 'critical'), Output: text }, ['Status']),
+  CheckDefinition: body({ ID: string, Token: string, ...check }, ['Name']),
+  CheckOfService: body({ CheckID: string, ...check }),
+  CheckUpdate: body({ Status: choice('passing', 'warning', 'critical'), Output: string }, ['Status']),
   ServiceDefinition: body(
     {
-      Name: text,
+      Name: string,
       ...service,
-      Connect: body({ Native: flag, SidecarService: orNull(ref('SidecarDefinition')) }),
+      Connect: body({ Native: boolean, SidecarService: orNull(ref('SidecarDefinition')) }),
     },
     ['Name'],
   ),
-  SidecarDefinition: body({ Name: text, ...service }),
-  AgentToken: body({ Token: text }, ['Token']),
+  SidecarDefinition: body({ Name: string, ...service }),
+  AgentToken: body({ Token: string }, ['Token']),
 }

@@ -11,10 +11,9 @@ import { healthSummary, nodeInfo } from '../../../../wire/structs/internal.ts'
 import {
   anything,
   body,
-  flag,
-  given,
-  givenDuration,
+  boolean,
   goDuration,
+  integer,
   list,
   listOrNull,
   map,
@@ -22,9 +21,10 @@ import {
   object,
   orNull,
   ref,
+  requestBody,
+  requestDuration,
   row,
-  text,
-  whole,
+  string,
 } from './schema.ts'
 
 const services = list(ref('NodeService'))
@@ -33,14 +33,14 @@ const DURATIONS = ['Interval', 'Timeout', 'DeregisterCriticalServiceAfter'] as c
 const durations = (as: typeof goDuration) => Object.fromEntries(DURATIONS.map((name) => [name, as]))
 
 const SUMMARY = {
-  ...{ Kind: text, Name: text, Datacenter: text, Tags: listOrNull(text), Nodes: listOrNull(text) },
-  InstanceCount: whole,
-  ...{ ProxyFor: list(text), ChecksPassing: whole, ChecksWarning: whole, ChecksCritical: whole },
-  ExternalSources: listOrNull(text),
-  GatewayConfig: object({ AssociatedServiceCount: whole, Addresses: list(text) }, [
+  ...{ Kind: string, Name: string, Datacenter: string, Tags: listOrNull(string), Nodes: listOrNull(string) },
+  InstanceCount: integer,
+  ...{ ProxyFor: list(string), ChecksPassing: integer, ChecksWarning: integer, ChecksCritical: integer },
+  ExternalSources: listOrNull(string),
+  GatewayConfig: object({ AssociatedServiceCount: integer, Addresses: list(string) }, [
     ...['AssociatedServiceCount', 'Addresses'],
   ]),
-  ...{ TransparentProxy: flag, ConnectNative: flag, PeerName: text },
+  ...{ TransparentProxy: boolean, ConnectNative: boolean, PeerName: string },
 }
 const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName']
 
@@ -64,7 +64,7 @@ export const CATALOG_SCHEMAS = {
   ConnectProxyConfig: row(connectProxyConfig, {
     as: { Upstreams: list(ref('Upstream')), MeshGateway: ref('MeshGateway'), Expose: ref('Expose') },
   }),
-  ServiceConnect: object({ Native: flag, SidecarService: map(anything) }, ['Native', 'SidecarService']),
+  ServiceConnect: object({ Native: boolean, SidecarService: map(anything) }, ['Native', 'SidecarService']),
   NodeService: row(nodeService, {
     as: {
       TaggedAddresses: map(ref('ServiceAddress')),
@@ -77,8 +77,8 @@ export const CATALOG_SCHEMAS = {
     as: {
       ServiceLocality: orNull(ref('Locality')),
       ServiceTaggedAddresses: map(ref('ServiceAddress')),
-      ServiceTags: list(text),
-      ServiceMeta: map(text),
+      ServiceTags: list(string),
+      ServiceMeta: map(string),
       ServiceWeights: ref('Weights'),
       ServiceProxy: ref('ConnectProxyConfig'),
       ServiceConnect: ref('ServiceConnect'),
@@ -91,43 +91,49 @@ export const CATALOG_SCHEMAS = {
   }),
   NodeServices: orNull(object({ Node: ref('Node'), Services: map(ref('NodeService')) })),
   NodeServiceList: object({ Node: orNull(ref('Node')), Services: listOrNull(ref('NodeService')) }),
-  ServiceTags: map(list(text)),
+  ServiceTags: map(list(string)),
   GatewayService: row(gatewayService, {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
   }),
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
-  UiService: object({ ...SUMMARY, ConnectedWithProxy: flag, ConnectedWithGateway: flag }, [
+  UiService: object({ ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean }, [
     ...SUMMARY_OPTIONAL,
     ...['ConnectedWithProxy', 'ConnectedWithGateway'],
   ]),
   ServiceTopology: object({
-    ...{ Protocol: text, TransparentProxy: flag, FilteredByACLs: flag },
+    ...{ Protocol: string, TransparentProxy: boolean, FilteredByACLs: boolean },
     ...{ Upstreams: list(ref('TopologyEnd')), Downstreams: list(ref('TopologyEnd')) },
   }),
   TopologyEnd: object(
     {
-      ...{ ...SUMMARY, Source: text },
+      ...{ ...SUMMARY, Source: string },
       Intention: object({
-        ...{ Allowed: flag, HasPermissions: flag, ExternalSource: text, HasExact: flag, DefaultAllow: flag },
+        ...{
+          Allowed: boolean,
+          HasPermissions: boolean,
+          ExternalSource: string,
+          HasExact: boolean,
+          DefaultAllow: boolean,
+        },
       }),
     },
     SUMMARY_OPTIONAL,
   ),
 
-  GivenProxy: given(connectProxyConfig, {
+  GivenProxy: requestBody(connectProxyConfig, {
     as: {
-      Upstreams: listOrNull(given(upstream)),
+      Upstreams: listOrNull(requestBody(upstream)),
     },
   }),
-  GivenService: given(nodeService, {
-    as: { Proxy: ref('GivenProxy'), Connect: body({ Native: flag, SidecarService: mapOrNull(anything) }) },
+  GivenService: requestBody(nodeService, {
+    as: { Proxy: ref('GivenProxy'), Connect: body({ Native: boolean, SidecarService: mapOrNull(anything) }) },
   }),
-  GivenCheck: given(healthCheck, {
+  GivenCheck: requestBody(healthCheck, {
     as: {
-      Definition: given(healthCheckDefinition, { as: { ...durations(givenDuration), TTL: givenDuration } }),
+      Definition: requestBody(healthCheckDefinition, { as: { ...durations(requestDuration), TTL: requestDuration } }),
     },
   }),
-  CatalogRegistration: given(registerRequest, {
+  CatalogRegistration: requestBody(registerRequest, {
     required: ['Node'],
     as: {
       Service: orNull(ref('GivenService')),
@@ -135,5 +141,5 @@ export const CATALOG_SCHEMAS = {
       Checks: listOrNull(ref('GivenCheck')),
     },
   }),
-  CatalogDeregistration: given(deregisterRequest, { required: ['Node'], more: { Address: text } }),
+  CatalogDeregistration: requestBody(deregisterRequest, { required: ['Node'], more: { Address: string } }),
 }

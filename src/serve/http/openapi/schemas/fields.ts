@@ -3,10 +3,10 @@ import type { Field, ScalarKind } from '../../../../model/fields.ts'
 import {
   anything,
   body,
+  boolean,
   bytes,
-  flag,
-  givenDuration,
   goDuration,
+  integer,
   list,
   listOrNull,
   map,
@@ -16,18 +16,18 @@ import {
   object,
   orNull,
   ref,
+  requestDuration,
   type Schema,
-  text,
+  string,
   time,
-  whole,
 } from './schema.ts'
 
 const RESPONSE_SCALARS: Record<ScalarKind, Schema> = {
-  string: text,
-  boolean: flag,
-  integer: whole,
-  uint32: whole,
-  uint64: whole,
+  string,
+  boolean,
+  integer,
+  uint32: integer,
+  uint64: integer,
   float32: number,
   nanos,
   duration: goDuration,
@@ -37,8 +37,8 @@ const RESPONSE_SCALARS: Record<ScalarKind, Schema> = {
 }
 const REQUEST_SCALARS: Record<ScalarKind, Schema> = {
   ...RESPONSE_SCALARS,
-  nanos: givenDuration,
-  duration: givenDuration,
+  nanos: requestDuration,
+  duration: requestDuration,
 }
 
 type Overrides = Readonly<Record<string, Schema>>
@@ -48,7 +48,7 @@ type Overrides = Readonly<Record<string, Schema>>
  * @param named structs that have a named schema, which is referenced instead
  * @param overrides schemas that replace the derived ones of single fields
  */
-export function answerOf(
+export function responseOf(
   field: Field,
   named: ReadonlyMap<Field, string> = new Map(),
   overrides: Overrides = {},
@@ -82,7 +82,7 @@ function fieldOf(field: Field, named: ReadonlyMap<Field, string>, nullable: bool
     case 'pointer':
       return nullable ? orNull(fieldOf(field.of, named, true)) : fieldOf(field.of, named, true)
     case 'struct':
-      return answerOf(field, named)
+      return responseOf(field, named)
     default:
       return RESPONSE_SCALARS[field.kind]
   }

@@ -7,12 +7,11 @@ import type { Field } from '../../../../model/fields.ts'
 import { intention } from '../../../../model/intention.ts'
 import { caConfiguration, caRoot } from '../../../../wire/structs/connect-ca.ts'
 import { federationState } from '../../../../wire/structs/federation-state.ts'
-import { answerOf, bodyOf } from './fields.ts'
+import { bodyOf, responseOf } from './fields.ts'
 import {
   body,
-  flag,
-  given,
-  givenDuration,
+  boolean,
+  integer,
   list,
   listOrNull,
   map,
@@ -20,11 +19,12 @@ import {
   oneOf,
   orNull,
   ref,
+  requestBody,
+  requestDuration,
   row,
   type Schema,
-  text,
+  string,
   time,
-  whole,
 } from './schema.ts'
 import { META } from './state.ts'
 
@@ -46,49 +46,56 @@ const kindOf = (kind: ConfigKind) => ({ Kind: { const: kind } })
 
 export const MESH_SCHEMAS = {
   ConfigEntry: anyEntry(''),
-  ...entries('', (kind) => answerOf(ENTRY_FIELDS[kind], NAMED, kindOf(kind))),
+  ...entries('', (kind) => responseOf(ENTRY_FIELDS[kind], NAMED, kindOf(kind))),
   GivenConfigEntry: anyEntry('Given'),
   /** These are the intended types. The decoder is weakly typed and also accepts, for example, a string for a number. */
   ...entries('Given', (kind) =>
     bodyOf(ENTRY_FIELDS[kind], kindOf(kind), kind === 'mesh' ? ['Kind'] : ['Kind', 'Name']),
   ),
-  ...Object.fromEntries([...NAMED].map(([field, name]) => [name, answerOf(field, NAMED)])),
-  Intention: answerOf(intention),
-  GivenIntention: bodyOf(intention, { CreatedAt: text, UpdatedAt: text, Hash: text }),
+  ...Object.fromEntries([...NAMED].map(([field, name]) => [name, responseOf(field, NAMED)])),
+  Intention: responseOf(intention),
+  GivenIntention: bodyOf(intention, { CreatedAt: string, UpdatedAt: string, Hash: string }),
   IntentionMatches: map(listOrNull(ref('Intention'))),
-  IntentionCheck: object({ Allowed: flag }),
+  IntentionCheck: object({ Allowed: boolean }),
   DiscoveryChainAnswer: object({ Chain: orNull(ref('DiscoveryChain')) }),
-  DiscoveryChain: answerOf(discoveryChain, NAMED),
+  DiscoveryChain: responseOf(discoveryChain, NAMED),
   DiscoveryChainOverrides: body({
     OverrideMeshGateway: bodyOf(meshGateway),
-    OverrideProtocol: text,
-    OverrideConnectTimeout: givenDuration,
+    OverrideProtocol: string,
+    OverrideConnectTimeout: requestDuration,
   }),
-  CaRoots: object({ ActiveRootID: text, TrustDomain: text, Roots: listOrNull(ref('CaRoot')) }),
+  CaRoots: object({ ActiveRootID: string, TrustDomain: string, Roots: listOrNull(ref('CaRoot')) }),
   CaRoot: row(caRoot, { optional: ['SigningCert', 'SigningKey'], hidden: ['RotatedOutAt'] }),
   CaConfiguration: row(caConfiguration, { hidden: ['ClusterID'] }),
-  GivenCaConfiguration: given(caConfiguration, { hidden: ['ClusterID'], required: ['Provider'] }),
+  GivenCaConfiguration: requestBody(caConfiguration, { hidden: ['ClusterID'], required: ['Provider'] }),
   LeafCertificate: object(
     {
-      ...{ SerialNumber: text, CertPEM: text, PrivateKeyPEM: text, Service: text, ServiceURI: text, Agent: text },
-      ...{ AgentURI: text, ValidAfter: time, ValidBefore: time, CreateIndex: whole, ModifyIndex: whole },
+      ...{
+        SerialNumber: string,
+        CertPEM: string,
+        PrivateKeyPEM: string,
+        Service: string,
+        ServiceURI: string,
+        Agent: string,
+      },
+      ...{ AgentURI: string, ValidAfter: time, ValidBefore: time, CreateIndex: integer, ModifyIndex: integer },
     },
     ['Agent', 'AgentURI', 'Service', 'ServiceURI'],
   ),
-  ConnectAuthorization: object({ Authorized: flag, Reason: text }),
-  ConnectAuthorizationRequest: body({ Target: text, ClientCertURI: text, ClientCertSerial: text }, ['Target']),
+  ConnectAuthorization: object({ Authorized: boolean, Reason: string }),
+  ConnectAuthorizationRequest: body({ Target: string, ClientCertURI: string, ClientCertSerial: string }, ['Target']),
   FederationState: row(federationState, {
     optional: ['MeshGateways'],
     as: { MeshGateways: list(ref('FoundInstance')) },
   }),
   FederationStateAnswer: object({ State: ref('FederationState'), ...META }),
   MeshGatewaysByDatacenter: map(list(ref('FoundInstance'))),
-  GivenVirtualIps: body({ Service: text, ManualVIPs: list(text) }, ['Service']),
+  GivenVirtualIps: body({ Service: string, ManualVIPs: list(string) }, ['Service']),
   VirtualIpsGiven: object({
-    Found: flag,
-    UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: text }), Peer: text })),
+    Found: boolean,
+    UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: string }), Peer: string })),
   }),
   /** With `cas`, whether the entry was deleted; otherwise an empty object. */
-  Deleted: oneOf(flag, ref('Nothing')),
+  Deleted: oneOf(boolean, ref('Nothing')),
   Nothing: { type: 'object', properties: {}, description: 'An empty object' },
 }

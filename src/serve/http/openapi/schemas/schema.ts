@@ -10,10 +10,10 @@ import { codecOf } from '../../../../wire/structs/fields.ts'
 export type Schema = Readonly<Record<string, unknown>>
 type Schemas = Readonly<Record<string, Schema>>
 
-export const text: Schema = { type: 'string' }
-export const whole: Schema = { type: 'integer' }
+export const string: Schema = { type: 'string' }
+export const integer: Schema = { type: 'integer' }
 export const number: Schema = { type: 'number' }
-export const flag: Schema = { type: 'boolean' }
+export const boolean: Schema = { type: 'boolean' }
 /** Any JSON value. */
 export const anything: Schema = {}
 export const bytes: Schema = { type: ['string', 'null'], contentEncoding: 'base64' }
@@ -24,7 +24,7 @@ export const goDuration: Schema = {
   examples: ['10s'],
 }
 export const nanos: Schema = { type: 'integer', description: 'Nanoseconds' }
-export const givenDuration: Schema = {
+export const requestDuration: Schema = {
   type: ['string', 'integer'],
   description: 'A Go duration, such as 10s or 1m30s, or a number of nanoseconds',
   examples: ['10s'],
@@ -98,7 +98,7 @@ export function row<T extends object>(
 }
 
 /** The schema of a struct in a request: every field is optional unless it is `required`. */
-export function given<T extends object>(
+export function requestBody<T extends object>(
   source: Source<T>,
   { hidden = [], as, more, required }: Omit<View<T>, 'optional'> & { required?: readonly string[] } = {},
 ): Schema {
@@ -120,7 +120,7 @@ function fieldsOf<T>(
   return Object.fromEntries([...first, ...last].map(([name, shape]) => [name, field(name, shape)]))
 }
 
-const PLAIN = { text, bool: flag, int: whole, float: number, bytes, time, untyped: anything }
+const PLAIN = { text: string, bool: boolean, int: integer, float: number, bytes, time, untyped: anything }
 
 function schemaOf(shape: Shape, inner = schemaOf, struct = object): Schema {
   switch (shape.kind) {

@@ -12,31 +12,31 @@ import { session } from '../../../../wire/structs/session.ts'
 import {
   anything,
   body,
+  boolean,
   bytes,
   choice,
-  flag,
-  given,
-  givenDuration,
+  integer,
   list,
   listOrNull,
   nanos,
   object,
   orNull,
   ref,
+  requestBody,
+  requestDuration,
   row,
-  text,
-  whole,
+  string,
 } from './schema.ts'
 
 /** Query metadata that some response bodies repeat from the headers. */
 export const META = {
-  ...{ Index: whole, LastContact: whole, KnownLeader: flag, ConsistencyLevel: text },
-  ...{ NotModified: flag, Backend: whole, ResultsFilteredByACLs: flag },
+  ...{ Index: integer, LastContact: integer, KnownLeader: boolean, ConsistencyLevel: string },
+  ...{ NotModified: boolean, Backend: integer, ResultsFilteredByACLs: boolean },
 }
 
 const results = {
   Results: listOrNull(ref('TxnResult')),
-  Errors: listOrNull(object({ OpIndex: whole, What: text })),
+  Errors: listOrNull(object({ OpIndex: integer, What: string })),
 }
 const KV_VERBS = [
   ...['set', 'delete', 'delete-cas', 'delete-tree', 'cas', 'lock', 'unlock', 'get', 'get-or-empty', 'get-tree'],
@@ -48,8 +48,8 @@ const QUERY: readonly (keyof PreparedQuery)[] = ['Service']
 export const STATE_SCHEMAS = {
   KVPair: row(dirEntry, { optional: ['Session'] }),
   Session: row(session, { optional: ['Checks'], as: { LockDelay: nanos } }),
-  SessionRequest: given(session, {
-    as: { LockDelay: givenDuration, Behavior: choice('', 'release', 'delete') },
+  SessionRequest: requestBody(session, {
+    as: { LockDelay: requestDuration, Behavior: choice('', 'release', 'delete') },
   }),
   TxnResult: object({ KV: ref('KVPair'), Node: ref('Node'), Service: ref('NodeService'), Check: ref('HealthCheck') }, [
     'KV',
@@ -62,42 +62,43 @@ export const STATE_SCHEMAS = {
     type: 'array',
     maxItems: TXN_OPS_MAX,
     items: body({
-      KV: body({ Verb: choice(...KV_VERBS), Key: text, Value: bytes, Flags: whole, Index: whole, Session: text }, [
-        'Verb',
-      ]),
-      Node: body({ Verb: verb, Node: given(node) }),
+      KV: body(
+        { Verb: choice(...KV_VERBS), Key: string, Value: bytes, Flags: integer, Index: integer, Session: string },
+        ['Verb'],
+      ),
+      Node: body({ Verb: verb, Node: requestBody(node) }),
       Service: body({
         Verb: verb,
-        Node: text,
-        Service: given(nodeService, {
+        Node: string,
+        Service: requestBody(nodeService, {
           as: { Proxy: ref('GivenProxy'), Connect: anything },
         }),
       }),
       Check: body({ Verb: verb, Check: ref('TxnCheck') }),
     }),
   },
-  TxnCheck: given(healthCheck, {
+  TxnCheck: requestBody(healthCheck, {
     as: {
-      Definition: given(healthCheckDefinition, {
+      Definition: requestBody(healthCheckDefinition, {
         hidden: ['OutputMaxSize', 'ScriptArgs', 'TTL'],
-        as: { Interval: givenDuration, Timeout: givenDuration, DeregisterCriticalServiceAfter: givenDuration },
+        as: { Interval: requestDuration, Timeout: requestDuration, DeregisterCriticalServiceAfter: requestDuration },
         more: {
-          IntervalDuration: givenDuration,
-          TimeoutDuration: givenDuration,
-          DeregisterCriticalServiceAfterDuration: givenDuration,
+          IntervalDuration: requestDuration,
+          TimeoutDuration: requestDuration,
+          DeregisterCriticalServiceAfterDuration: requestDuration,
         },
       }),
     },
   }),
   PreparedQuery: row(preparedQuery),
-  PreparedQueryRequest: given(preparedQuery, { required: QUERY }),
+  PreparedQueryRequest: requestBody(preparedQuery, { required: QUERY }),
   PreparedQueryResult: object({
-    Service: text,
+    Service: string,
     Nodes: list(ref('FoundInstance')),
-    DNS: object({ TTL: text }),
-    Datacenter: text,
-    PeerName: text,
-    Failovers: whole,
+    DNS: object({ TTL: string }),
+    Datacenter: string,
+    PeerName: string,
+    Failovers: integer,
     ...META,
   }),
   /** As stored: `Checks` is null if the instance has none. */
@@ -105,8 +106,8 @@ export const STATE_SCHEMAS = {
   PreparedQueryExplained: object({ Query: ref('PreparedQuery'), ...META }),
   NodeCoordinate: row(nodeCoordinate, { as: { Coord: orNull(ref('Coordinate')) } }),
   DatacenterMap: row(datacenterMap, { as: { Coordinates: list(ref('NodeCoordinate')) } }),
-  CoordinateUpdate: body({ Datacenter: text, Node: text, Segment: text, Coord: given(coordinate), Token: text }, [
-    'Node',
-    'Coord',
-  ]),
+  CoordinateUpdate: body(
+    { Datacenter: string, Node: string, Segment: string, Coord: requestBody(coordinate), Token: string },
+    ['Node', 'Coord'],
+  ),
 }
