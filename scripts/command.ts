@@ -1,5 +1,5 @@
 /**
- * Builds the CLI as a few self-contained bundles (src/cli/pieces.ts): the entry point, the common commands, the
+ * Builds the CLI as a few self-contained bundles (src/cli/bundles.ts): the entry point, the common commands, the
  * commands with large dependencies, the certificate signer, and the regular expression engine. Each gets a V8 code
  * cache for this platform, recorded after a warm-up run.
  */
@@ -11,7 +11,7 @@ import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import { MEMORY_SHARE } from '../src/agent/telemetry/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
 import type { BundleSources } from '../src/cli/built.ts'
-import { type BundleName, START } from '../src/cli/pieces.ts'
+import { type BundleName, START } from '../src/cli/bundles.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
@@ -19,7 +19,7 @@ const ROOT = resolve(import.meta.dirname, '..')
 const ENTRIES: Record<BundleName, string> = {
   commands: 'src/cli/main.ts',
   large: 'src/cli/large.ts',
-  certifier: 'src/host/x509/certifier.ts',
+  certifier: 'src/host/x509/signer.ts',
   regexps: relative(ROOT, createRequire(import.meta.url).resolve('re2js')),
 }
 

@@ -1,8 +1,8 @@
 /** The page layout: navigation, datacenter selector, session menu and connection status. */
 import { useEffect, useRef, useState } from 'preact/hooks'
+import { SessionMenu } from './components/session-menu.tsx'
 import { useConnected, useLive } from './live.ts'
 import { type Page, SECTIONS } from './pages/index.tsx'
-import { SessionMenu } from './parts/session-menu.tsx'
 import { linkTo, navigate, type Route, useRoute } from './router.ts'
 import { usePreference } from './session.ts'
 import { settings } from './settings.ts'

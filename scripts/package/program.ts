@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { START } from '../../src/cli/pieces.ts'
+import { START } from '../../src/cli/bundles.ts'
 import { buildUi } from '../build-ui.ts'
 import { buildCommand, NODE_FLAGS } from '../command.ts'
 import { withoutSymbols } from './elf.ts'

@@ -2,22 +2,22 @@
  * Assembles one agent: its identity, data directory, cluster role (server.ts or client.ts) and listeners. Embedders use
  * the `Agent` returned here. Consul's own semantics are implemented in lower layers.
  */
-import { close, Disposables, stop as stopPart } from '../base/ends.ts'
+import { close, Disposables, stop as stopPart } from '../base/disposables.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/units.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
-import { makeCertSigner } from '../host/x509/certifier.ts'
+import { makeCertSigner } from '../host/x509/signer.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { Caller } from '../model/rpc.ts'
 import { type AgentTokens, openTokens } from './acl/tokens.ts'
-import type { Bootstrap, BootstrapDeps } from './automatic/introduce.ts'
+import type { Bootstrap, BootstrapDeps } from './auto-config/bootstrap.ts'
 import { makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { secretsIn } from './config/secrets.ts'
-import { openDns, openHttp } from './doors.ts'
+import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
@@ -155,7 +155,7 @@ async function bootstrapFromServers(
 ): Promise<Bootstrap | undefined> {
   const { config } = deps
   if (config.autoConfig.client === undefined) return undefined
-  const { bootstrapAgent } = await import('./automatic/introduce.ts')
+  const { bootstrapAgent } = await import('./auto-config/bootstrap.ts')
   return bootstrapAgent({ ...deps, reread: (given) => reread?.(given) ?? config }, signal)
 }
 

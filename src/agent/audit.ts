@@ -1,10 +1,10 @@
 /** Opens the configured audit log sinks and wraps the HTTP handler with audit logging. */
-import { close, type Disposables } from '../base/ends.ts'
+import { close, type Disposables } from '../base/disposables.ts'
 import { uuid } from '../base/random.ts'
 import type { EventFile, Host, HttpHandler } from '../host/host.ts'
 import type { Backend } from '../serve/backend.ts'
 import { audited } from '../serve/http/framework/audit.ts'
-import { tokenOfAuthorizer } from './acl/rights.ts'
+import { tokenOfAuthorizer } from './acl/resolved-token.ts'
 import type { AuditSink } from './config/audit.ts'
 import type { OnReload } from './config/reload.ts'
 

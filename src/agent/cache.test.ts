@@ -6,7 +6,7 @@ import { NANOS_PER_MS } from '../base/units.ts'
 import { allowAll } from '../core/acl/authorizer.ts'
 import type { AclToken } from '../model/acl.ts'
 import { ConsulError } from '../model/errors.ts'
-import { type ResolveToken, staticToken, UNRESTRICTED } from './acl/rights.ts'
+import { type ResolveToken, staticToken, UNRESTRICTED } from './acl/resolved-token.ts'
 import { makeCache } from './cache.ts'
 
 /** Creates a cache with a fake clock and RPCs that the test completes. */

@@ -6,7 +6,7 @@
  */
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
-import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../core/acl/needs.ts'
+import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../core/acl/required-permissions.ts'
 import { deepEqual } from '../core/store/catalog/same.ts'
 import type { Host } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
@@ -14,7 +14,7 @@ import type { IndexedCheckServiceNodes } from '../model/health-methods.ts'
 import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Reply } from '../model/rpc.ts'
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
-import type { ResolveToken } from './acl/rights.ts'
+import type { ResolveToken } from './acl/resolved-token.ts'
 import { cacheMeters } from './telemetry/meters.ts'
 
 /** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */

@@ -2,12 +2,12 @@
  * Assembles a client agent: gossip, RPC to the servers of its datacenter, and the node's own services and checks. It
  * has no replicated state. Components stop in reverse start order.
  */
-import { stop } from '../base/ends.ts'
+import { stop } from '../base/disposables.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
 import { serverInfo } from '../core/gossip/servers.ts'
-import { revocableReads } from './acl/ending-reads.ts'
-import { clientResolver } from './acl/open.ts'
-import type { WatchChanges } from './acl/remote-rights.ts'
+import type { WatchChanges } from './acl/remote-resolver.ts'
+import { clientResolver } from './acl/resolver.ts'
+import { revocableReads } from './acl/revocable-reads.ts'
 import { watchAclChanges } from './dispatch/acl-watcher.ts'
 import { clientDispatch } from './dispatch/client.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
@@ -66,7 +66,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   })
   onReset = cache.expire
   if (bootstrap?.certificate !== undefined) {
-    const { startCertificateRenewal } = await import('./automatic/follow.ts')
+    const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
     const servers = () => router.of(config.datacenter).map(({ address }) => address)
     const initial = bootstrap.certificate
     disposables.adopt(

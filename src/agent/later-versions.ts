@@ -1,7 +1,7 @@
 /**
  * Warns about newer servers in the same Raft cluster, whose leader may write commands that this version does not know.
  * A warning is logged when such a server joins. If this server then stalls on an unknown command, that is shown in the
- * log, in `consul members` and by the leader's autopilot (dispatch/acts.ts) for as long as it lasts.
+ * log, in `consul members` and by the leader's autopilot (agent/dispatch/handlers.ts) for as long as it lasts.
  */
 import type { Log } from '../base/log.ts'
 import type { Millis } from '../base/units.ts'

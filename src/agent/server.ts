@@ -2,16 +2,16 @@
  * Assembles a server: the server RPC port, Raft and the state store, gossip, RPC dispatch, the node's own services and
  * checks, and the leader's duties. Components stop in reverse start order.
  */
-import { close, stop } from '../base/ends.ts'
+import { close, stop } from '../base/disposables.ts'
 import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import type { Server } from '../core/raft/messages.ts'
-import { withListenError } from '../host/net/bound.ts'
-import { bootstrapCaller } from './dispatch/first-acts.ts'
+import { withListenError } from '../host/net/listen-error.ts'
+import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { trackPendingWrites } from './dispatch/pending-writes.ts'
 import { limitedCaller, reloadableLimit } from './dispatch/rate-limit.ts'
-import { measureUsage } from './dispatch/usage-meters.ts'
+import { measureUsage } from './dispatch/usage-metrics.ts'
 import { openPools } from './gossip/pools.ts'
 import { watchLaterVersions } from './later-versions.ts'
 import { openLeader } from './leader/open.ts'

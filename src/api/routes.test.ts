@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { operationsOf } from '../serve/http/framework/endpoint.ts'
 import { makeRouter } from '../serve/http/framework/router.ts'
-import { PARAMETERS } from '../serve/http/openapi/descriptions/parameters.ts'
+import { PARAMETERS } from '../serve/http/openapi/components/parameters.ts'
 import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 

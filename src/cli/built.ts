@@ -3,8 +3,8 @@
  * not changed since the build.
  */
 import { PROGRAM } from '../host/x509/program.ts'
+import { type Bundle, type BundleName, codeCacheFile, makeBundleLoader } from './bundles.ts'
 import type * as main from './main.ts'
-import { type Bundle, type BundleName, codeCacheFile, makeBundleLoader } from './pieces.ts'
 
 const { readFileSync, statSync } = process.getBuiltinModule('node:fs')
 const { getRawAsset, isSea } = process.getBuiltinModule('node:sea')

@@ -4,7 +4,7 @@
  */
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { codeOf, errnoMessage, isNotOnPath } from '../base/system-words.ts'
+import { codeOf, errnoMessage, isNotOnPath } from '../base/errno.ts'
 import { withRawBytes } from '../host/process/child-bytes.ts'
 import { childInput, writeInput } from '../host/process/child-input.ts'
 import { withOriginalFileLimit } from '../host/process/open-files.ts'

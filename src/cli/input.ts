@@ -1,7 +1,7 @@
 /** Reads command input given as a literal, as `@file`, or as `-` for stdin. */
 import { readFileSync } from 'node:fs'
+import { codeOf, errnoMessage, openError } from '../base/errno.ts'
 import { messageOf } from '../base/message-of.ts'
-import { codeOf, errnoMessage, openError } from '../base/system-words.ts'
 import { bytesFromText } from '../base/text.ts'
 import type { Io } from './command.ts'
 

@@ -1,7 +1,7 @@
 /** Creates a set of files, all or none, without overwriting existing ones. */
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs'
-import { openError } from '../base/system-words.ts'
+import { openError } from '../base/errno.ts'
 
 export interface NewFile {
   path: string

@@ -10,9 +10,9 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Consul, connect as connectBy } from '../api/index.ts'
+import { openError } from '../base/errno.ts'
 import { parseGoBool } from '../base/go-flags.ts'
 import { quoteGo } from '../base/go-quote.ts'
-import { openError } from '../base/system-words.ts'
 import { nodeTransport, type TlsOptions } from './transport.ts'
 
 export { TransportError } from './transport.ts'

@@ -5,9 +5,9 @@
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ApiRequest, ApiResponse, Transport } from '../api/client.ts'
+import { systemErrorMessage } from '../base/errno.ts'
 import { quoteGo } from '../base/go-flags.ts'
 import { joinHostPort } from '../base/host-port.ts'
-import { systemErrorMessage } from '../base/system-words.ts'
 import { alertOf } from '../host/tls/alerts.ts'
 import type { TlsOptions } from './https.ts'
 

@@ -11,7 +11,7 @@ import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-run.ts'
 import type { Memory } from './process/memory.ts'
-import type { TlsServer } from './tls/tls-terms.ts'
+import type { TlsServer } from './tls/options.ts'
 
 export type Cancel = () => void
 

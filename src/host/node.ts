@@ -30,7 +30,7 @@ const NOT_STARTED = 255
 
 const loadExchange = lazyModule(() => import('./net/exchange.ts'))
 const loadLookup = lazyModule(() => import('./net/lookup.ts'))
-const loadOutboundRequest = lazyModule(() => import('./http-client/errand.ts'))
+const loadOutboundRequest = lazyModule(() => import('./http-client/outbound-request.ts'))
 const loadRelay = lazyModule(() => import('./http-client/relay.ts'))
 const loadProbes = lazyModule(() => import('./probes/probes.ts'))
 const loadPrograms = lazyModule(() => import('./process/programs.ts'))

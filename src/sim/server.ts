@@ -4,16 +4,16 @@
  * to the checkers. Gossip and wire encoding are not simulated.
  */
 
-import { UNRESTRICTED } from '../agent/acl/rights.ts'
+import { UNRESTRICTED } from '../agent/acl/resolved-token.ts'
 import { type Dispatch, makeDispatch } from '../agent/dispatch/dispatch.ts'
-import type { Handlers } from '../agent/dispatch/places.ts'
+import type { Handlers } from '../agent/dispatch/routing.ts'
 import { userSnapshot } from '../agent/dispatch/snapshots.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
-import { openState } from '../agent/raft/durable.ts'
 import { makeSink, makeSource } from '../agent/raft/install.ts'
-import { startSnapshotter } from '../agent/raft/keep-snapshots.ts'
+import { openState } from '../agent/raft/open-state.ts'
 import { makeReplica, type Replica } from '../agent/raft/replica.ts'
+import { startSnapshotter } from '../agent/raft/snapshotter.ts'
 import { ConnectionLost, type Pool } from '../agent/rpc/pool.ts'
 import { silentLog } from '../base/log.ts'
 import { NO_METRICS } from '../base/metrics.ts'

@@ -3,7 +3,7 @@
  * harsher than TCP: each message can be dropped, duplicated or reordered. Snapshots use the real source and sink.
  */
 
-import type { RaftHandle } from '../agent/raft/answers.ts'
+import type { RaftHandle } from '../agent/raft/inbound.ts'
 import type { Restore, SnapshotSink, SnapshotSource } from '../agent/raft/install.ts'
 import type { Transport } from '../agent/raft/transport.ts'
 import type { Millis } from '../base/units.ts'

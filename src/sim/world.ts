@@ -2,7 +2,7 @@
  * Virtual time: an event queue ordered by time, then by insertion. Pending promise callbacks are drained between
  * instants. Nothing in a simulation waits for real I/O, so their order also depends only on the seed.
  */
-import { TimerQueue } from '../base/agenda.ts'
+import { TimerQueue } from '../base/timer-queue.ts'
 import type { Instant, Millis } from '../base/units.ts'
 
 interface Event {

@@ -1,5 +1,5 @@
 /** An in-process signer, for tests that do not need the signer subprocess. */
-import type { CertSigner } from '../../src/host/x509/certifier.ts'
+import type { CertSigner } from '../../src/host/x509/signer.ts'
 
 export const certifierHere: CertSigner = {
   async run(task, options) {

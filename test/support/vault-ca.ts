@@ -1,14 +1,14 @@
 /** Runs a leader's CA in this process. It talks to Vault over real HTTP, while the test fires its timers. */
 
 import { X509Certificate } from 'node:crypto'
-import { type CaManager, makeCaManager } from '../../src/agent/authority/authority.ts'
+import { type CaManager, makeCaManager } from '../../src/agent/ca/manager.ts'
 import { makeLog } from '../../src/base/log.ts'
 import { NO_METRICS } from '../../src/base/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
 import { rootsAndConfig } from '../../src/core/store/mesh/connect-ca.ts'
 import type { OutboundRequest } from '../../src/host/host.ts'
-import { sendRequest } from '../../src/host/http-client/errand.ts'
+import { sendRequest } from '../../src/host/http-client/outbound-request.ts'
 import type { Caller } from '../../src/model/rpc.ts'
 import { makeCluster } from './cluster.ts'
 import { certifierHere } from './signer.ts'

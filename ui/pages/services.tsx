@@ -1,10 +1,10 @@
 /** Lists the services of a datacenter with a health summary. */
 import type { UiService } from '../../src/api/index.ts'
+import { HEALTHS, type HealthCounts, HealthOf, worst } from '../components/health.tsx'
+import { LiveValue } from '../components/live-value.tsx'
+import { Rows } from '../components/rows.tsx'
+import { Choice, Search } from '../components/search.tsx'
 import { useLive } from '../live.ts'
-import { HEALTHS, type HealthCounts, HealthOf, worst } from '../parts/health.tsx'
-import { Rows } from '../parts/rows.tsx'
-import { Choice, Search } from '../parts/search.tsx'
-import { LiveValue } from '../parts/shown.tsx'
 import { linkTo, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
 

@@ -4,7 +4,7 @@
  */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
-import { opensslKeyPairError } from '../../host/tls/tls-fault.ts'
+import { opensslKeyPairError } from '../../host/tls/openssl-check.ts'
 import { hostnameError } from '../../host/x509/names.ts'
 import { parseCertificate } from '../../host/x509/parse.ts'
 import { makeTrustStore } from '../../host/x509/trust-store.ts'

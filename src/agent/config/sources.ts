@@ -14,6 +14,7 @@ import {
   settingOf,
 } from './decode.ts'
 import { DEFAULTS, DEV_DEFAULTS } from './defaults.ts'
+import { withCurrentNames } from './deprecated-names.ts'
 import { ConfigError } from './error.ts'
 import {
   type ConfigDisk,
@@ -24,8 +25,7 @@ import {
   readSources,
 } from './files.ts'
 import { AGENT_FLAGS } from './flags.ts'
-import { withCurrentNames } from './older-names.ts'
-import { withPositions } from './places.ts'
+import { withPositions } from './positions.ts'
 import { supportWarnings } from './support.ts'
 
 export interface Gathered {

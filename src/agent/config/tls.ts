@@ -3,7 +3,7 @@
  * certificates.ts reads the files. Source: agent/config/builder.go (buildTLSConfig), types/tls.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import type { TlsOptions, TlsVersion } from '../../host/tls/tls-terms.ts'
+import type { TlsOptions, TlsVersion } from '../../host/tls/options.ts'
 import { type CertificateFiles, type CertificateReader, isValidFor, makeCertificateReader } from './certificates.ts'
 import { type Settings, settingAt } from './decode.ts'
 import type { ConfigDisk } from './files.ts'

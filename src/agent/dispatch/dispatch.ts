@@ -1,6 +1,6 @@
 /**
  * The steps that all RPC methods share, written once around the method table: forwarding to another datacenter or to
- * the leader (at-leader.ts), token resolution, consistency (freshness.ts), blocking, and proposing to Raft. The methods
+ * the leader (leader-calls.ts), token resolution, consistency (freshness.ts), blocking, and proposing to Raft. The methods
  * themselves are defined in core/methods.
  */
 import type { Log } from '../../base/log.ts'
@@ -23,14 +23,17 @@ import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
-import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/rights.ts'
+import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
-import { makeLeaderCalls } from './at-leader.ts'
 import { makeFreshness } from './freshness.ts'
+import { makeLeaderCalls } from './leader-calls.ts'
 import type { PendingWrites } from './pending-writes.ts'
+import { makeReads } from './reads.ts'
+import { callDatacenter } from './remote.ts'
+import type { Router } from './router.ts'
 import {
   belongsToPrimary,
   datacenterOf,
@@ -40,10 +43,7 @@ import {
   LEADER_READS,
   type RoutingContext,
   routeArgs,
-} from './places.ts'
-import { makeReads } from './reads.ts'
-import { callDatacenter } from './remote.ts'
-import type { Router } from './router.ts'
+} from './routing.ts'
 import { globalUsage, isGlobalUsage } from './usage.ts'
 
 /** Maximum jitter of a blocking query's wait time, as a fraction of it. Spreads out timeouts. */

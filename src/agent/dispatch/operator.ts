@@ -8,15 +8,15 @@ import { messageOf } from '../../base/message-of.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { type ServerIdentity, serverOf } from '../../core/leader/autopilot.ts'
 import { autopilotState } from '../../core/leader/autopilot-state.ts'
-import { demand } from '../../core/methods/refuse.ts'
+import { demand } from '../../core/methods/errors.ts'
 import type { Server } from '../../core/raft/messages.ts'
 import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { OperatorHealthReply } from '../../model/operator.ts'
-import type { Authorize } from '../acl/rights.ts'
+import type { Authorize } from '../acl/resolved-token.ts'
 import type { Replica } from '../raft/replica.ts'
-import type { Handlers } from './places.ts'
+import type { Handlers } from './routing.ts'
 
 export type OperatorHandlers = Pick<Handlers, Extract<keyof Handlers, `Operator.${string}`>>
 

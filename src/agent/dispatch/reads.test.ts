@@ -9,7 +9,7 @@ import { kvKeys, kvList, sampleEntry } from '../../core/store/testing/samples.ts
 import type { IndexedDirEntries } from '../../model/kv.ts'
 import type { Found, QueryOptions } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
-import { UNRESTRICTED } from '../acl/rights.ts'
+import { UNRESTRICTED } from '../acl/resolved-token.ts'
 import { makeReads, type Reads, type Wait } from './reads.ts'
 
 const KEYS = 20_000

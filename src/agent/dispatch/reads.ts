@@ -5,7 +5,7 @@
  */
 import type { Instant } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { DenialTracker } from '../../core/acl/noting.ts'
+import { DenialTracker } from '../../core/acl/denial-tracker.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { firstSlice } from '../../core/store/engine/slices.ts'
@@ -15,7 +15,7 @@ import { isAuthenticated } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../../model/query.ts'
 import type { Args, CancelSignal, Method } from '../../model/rpc.ts'
-import type { ResolvedToken } from '../acl/rights.ts'
+import type { ResolvedToken } from '../acl/resolved-token.ts'
 
 /** Time slice after which a large read, or a batch of woken blocking queries, yields to the event loop. */
 const SLICE_MS = 4

@@ -3,7 +3,7 @@
  * Consul's agent/consul/rpc.go (canRetry, forwardDC).
  */
 import type { Instant, Millis } from '../../base/units.ts'
-import { isIdempotent } from '../../core/methods/forward.ts'
+import { isIdempotent } from '../../core/methods/idempotent.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'

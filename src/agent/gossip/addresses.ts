@@ -1,7 +1,7 @@
 /** Parses and resolves join addresses such as `10.0.0.1`, `[::1]:8301` and `name:8301`. */
 import { isIP } from 'node:net'
+import { systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { systemErrorMessage } from '../../base/system-words.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
 import type { Host } from '../../host/host.ts'
 import { redactAddress } from '../config/secrets.ts'

@@ -3,7 +3,7 @@ import { type Limit, limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { GossipAddress } from '../../core/gossip/serf.ts'
 import type { Conn, Host, Listener, UdpPort } from '../../host/host.ts'
-import { withListenError } from '../../host/net/bound.ts'
+import { withListenError } from '../../host/net/listen-error.ts'
 import type { PoolName } from './pool.ts'
 
 /**

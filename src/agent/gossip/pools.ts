@@ -2,7 +2,7 @@
  * An agent's gossip pools: the LAN, with all agents of its datacenter, and on servers the WAN, with the servers of all
  * datacenters. Opens them from the configuration, starts the flood join, and dispatches their events.
  */
-import { type Disposables, stop } from '../../base/ends.ts'
+import { type Disposables, stop } from '../../base/disposables.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'

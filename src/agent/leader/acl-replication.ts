@@ -19,7 +19,7 @@ import { timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
 import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */

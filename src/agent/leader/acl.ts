@@ -21,7 +21,7 @@ import { timeOf } from '../../model/time.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
-import { upgradeLegacyTokens } from './older-tokens.ts'
+import { upgradeLegacyTokens } from './legacy-tokens.ts'
 
 export interface AclInitDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>

@@ -17,7 +17,7 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
 import type { Duty } from './leadership.ts'
 
 /** Interval of pruning stale datacenters. */

@@ -1,5 +1,5 @@
 /** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
-import { type Disposables, stop } from '../../base/ends.ts'
+import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/log.ts'
 import {
   hasNewerServer,
@@ -9,9 +9,9 @@ import {
 } from '../../core/gossip/older-server.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import type { Host } from '../../host/host.ts'
-import type { CertSigner } from '../../host/x509/certifier.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
-import { makeCaManager } from '../authority/authority.ts'
+import { makeCaManager } from '../ca/manager.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'

@@ -15,7 +15,7 @@ import { CONFIG_KINDS, type ConfigEntry, FIRST_KINDS } from '../../model/config-
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller, Reply } from '../../model/rpc.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
 import type { Duty } from './leadership.ts'
 
 export interface ReplicationDeps {

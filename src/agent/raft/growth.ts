@@ -13,8 +13,8 @@ import type { HealthCheck } from '../../model/health.ts'
 import type { DirEntry } from '../../model/kv.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { MemoryWatch, Pressure } from '../telemetry/memory.ts'
+import { freesSpace } from './frees-space.ts'
 import type { Replica } from './replica.ts'
-import { freesSpace } from './room.ts'
 
 /** Their rows are few, and a leader needs them to take office and to sign certificates. */
 const BOOKKEEPING = new Set<CommandType>([

@@ -10,7 +10,7 @@ import type { Cancel, Host, SnapshotDisk } from '../../host/host.ts'
 import { encodeState, StateReader } from '../../wire/archive/snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
-import type { RetainedSnapshots } from './durable.ts'
+import type { RetainedSnapshots } from './open-state.ts'
 
 /** Maximum bytes received but not yet written to disk before the sender is paused. */
 const BUFFERED_BYTES_MAX = 4 << 20

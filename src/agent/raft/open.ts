@@ -1,7 +1,7 @@
 /**
  * Assembles a server's Raft subsystem: the state loaded from disk, the Raft core, the transport and the snapshotter.
  */
-import { close, type Disposables, stop } from '../../base/ends.ts'
+import { close, type Disposables, stop } from '../../base/disposables.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { limitReporter } from '../../base/limits.ts'
@@ -20,13 +20,13 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { isAtLeast, watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { findUnreadableEntry } from './apply.ts'
-import { type OpenedState, openState } from './durable.ts'
 import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
-import { type SnapshotSettings, startSnapshotter } from './keep-snapshots.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
+import { type OpenedState, openState } from './open-state.ts'
 import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
+import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
 /** Consul's base timeouts, before `raft_multiplier`. */

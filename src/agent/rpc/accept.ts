@@ -3,10 +3,10 @@
  * reads it and hands the connection to that protocol's handler; other connections are logged and closed.
  */
 
+import { codeOf } from '../../base/errno.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
-import { codeOf } from '../../base/system-words.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'

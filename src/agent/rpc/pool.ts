@@ -5,7 +5,7 @@
  */
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
-import { dialErrorMessage } from '../../host/net/dial-words.ts'
+import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'

@@ -7,7 +7,7 @@ import type { CentralConfigRequest, CentralDefaults } from '../../core/local/loc
 import type { Host } from '../../host/host.ts'
 import { ConsulError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/keep-reading.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
 
 export interface Central {
   follow(id: string, question: CentralConfigRequest): void

@@ -2,7 +2,7 @@
  * Drives the local state core (this node's services and checks): feeds it registrations from the API, sends its RPCs to
  * the servers, and persists its files in the data directory.
  */
-import type { Disposables } from '../../base/ends.ts'
+import type { Disposables } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
 import {
   centralConfigRequest,
@@ -18,7 +18,7 @@ import type { Disk, Host } from '../../host/host.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
-import { accessorOf, type ResolveToken } from '../acl/rights.ts'
+import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'

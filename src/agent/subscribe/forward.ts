@@ -8,8 +8,8 @@ import type { Http2Call } from '../../host/http2/http2.ts'
 import { ERRORS } from '../../model/errors.ts'
 import { frame, GRPC, GRPC_HEADERS, GrpcError } from '../../wire/grpc/frames.ts'
 import type { Router } from '../dispatch/router.ts'
-import { type CallListener, endCall } from './follower.ts'
 import { makePeers } from './peers.ts'
+import { type CallListener, endCall } from './subscriber.ts'
 
 const LOST = new GrpcError(GRPC.unavailable, 'the connection to the other datacenter was lost')
 

@@ -14,9 +14,9 @@ import { SERVICE_HEALTH } from '../../model/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { Subscriber } from './follower.ts'
 import { makePublisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
+import { Subscriber } from './subscriber.ts'
 import { View } from './view.ts'
 
 const SERVICES = ['web', 'db']

@@ -7,9 +7,9 @@ import { SERVICE_HEALTH, type SubscribeEvent } from '../../model/subscribe.ts'
 import { GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { Subscriber } from './follower.ts'
 import { makePublisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
+import { Subscriber } from './subscriber.ts'
 
 const later: (() => void)[] = []
 /** Every read advances the clock, which keeps time slices short. */

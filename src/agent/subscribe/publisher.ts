@@ -17,10 +17,10 @@ import {
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import { SubscriberGroup, type View } from './audience.ts'
-import type { Subscriber } from './follower.ts'
 import type { Schedule } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
+import type { Subscriber } from './subscriber.ts'
+import { SubscriberGroup, type View } from './subscriber-group.ts'
 
 /** How long an encoded snapshot is cached for later subscribers. */
 const SNAPSHOT_CACHE_MS: Millis = 10_000

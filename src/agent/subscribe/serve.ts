@@ -16,16 +16,16 @@ import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeRequest } from '.
 import { GRPC, GRPC_HEADERS, GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, ProtobufError } from '../../wire/protobuf/protobuf.ts'
-import type { ResolveToken } from '../acl/rights.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
-import { type CallListener, endCall, Subscriber } from './follower.ts'
 import { makeForwarding } from './forward.ts'
 import { makePublisher } from './publisher.ts'
 import { makeSlices, type Schedule } from './slices.ts'
+import { type CallListener, endCall, Subscriber } from './subscriber.ts'
 import { serveUnary } from './unary.ts'
 
 /** Maximum request size. A request holds only a name and a token. */

@@ -9,7 +9,7 @@ import { REGISTER, type SubscribeEvent } from '../../model/subscribe.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { encode } from '../../wire/protobuf/protobuf.ts'
-import type { Subscriber } from './follower.ts'
+import type { Subscriber } from './subscriber.ts'
 
 /** Events are sent in chunks of about this size, because the cost per write exceeds the cost per byte. */
 const CHUNK_BYTES = 16 << 10

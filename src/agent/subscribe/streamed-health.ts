@@ -16,7 +16,7 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT } from '../../model/subscribe.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Router } from '../dispatch/router.ts'
-import { Materializer, type MaterializerDeps, type Upstream } from './following.ts'
+import { Materializer, type MaterializerDeps, type Upstream } from './materializer.ts'
 import { makePeers } from './peers.ts'
 import { makeSlices } from './slices.ts'
 

@@ -5,7 +5,7 @@ import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { frame, GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { decode, encode, type Message } from '../../wire/protobuf/protobuf.ts'
 import { GRPC_METHODS, grpcMethodAt, metaHeaders, optionsOf } from '../../wire/rpc/grpc-methods.ts'
-import type { CallListener } from './follower.ts'
+import type { CallListener } from './subscriber.ts'
 
 /** `done` rejects with GrpcError for an unknown method, and with ConsulError if the call fails. */
 export function serveUnary(

@@ -1,6 +1,6 @@
 /** Network metrics of a gossip pool. Protocol events are counted in core/gossip/meters.ts. */
 import type { Instrument, Metrics } from '../../base/metrics.ts'
-import type { BroadcastKind } from '../../core/gossip/rumours.ts'
+import type { BroadcastKind } from '../../core/gossip/serf-broadcasts.ts'
 
 export interface PoolMeters {
   member(event: string): void

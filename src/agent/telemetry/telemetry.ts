@@ -3,7 +3,7 @@
  * statsite (statsd.ts) or OpenTelemetry (otlp.ts) if configured. Process and host metrics are in
  * host/process/process-stats.ts and host/process/machine-stats.ts.
  */
-import type { Disposables } from '../../base/ends.ts'
+import type { Disposables } from '../../base/disposables.ts'
 import { socketPath } from '../../base/host-port.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics.ts'
 import type { Host } from '../../host/host.ts'

@@ -5,8 +5,8 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn } from '../../host/host.ts'
+import type { FailureHandler, TlsServer } from '../../host/tls/options.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
-import type { FailureHandler, TlsServer } from '../../host/tls/tls-terms.ts'
 import type { ProbeCredentials } from '../../model/check-run.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'

@@ -3,7 +3,7 @@ import type { AclLink, AclNodeIdentity, AclServiceIdentity } from '../../api/acl
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { stringsFlag } from '../flag-kinds.ts'
-import { CommandError, withContext } from './ask.ts'
+import { CommandError, withContext } from './errors.ts'
 import { policyId, roleId } from './ids.ts'
 
 type Link = Partial<AclLink>

@@ -2,7 +2,7 @@
 import type { Consul } from '../../api/index.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
-import { CommandError } from './ask.ts'
+import { CommandError } from './errors.ts'
 
 /** Length of a full UUID, which needs no lookup. */
 const ID_LENGTH = 36

@@ -6,7 +6,7 @@
 
 import { closeSync, existsSync, fstatSync, openSync, readdirSync, renameSync, rmSync, writeSync } from 'node:fs'
 import { basename, dirname, extname, join } from 'node:path'
-import { openError } from '../../base/system-words.ts'
+import { openError } from '../../base/errno.ts'
 
 export interface LogFileOptions {
   /** File path, or a directory if it ends with a slash. */

@@ -2,7 +2,7 @@
 import type { AclBindingRule } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { requireFound, runWithAgent, withContext } from '../acl/ask.ts'
+import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { bindingRuleId } from '../acl/ids.ts'
 import { showBindingRule, showBindingRules } from '../acl/login-text.ts'
 import { command, group } from '../command.ts'

@@ -4,7 +4,7 @@
  */
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
-import { CommandError, runWithAgent, withContext } from '../acl/ask.ts'
+import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
 import {
   grantFlags,
   mergeLinks,

@@ -2,7 +2,7 @@
 import type { AgentTokenKind } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { CommandError, runWithAgent, withContext } from '../acl/ask.ts'
+import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
 import { readTextArgument } from '../acl/source.ts'
 import { showToken } from '../acl/token-text.ts'
 import { type Command, command, group, type Io } from '../command.ts'

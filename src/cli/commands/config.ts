@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import type { ConfigEntry } from '../../api/config.ts'
+import { openError } from '../../base/errno.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { openError } from '../../base/system-words.ts'
 import { isConfigKind, MESH_NAME } from '../../model/config-entries/config-entry.ts'
 import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'

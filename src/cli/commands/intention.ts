@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs'
 import type { Intention, IntentionWish } from '../../api/intention.ts'
+import { openError } from '../../base/errno.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { openError } from '../../base/system-words.ts'
 import { withAgent } from '../client.ts'
 import { columnize } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'

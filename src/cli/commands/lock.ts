@@ -8,11 +8,11 @@ import { NANOS_PER_MS } from '../../base/units.ts'
 import { type Child, exitError, startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
-import { processTree, signalTree, waitForExit } from '../family.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { type HeldLock, InUseError, joinPath, makeLock } from '../locking.ts'
+import { processTree, signalTree, waitForExit } from '../process-tree.ts'
 
 /** Time between SIGTERM and SIGKILL. */
 const KILL_GRACE_MS = 5_000

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
-import { openError, systemErrorMessage } from '../../base/system-words.ts'
+import { openError, systemErrorMessage } from '../../base/errno.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'

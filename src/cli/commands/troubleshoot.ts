@@ -1,6 +1,6 @@
 /** `consul troubleshoot`: diagnoses connectivity problems. */
 import { connect } from 'node:net'
-import { systemErrorMessage } from '../../base/system-words.ts'
+import { systemErrorMessage } from '../../base/errno.ts'
 import { command, group, notImplemented } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'

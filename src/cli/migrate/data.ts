@@ -1,5 +1,5 @@
 /** Progress and summary output of `consul migrate data`. */
-import type { MigrationResult, Progress } from '../../agent/takeover/takeover.ts'
+import type { MigrationResult, Progress } from '../../agent/migrate/migrate.ts'
 
 /** Minimum interval between progress lines. Small directories finish before the first one. */
 const PROGRESS_INTERVAL_MS = 2000

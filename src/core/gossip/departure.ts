@@ -2,12 +2,13 @@
  * Graceful leave and force-leave. Both broadcast a leave intent, and each step waits for its broadcast to finish or
  * time out. Source: docs/internals/serf.md.
  */
-import type { GossipTimers } from './agenda.ts'
+
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { LeaveIntent } from './messages.ts'
 import type { Roster } from './roster.ts'
+import type { GossipTimers } from './timers.ts'
 
 export interface DeparturesOptions {
   name: string

@@ -2,13 +2,13 @@
 import type { Metrics } from '../../base/metrics.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
-import type { GossipTimers } from './agenda.ts'
 import type { Awareness } from './awareness.ts'
 import type { MemberlistConfig } from './config.ts'
 import type { LogEffect } from './effects.ts'
 import type { Alive, Dead, GossipCodec, NodeState, PacketMessage, StreamMessage, Suspect } from './messages.ts'
 import type { MemberlistMeters } from './meters.ts'
 import type { GossipAddress, Node, NodeTable } from './nodes.ts'
+import type { GossipTimers } from './timers.ts'
 
 /** Memberlist's callbacks, implemented by Serf. */
 export interface Delegate {

@@ -5,7 +5,7 @@
  *
  * Source: SWIM (Das, Gupta, Motivala 2002), Lifeguard (2018), docs/internals/memberlist.md.
  */
-import type { GossipTimers, TimerCallback } from './agenda.ts'
+
 import { Awareness } from './awareness.ts'
 import { Broadcasts, retransmitLimit } from './broadcasts.ts'
 import { Claims } from './claims.ts'
@@ -16,6 +16,7 @@ import { type MemberlistMeters, memberlistMeters } from './meters.ts'
 import { type GossipAddress, LIVENESS, type Node, Nodes, type NodeTable, protocolMax } from './nodes.ts'
 import { Prober } from './probe.ts'
 import { PushPullExchanger } from './push-pull.ts'
+import type { GossipTimers, TimerCallback } from './timers.ts'
 
 /** Overhead of each message in a compound packet, in bytes. */
 const COMPOUND_COST = 2

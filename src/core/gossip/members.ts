@@ -3,7 +3,7 @@
  * (docs/internals/serf.md).
  */
 
-import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
+import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
 
 export interface MemberIdentity {

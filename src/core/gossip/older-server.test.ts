@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
+import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import {
   hasConsulServer,
   hasNewerServer,

@@ -2,7 +2,7 @@
  * Classifies servers by their tags: which would crash on log entries added after Consul 1.8.7, which expect those
  * entries, and which may write entries unknown to Proconsul.
  */
-import { LOG_LEVEL, LOG_TAG } from './log-level.ts'
+import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
 import type { SerfMember } from './roster.ts'
 

@@ -3,10 +3,11 @@
  * is it suspected. This file also answers pings and indirect ping requests. Following Lifeguard, missing nacks count
  * against this node's own health (awareness.ts). Source: docs/internals/memberlist.md.
  */
-import type { TimerCallback } from './agenda.ts'
+
 import type { Delegate, MemberlistContext } from './memberlist-context.ts'
 import type { Ack, IndirectPing, Nack, PacketMessage, Ping } from './messages.ts'
 import { type GossipAddress, type Node, protocolMax } from './nodes.ts'
+import type { TimerCallback } from './timers.ts'
 
 interface AckHandler {
   ack(payload: Uint8Array | null): void

@@ -6,7 +6,6 @@
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
-import type { GossipTimers } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import { QueryRing } from './events.ts'
 import { base64, type GossipKeyring } from './keyring.ts'
@@ -25,6 +24,7 @@ import {
 import type { SerfMeters } from './meters.ts'
 import { type GossipAddress, protocolMax } from './nodes.ts'
 import type { Roster, SerfMember } from './roster.ts'
+import type { GossipTimers } from './timers.ts'
 
 export const CONFLICT_QUERY = '_serf_conflict'
 const PING_QUERY = '_serf_ping'

@@ -5,12 +5,12 @@
  */
 import type { Instrument } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
-import type { GossipTimers, TimerCallback } from './agenda.ts'
 import type { SerfConfig } from './config.ts'
 import type { LamportClock } from './lamport.ts'
 import type { JoinIntent, LeaveIntent } from './messages.ts'
 import type { Node } from './nodes.ts'
 import { reconnectMs } from './reconnect.ts'
+import type { GossipTimers, TimerCallback } from './timers.ts'
 
 export type MemberStatus = 'alive' | 'leaving' | 'left' | 'failed'
 

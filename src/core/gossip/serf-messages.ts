@@ -12,7 +12,7 @@ import type { GossipCodec, PacketMessage, Query, StreamMessage } from './message
 import type { GossipAddress } from './nodes.ts'
 import type { QueryParams } from './queries.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
-import type { BroadcastKind } from './rumours.ts'
+import type { BroadcastKind } from './serf-broadcasts.ts'
 import type { Clocks } from './snapshot.ts'
 
 /** A node that wants to join, as described by its alive message. */

@@ -9,7 +9,7 @@ import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/coordinate.ts'
 import { distanceSeconds } from './coordinate.ts'
-import { LOG_TAG } from './log-level.ts'
+import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
 

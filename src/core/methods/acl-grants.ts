@@ -8,7 +8,7 @@ import { IDENTITY_NAME } from '../acl/names.ts'
 import { policyByName, roleByName } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
-import { refused } from './refuse.ts'
+import { refused } from './errors.ts'
 
 const NAME_RULE = "Only lowercase alphanumeric characters, '-' and '_' are allowed"
 

@@ -1,5 +1,5 @@
 /** Validates the IDs in ACL lookups. */
-import { refused } from './refuse.ts'
+import { refused } from './errors.ts'
 
 const ID_LENGTH = 36
 

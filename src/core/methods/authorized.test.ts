@@ -1,5 +1,5 @@
 /**
- * Tests that every method checks exactly the permissions listed in core/acl/needs.ts, and denies or filters without
+ * Tests that every method checks exactly the permissions listed in core/acl/required-permissions.ts, and denies or filters without
  * them. Handlers are tested against a running agent, in test/e2e/acl/endpoint-permissions.test.ts.
  */
 import assert from 'node:assert/strict'
@@ -15,7 +15,7 @@ import type { Args, Method } from '../../model/rpc.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { METHOD_PERMISSIONS, type Permission, type RequiredPermissions } from '../acl/needs.ts'
+import { METHOD_PERMISSIONS, type Permission, type RequiredPermissions } from '../acl/required-permissions.ts'
 import { methods } from './index.ts'
 
 const SECRET = 'hidden'

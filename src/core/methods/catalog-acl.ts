@@ -15,7 +15,7 @@ import { changesNode } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
 import { effectiveEntry } from '../store/mesh/config-entry.ts'
-import { demand, refused } from './refuse.ts'
+import { demand, refused } from './errors.ts'
 
 /**
  * A registration that leaves the node as it is needs no permission for the node. The caller has authorized the new service.

@@ -9,7 +9,7 @@
 import type { ServiceRow } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { untracked } from '../acl/noting.ts'
+import { untracked } from '../acl/denial-tracker.ts'
 import { type MetaFilters, metaPairs } from '../store/catalog/catalog-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'

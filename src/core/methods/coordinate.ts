@@ -5,7 +5,7 @@ import { demandStored } from '../acl/denied.ts'
 import { coordinateList, nodeCoordinates } from '../store/catalog/coordinate.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { demandNode, storedNodeName } from './catalog-acl.ts'
-import { demand, refused } from './refuse.ts'
+import { demand, refused } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 export const coordinateMethods = {

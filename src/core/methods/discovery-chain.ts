@@ -5,7 +5,7 @@ import { CA_CONFIG_KEY } from '../store/engine/tables.ts'
 import { chainEntries } from '../store/mesh/chain-entries.ts'
 import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../store/mesh/virtual-ip.ts'
-import { refused } from './refuse.ts'
+import { refused } from './errors.ts'
 import { demandServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 

@@ -5,8 +5,8 @@
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { isZeroTime, timeOf } from '../../model/time.ts'
 import { federationState, federationStates } from '../store/mesh/federation-state.ts'
+import { demand, refused } from './errors.ts'
 import { mayReadInstance } from './health.ts'
-import { demand, refused } from './refuse.ts'
 import type { MethodTable } from './table.ts'
 
 export const federationStateMethods = {

@@ -11,10 +11,10 @@ import { drain } from '../store/engine/slices.ts'
 import { serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectInstances, ingressInstances } from '../store/mesh/connect-reads.ts'
 import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
+import { demand, refused } from './errors.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
-import { demand, refused } from './refuse.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const healthMethods = withPeerReads({

@@ -5,7 +5,7 @@
 import type { Imported } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { trackVisibility } from '../acl/noting.ts'
+import { trackVisibility } from '../acl/denial-tracker.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import type { MethodTable, Read } from './table.ts'
 

@@ -27,8 +27,8 @@ import {
 import { intentionError, isDefaultNamespace, NO_NAMESPACES, precedenceOf } from '../../model/intention-rules.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { trackVisibility, untracked } from '../acl/denial-tracker.ts'
 import { demandStored } from '../acl/denied.ts'
-import { trackVisibility, untracked } from '../acl/noting.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -47,7 +47,7 @@ import {
   sourceOf,
   storedIntentions,
 } from '../store/mesh/service-intentions.ts'
-import { demand, refused, requireUpgradedServers } from './refuse.ts'
+import { demand, refused, requireUpgradedServers } from './errors.ts'
 import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 

@@ -4,7 +4,7 @@
  */
 
 import { serviceUsage } from '../store/catalog/usage.ts'
-import { demand } from './refuse.ts'
+import { demand } from './errors.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const operatorMethods = {

@@ -5,7 +5,7 @@
 import type { Empty } from '../../model/catalog.ts'
 import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
 import { PEERING_INDEX_KEY, peeringByName } from '../store/peering/peering.ts'
-import { demand } from './refuse.ts'
+import { demand } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 const DONE: Empty = {}

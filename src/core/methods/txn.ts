@@ -28,8 +28,8 @@ import {
   demandStoredService,
   storedNodeName,
 } from './catalog-acl.ts'
+import { demand, refused, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
-import { demand, refused, requireUpgradedServers } from './refuse.ts'
 import { demandIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 import { isDelete } from './write-scope.ts'

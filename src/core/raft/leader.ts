@@ -4,9 +4,9 @@
  */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
-import { abortTransfer, advanceTransfer, settleVerifyRound, startChange } from './callers.ts'
 import { describeServer } from './configuration.ts'
-import { LeaderState } from './leading.ts'
+import { abortTransfer, advanceTransfer, settleVerifyRound, startChange } from './leader-requests.ts'
+import { LeaderState } from './leader-state.ts'
 import type { AppendReply, InstallReply } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { sendHeartbeat, syncPeers } from './replication.ts'

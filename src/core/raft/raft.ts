@@ -15,18 +15,6 @@
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
 import type { Index, Instant, Millis, Term } from '../../base/units.ts'
-import {
-  abortTransfer,
-  barrier,
-  beginVerifyRound,
-  changeServers,
-  onStateReplaced,
-  propose,
-  restoreSnapshot,
-  settleApplied,
-  transferLeadership,
-  verify,
-} from './callers.ts'
 import { isCaughtUp } from './catch-up.ts'
 import { describeServers, validateConfiguration } from './configuration.ts'
 import {
@@ -40,6 +28,18 @@ import {
 } from './election.ts'
 import { onAppend, onInstall, onSnapshotRestored } from './follower.ts'
 import { advanceLeader, onPeerRequestLost, onPeerResponse, tickLeader, withdrawUnpersisted } from './leader.ts'
+import {
+  abortTransfer,
+  barrier,
+  beginVerifyRound,
+  changeServers,
+  onStateReplaced,
+  propose,
+  restoreSnapshot,
+  settleApplied,
+  transferLeadership,
+  verify,
+} from './leader-requests.ts'
 import type {
   Configuration,
   RaftEffect,

@@ -4,7 +4,7 @@
  */
 import { assert } from '../../base/assert.ts'
 import type { Index, Term } from '../../base/units.ts'
-import type { LeaderState } from './leading.ts'
+import type { LeaderState } from './leader-state.ts'
 import type { AppendRequest, InstallRequest, SnapshotMeta } from './messages.ts'
 import { INFLIGHT_HEARTBEATS_MAX, Progress } from './progress.ts'
 import type { RaftState } from './state.ts'

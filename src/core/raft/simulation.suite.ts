@@ -4,8 +4,8 @@
  * every event to the checker in invariants.suite.ts. It implements no Raft rules itself.
  */
 import assert from 'node:assert/strict'
-import { TimerQueue } from '../../base/agenda.ts'
 import type { Random } from '../../base/random.ts'
+import { TimerQueue } from '../../base/timer-queue.ts'
 import type { Index, ServerId } from '../../base/units.ts'
 import { Invariants } from './invariants.suite.ts'
 import {

@@ -2,8 +2,8 @@
 import type { Index } from '../../base/units.ts'
 import type { Result } from '../../model/command.ts'
 import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
-import { raiseTableIndex } from './engine/counters.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { raiseTableIndex } from './engine/table-indexes.ts'
 import { exactKey } from './engine/tables.ts'
 
 const INDEX_KEY = 'system-metadata'

@@ -32,8 +32,8 @@ import {
   nodeById,
 } from './catalog/catalog.ts'
 import { deleteCheck, ensureCheck } from './catalog/health.ts'
-import { setTableIndex } from './engine/counters.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
+import { setTableIndex } from './engine/table-indexes.ts'
 import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
 import { kvCas, kvDelete, kvDeleteCas, kvDeleteTree, kvLock, kvSet, kvUnlock } from './kv/kv.ts'
 import { applyIntention } from './mesh/intention.ts'

@@ -68,7 +68,7 @@ export async function openDisk(
     const { files, sealing } = encryption
     let settled = true
     if (await exists(raft)) {
-      const { upgradeLog } = await import('./raft-log-place.ts')
+      const { upgradeLog } = await import('./raft-log-upgrade.ts')
       settled = await upgradeLog({ raft, sealing, upgradeLayout, log })
       if (sealing.cipher !== undefined) settled = (await (await openSnapshots()).refresh()) && settled
     }

@@ -4,8 +4,8 @@
  */
 import { Buffer } from 'node:buffer'
 import { DiskError } from '../disk/error.ts'
+import { DataCipher, SECRET_BYTES } from './data-cipher.ts'
 import type { MasterKey } from './key-file.ts'
-import { DataCipher, SECRET_BYTES } from './vault.ts'
 
 const AAD = Buffer.from('data keys')
 

@@ -8,9 +8,9 @@ import fc from 'fast-check'
 import { makeLog, silentLog } from '../../base/log.ts'
 import { openDisk } from '../disk/disk.ts'
 import type { Disk, DiskEncryption } from '../host.ts'
+import { DataCipher, OVERHEAD, SECRET_BYTES } from './data-cipher.ts'
 import { masterKey, readKeyFile } from './key-file.ts'
 import { newStreamId, openStream, plaintextBytes, sealStream } from './sealed-stream.ts'
-import { DataCipher, OVERHEAD, SECRET_BYTES } from './vault.ts'
 
 const newCipher = () => new DataCipher([randomBytes(SECRET_BYTES)])
 const keyText = (n: number) => Buffer.alloc(32, n).toString('base64')

@@ -7,10 +7,10 @@ import type { Log } from '../../base/log.ts'
 import type { Files } from '../disk/files.ts'
 import { LAYOUT, type Layout } from '../disk/layout.ts'
 import type { DiskEncryption } from '../host.ts'
+import { DataCipher, SECRET_BYTES } from './data-cipher.ts'
 import { unwrapKeys, wrapKeys } from './data-keys.ts'
 import { type MasterKey, readKeyFile } from './key-file.ts'
 import { type SealedFiles, type Sealing, sealFiles } from './sealed-files.ts'
-import { DataCipher, SECRET_BYTES } from './vault.ts'
 
 export interface EncryptionDeps {
   /** Path of the data directory. */

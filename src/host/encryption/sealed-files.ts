@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { DiskError } from '../disk/error.ts'
 import type { Files } from '../disk/files.ts'
-import type { DataCipher } from './vault.ts'
+import type { DataCipher } from './data-cipher.ts'
 
 /** Prefix that identifies an encrypted file. */
 export const MAGIC = Buffer.from('PCSEALED')

@@ -5,8 +5,8 @@
  */
 import { Buffer } from 'node:buffer'
 import { randomBytes } from 'node:crypto'
+import { type DataCipher, OVERHEAD } from './data-cipher.ts'
 import { MAGIC } from './sealed-files.ts'
-import { type DataCipher, OVERHEAD } from './vault.ts'
 
 const ID_BYTES = 16
 export const STREAM_HEAD_BYTES = MAGIC.length + ID_BYTES

@@ -3,8 +3,8 @@ import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
 import type { HttpResponse, RelayRequest } from '../host.ts'
-import { describeRequestError } from './fault.ts'
 import { openConnection } from './open.ts'
+import { describeRequestError } from './request-error.ts'
 import { authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
 
 /** Maximum size of the status line and headers. */

@@ -4,8 +4,8 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { suite, test } from 'node:test'
 import type { HttpHandler } from '../host.ts'
+import { BodyBudget } from './body-budget.ts'
 import { HttpConnection, type ListenerState } from './connection.ts'
-import { BodyBudget } from './held-bodies.ts'
 
 const TIMEOUT_SWEEPS = 10
 

@@ -19,12 +19,12 @@ import {
   TOO_LARGE,
 } from '../../wire/http.ts'
 import type { BodyChunks, HttpHandler, HttpResponse } from '../host.ts'
-import { ReadBuffer } from '../net/unread.ts'
+import { ReadBuffer } from '../net/read-buffer.ts'
+import type { BodyBudget } from './body-budget.ts'
 import { BodyStream } from './body-stream.ts'
-import type { BodyBudget } from './held-bodies.ts'
-import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked } from './http-answer.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { Request } from './request.ts'
+import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked } from './response.ts'
 
 /** A connection, as seen by its listener. */
 export interface ServerConnection {

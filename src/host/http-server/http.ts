@@ -16,8 +16,8 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, HttpHandler, HttpLimits, Listener } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
+import { BodyBudget } from './body-budget.ts'
 import { HttpConnection, type ListenerState } from './connection.ts'
-import { BodyBudget } from './held-bodies.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** Timeouts for receiving the headers and the entire request. */

@@ -6,7 +6,7 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { SecureHttp } from '../host.ts'
 import { HttpConnection, type ListenerState, type ServerConnection } from './connection.ts'
-import { Http2Connection } from './http2-requests.ts'
+import { Http2Connection } from './http2-connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
 
 /** The first byte of a TLS handshake record. */

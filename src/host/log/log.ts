@@ -21,7 +21,7 @@ import {
   SEGMENT_HEADER_BYTES,
   type Segment,
 } from './format.ts'
-import { applyBody, clipped, endOf, type WalState } from './ledger.ts'
+import { applyBody, clipped, endOf, type WalState } from './manifest.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'

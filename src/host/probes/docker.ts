@@ -7,8 +7,8 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
 import { dialTcp } from '../net/dial.ts'
+import { dialErrorText } from './errors.ts'
 import { Tail } from './tail.ts'
-import { dialErrorText } from './words.ts'
 
 /** Total dial time to split among the addresses of the engine's host name. */
 const DIAL_MS = 10_000

@@ -3,14 +3,15 @@
  * a service that accepts none is not healthy. Source: Consul's agent/checks/check.go (CheckHTTP); redirects are
  * followed as in Go's net/http (client.go).
  */
+
+import { systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { systemErrorMessage } from '../../base/system-words.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
-import { type ResponseHead, ResponseReader } from '../http-client/answer.ts'
-import { roundTrip } from '../http-client/converse.ts'
-import { describeRequestError } from '../http-client/fault.ts'
 import { openConnection } from '../http-client/open.ts'
 import { prepareRequest, requestBytes, validateHeaders, validateMethod } from '../http-client/request.ts'
+import { describeRequestError } from '../http-client/request-error.ts'
+import { type ResponseHead, ResponseReader } from '../http-client/response-reader.ts'
+import { roundTrip } from '../http-client/round-trip.ts'
 import { type HttpUrl, hostAndPort, parseUrl, resolveUrl, urlText } from '../http-client/url.ts'
 import { HttpOutput } from './http-output.ts'
 
@@ -94,7 +95,7 @@ async function sendRequest(
       output.add(chunk, prepared.acceptsGzip && response.header('content-encoding')?.toLowerCase() === 'gzip')
     const skipBody = (response: ResponseHead) => redirects && locationOf(response) !== undefined
     if (http1 === undefined) {
-      const { roundTripHttp2 } = await import('../http-client/converse-http2.ts')
+      const { roundTripHttp2 } = await import('../http-client/round-trip-http2.ts')
       return { response: await roundTripHttp2(socket, hop, prepared, onChunk, { signal, skipBody }), output }
     }
     const reader = new ResponseReader(hop.method, (chunk) => onChunk(chunk, reader))

@@ -16,7 +16,7 @@ import { openTunnel } from '../http-client/open.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
 import { upgradeToTls } from '../tls/tls.ts'
-import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './words.ts'
+import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
 
 const METHOD = '/grpc.health.v1.Health/Check'
 /** Maximum size of a response. A valid health response has two bytes. */

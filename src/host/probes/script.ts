@@ -6,13 +6,13 @@
 
 import type { ChildProcess } from 'node:child_process'
 import { stat } from 'node:fs/promises'
+import { isNotOnPath, systemErrorMessage } from '../../base/errno.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
-import { isNotOnPath, systemErrorMessage } from '../../base/system-words.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { type RunningChild, runChild } from '../process/run-child.ts'
+import { errorFields } from './errors.ts'
 import { Tail } from './tail.ts'
-import { errorFields } from './words.ts'
 
 export async function runScript(
   { args, timeout, outputMax }: Probe & { kind: 'script' },

@@ -5,12 +5,12 @@
 import { createSocket, type Socket as UdpSocket } from 'node:dgram'
 import { once } from 'node:events'
 import { isIP, type Socket } from 'node:net'
+import { systemErrorMessage } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { systemErrorMessage } from '../../base/system-words.ts'
 import type { Probe, ProbeResult } from '../../model/check-run.ts'
 import { type DialTarget, dialTcp, resolveHost } from '../net/dial.ts'
 import { dialTls } from '../tls/tls.ts'
-import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './words.ts'
+import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
 
 type TcpProbe = Probe & { kind: 'tcp' }
 type UdpProbe = Probe & { kind: 'udp' }

@@ -11,7 +11,7 @@ import { silentLog } from '../../base/log.ts'
 import { openLogger } from '../../cli/agent/syslog-program.ts'
 import { nodeHost } from '../node.ts'
 import { systemCertificates } from '../tls/system-certificates.ts'
-import { makeCertSigner } from '../x509/certifier.ts'
+import { makeCertSigner } from '../x509/signer.ts'
 import { isProgram } from './open-files.ts'
 
 const CHILD = 'exhaust-descriptors'

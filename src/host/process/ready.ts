@@ -4,8 +4,8 @@
  * is run instead, which requires `NotifyAccess=all`. Source: Consul's agent/systemd/notify.go.
  */
 import { execFile } from 'node:child_process'
+import { systemErrorMessage } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { systemErrorMessage } from '../../base/system-words.ts'
 import { type Libc, loadLibc, openDatagrams } from '../net/unix-datagram.ts'
 
 const READY = 'READY=1'

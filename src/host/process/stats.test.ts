@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { cpuPercentages, parseCpuLine } from './machine-stats.ts'
 import { recentUtilization } from './process-stats.ts'
-import { processText } from './process-text.ts'
+import { processText } from './prometheus.ts'
 
 test('event loop utilization does not depend on the number of readers', () => {
   let [active, idle] = [0, 0]

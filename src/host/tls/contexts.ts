@@ -4,7 +4,7 @@
  */
 import { constants } from 'node:crypto'
 import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
-import type { TlsOptions } from './tls-terms.ts'
+import type { TlsOptions } from './options.ts'
 
 /** PEM; `cert` and `key` are "" for none. */
 export type Credentials = Pick<TlsOptions, 'ca' | 'cert' | 'key'>

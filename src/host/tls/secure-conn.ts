@@ -6,8 +6,8 @@ import { CertificateError, trustStoreOf } from '../x509/trust-store.ts'
 import { alertOf } from './alerts.ts'
 import { agentContext } from './contexts.ts'
 import { connectTls } from './handshake.ts'
+import type { FailureHandler, TlsOptions } from './options.ts'
 import { clientChainOf, makeTlsServer, type ServerOptions } from './server.ts'
-import type { FailureHandler, TlsOptions } from './tls-terms.ts'
 
 export interface SecureConn extends Conn {
   /** As negotiated by ALPN; "" for none. */

@@ -5,7 +5,7 @@ import { trustStoreOf } from '../x509/trust-store.ts'
 import { alertOf } from './alerts.ts'
 import { agentContext } from './contexts.ts'
 import { peerChain, verifyPeer } from './handshake.ts'
-import type { FailureHandler, TlsOptions, TlsServer } from './tls-terms.ts'
+import type { FailureHandler, TlsOptions, TlsServer } from './options.ts'
 
 export interface ServerOptions {
   /** Clients must present a certificate that chains to one of the CAs. */

@@ -1,6 +1,6 @@
 /**
  * Issues X.509 certificates with @peculiar/x509, with the same extensions in the same order as Consul. The library
- * needs 25 MB and about 200 ms to load, so long-running programs use it in a child process (certifier.ts).
+ * needs 25 MB and about 200 ms to load, so long-running programs use it in a child process (signer.ts).
  */
 import { createHash, createPublicKey, type KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import { AsnConvert } from '@peculiar/asn1-schema'

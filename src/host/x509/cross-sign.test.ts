@@ -6,11 +6,11 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
-import { rootOf } from '../../core/leader/authority.ts'
+import { rootOf } from '../../core/leader/ca.ts'
 import { certificatesIn } from './der.ts'
+import * as quick from './fast-path.ts'
 import * as mesh from './mesh.ts'
 import { parseCertificate } from './parse.ts'
-import * as quick from './quick.ts'
 import { makeTrustStore } from './trust-store.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-cross-sign-'))

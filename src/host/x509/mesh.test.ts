@@ -3,9 +3,9 @@ import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import { makeCertSigner } from './certifier.ts'
 import * as x509 from './library.ts'
 import { crossSign, factsOf, makeRoot, type RootOptions, readNames, request, signAuthority, signLeaf } from './mesh.ts'
+import { makeCertSigner } from './signer.ts'
 
 const FILE = new URL('../../wire/json/testdata/ca-roots.json', import.meta.url)
 const [recorded] = (JSON.parse(readFileSync(FILE, 'utf8')) as { Roots: Record<string, string | number>[] }).Roots

@@ -9,12 +9,12 @@ import {
 } from 'node:crypto'
 import type { Millis, WallMs } from '../../base/units.ts'
 import { type AlternativeName, makeCertificate, reissue, type Signer } from './certificate.ts'
-import { type CaKeyPair, type CertificateInfo, DRIFT_MS, type SignOptions } from './facts.ts'
+import { makeCsr, readCsr } from './csr.ts'
 import { bitsOf, newKey, pemOfKey } from './keys.ts'
 import { AuthorityKeyIdentifierExtension, SubjectKeyIdentifierExtension, X509Certificate } from './library.ts'
-import { makeCsr, readCsr } from './request.ts'
+import { type CaKeyPair, type CertificateInfo, DRIFT_MS, type SignOptions } from './types.ts'
 
-export type { CertificateInfo } from './facts.ts'
+export type { CertificateInfo } from './types.ts'
 
 /** Parameters of a root certificate, with the parts that already exist. */
 export interface RootOptions {

@@ -1,2 +1,2 @@
-/** The first argument of the certificate signing process (certifier.ts). */
+/** The first argument of the certificate signing process (signer.ts). */
 export const PROGRAM = 'make-certificates'

@@ -1,9 +1,9 @@
 /** Test fixtures: states written by Consul servers, and a sample with rows in every table. */
 import { readFileSync } from 'node:fs'
 import { gunzipSync } from 'node:zlib'
-import { setTableIndex } from '../../core/store/engine/counters.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { ReadTxn, Rows, TableName } from '../../core/store/engine/rows.ts'
+import { setTableIndex } from '../../core/store/engine/table-indexes.ts'
 import { putSession } from '../../core/store/kv/session.ts'
 import { putConfigEntry } from '../../core/store/mesh/config-entry.ts'
 import { sampleConfigEntries, sampleMeshRows } from '../../core/store/testing/mesh-samples.ts'

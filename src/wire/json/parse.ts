@@ -7,7 +7,7 @@
  * slices. Slice boundaries do not affect the result.
  */
 import { printable, textFromBytes } from '../../base/text.ts'
-import { hasDuplicateKeys, trackDuplicateKeys } from './doubled.ts'
+import { hasDuplicateKeys, trackDuplicateKeys } from './duplicate-keys.ts'
 import { JSON_DEPTH_MAX } from './json.ts'
 import { type Json, JsonNumber, type JsonObject } from './values.ts'
 

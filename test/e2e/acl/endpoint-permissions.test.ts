@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { Permission } from '../../../src/core/acl/needs.ts'
+import type { Permission } from '../../../src/core/acl/required-permissions.ts'
 import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { resolvePermission } from '../../../src/serve/http/openapi/permissions.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'

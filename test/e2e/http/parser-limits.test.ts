@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseHcl } from '../../../src/base/hcl/hcl.ts'
 import { parseRules } from '../../../src/core/acl/rules.ts'
-import { readCsr } from '../../../src/host/x509/request.ts'
+import { readCsr } from '../../../src/host/x509/csr.ts'
 import { findDuplicate } from '../../../src/model/meta-rules.ts'
 
 test('a 5 MB junk CSR is rejected by its length', async () => {

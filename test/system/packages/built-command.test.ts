@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { buildStart } from '../../../scripts/command.ts'
 import type { BundleSources } from '../../../src/cli/built.ts'
-import { codeCacheFile } from '../../../src/cli/pieces.ts'
+import { codeCacheFile } from '../../../src/cli/bundles.ts'
 import { runCommand } from '../../support/process.ts'
 
 const scriptPrinting = (what: string) =>

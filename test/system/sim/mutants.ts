@@ -49,7 +49,10 @@ export const MUTANTS = {
   },
   'stale-lease': {
     about: 'a leader serves lease reads until it learns that it was deposed',
-    patches: [{ file: 'leading.ts', from: 'if (this.leaseBroken) return false', to: 'return true' }, NEVER_STEPS_DOWN],
+    patches: [
+      { file: 'leader-state.ts', from: 'if (this.leaseBroken) return false', to: 'return true' },
+      NEVER_STEPS_DOWN,
+    ],
   },
   'acknowledged-before-durable': {
     about: 'a follower acknowledges entries that are not durable yet',
@@ -70,7 +73,7 @@ export const MUTANTS = {
   'changes-at-once': {
     about: 'a configuration change starts before the previous one is committed',
     seeds: { from: 483, step: 1 },
-    patches: [{ file: 'callers.ts', from: 'raft.commitIndex >= configurations.latestIndex', to: 'true' }],
+    patches: [{ file: 'leader-requests.ts', from: 'raft.commitIndex >= configurations.latestIndex', to: 'true' }],
   },
   'any-log-elected': {
     about: 'a vote is granted to a candidate whose log is not up to date',
@@ -87,7 +90,7 @@ export const MUTANTS = {
     seeds: { from: 56, step: 1 },
     patches: [
       {
-        file: 'callers.ts',
+        file: 'leader-requests.ts',
         from: 'if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return',
         to: 'if (leaderState.verifyNow.length === 0) return',
       },
@@ -109,7 +112,7 @@ export const MUTANTS = {
     seeds: { from: RESTORES_EVERY, step: RESTORES_EVERY },
     patches: [
       {
-        file: 'callers.ts',
+        file: 'leader-requests.ts',
         from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  leaderState.applying.push({ ticket, index: leaderState.startIndex })",
         to: "leaderState.applying.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
       },

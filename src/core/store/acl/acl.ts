@@ -26,8 +26,8 @@ import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl-pol
 import type { Result } from '../../../model/command.ts'
 import { ConsulError, ERRORS } from '../../../model/errors.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
-import { raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { aclNamePrefix, authMethodTokensPrefix, exactKey, fold } from '../engine/tables.ts'
 import { tokenHash } from './acl-hash.ts'
 

@@ -21,7 +21,7 @@ import { SERVICE_NODE_COLUMNS } from '../../../model/service.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'
-import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-counters.ts'
+import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-indexes.ts'
 
 export type MetaFilters = Record<string, string> | null | undefined
 

@@ -12,8 +12,8 @@ import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../.
 import type { Result } from '../../../model/command.ts'
 import { SERF_HEALTH } from '../../../model/health.ts'
 import type { Imported } from '../../../model/query.ts'
-import { deleteTableIndex, raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { deleteTableIndex, raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import {
   checkKey,
   coordinateKey,
@@ -39,7 +39,7 @@ import {
   raiseNodeIndexes,
   raiseServiceIndexes,
   serviceIndexKey,
-} from './service-counters.ts'
+} from './service-indexes.ts'
 
 /** Atomically registers the node, the service, `Check` and `Checks`, in that order. */
 export function applyRegister(txn: WriteTxn, index: Index, body: RegisterRequest): Result {

@@ -26,7 +26,7 @@ import {
   nodeOfService,
   orNull,
 } from './catalog-reads.ts'
-import { serviceIndex } from './service-counters.ts'
+import { serviceIndex } from './service-indexes.ts'
 
 export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthChecks> {
   return { Index: txn.tableIndex('checks'), HealthChecks: orNull([...txn.prefix('checks', nodePrefix(nodeName))]) }

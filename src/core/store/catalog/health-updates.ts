@@ -25,7 +25,7 @@ import { catalogOf } from '../peering/imported.ts'
 import type { Change } from '../store.ts'
 import { nodeOfService } from './catalog-reads.ts'
 import { instanceOf } from './health-reads.ts'
-import { serviceIndex } from './service-counters.ts'
+import { serviceIndex } from './service-indexes.ts'
 
 /** The subject of a subscription. */
 export interface HealthSubject {

@@ -6,12 +6,12 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { HealthCheck } from '../../../model/health.ts'
-import { raiseTableIndex, setTableIndex } from '../engine/counters.ts'
 import type { WriteTxn } from '../engine/rows.ts'
+import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { checkKey, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
 import { destroySession, sessionsOfCheck } from '../kv/session.ts'
 import { sameCheck } from './same.ts'
-import { kindIndexKey, raiseServiceIndexes, serviceIndexKey } from './service-counters.ts'
+import { kindIndexKey, raiseServiceIndexes, serviceIndexKey } from './service-indexes.ts'
 
 /**
  * Inserts or updates a check. An unchanged check raises no index, but a critical one invalidates its sessions even if

@@ -10,7 +10,7 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, nodeServicePrefix } from '../engine/tables.ts'
 import { nodeOfService, orNull } from './catalog-reads.ts'
-import { kindIndexKey } from './service-counters.ts'
+import { kindIndexKey } from './service-indexes.ts'
 
 function catalogIndex(txn: ReadTxn): number {
   return Math.max(txn.tableIndex('nodes'), txn.tableIndex('services'), txn.tableIndex('checks'))

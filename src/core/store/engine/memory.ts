@@ -4,7 +4,7 @@
  * snapshot is open. Nothing is persisted here: a server recovers from its last snapshot and the Raft log.
  */
 import { assert } from '../../../base/assert.ts'
-import { RowInterner } from '../catalog/share.ts'
+import { RowInterner } from '../catalog/intern.ts'
 import { type BulkDeleteLimits, PackedEntries } from '../kv/packed-entries.ts'
 import { ObjectRows, type RowMap, type RowMapSnapshot, type RowMapView } from './row-map.ts'
 import type {

@@ -12,8 +12,8 @@ import type { DirEntry } from '../../../model/kv.ts'
 import type { Found } from '../../../model/query.ts'
 import type { IndexedSessions, Session, SessionRequest } from '../../../model/session.ts'
 import { deleteQueriesOf } from '../catalog/prepared-query.ts'
-import { setTableIndex } from '../engine/counters.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { setTableIndex } from '../engine/table-indexes.ts'
 import {
   checkKey,
   checkPrefix,

@@ -3,8 +3,8 @@
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { CaConfiguration, CaLeafRequest, CaProviderState, CaRequest, CaRoot } from '../../../model/connect-ca.ts'
-import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { setTableIndex } from '../engine/table-indexes.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'
 
 const ROOTS_INDEX_KEY = 'connect-ca-roots'

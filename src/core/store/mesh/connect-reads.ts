@@ -9,7 +9,7 @@ import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../../model/
 import type { Found } from '../../../model/query.ts'
 import { type MetaFilters, matchesMeta, metaPairs, orNull, serviceNodeOf } from '../catalog/catalog-reads.ts'
 import { checkServiceNodes, instanceOf, instancesOf } from '../catalog/health-reads.ts'
-import { serviceIndex } from '../catalog/service-counters.ts'
+import { serviceIndex } from '../catalog/service-indexes.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { serviceNamePrefix } from '../engine/tables.ts'
 import { protocolOf } from './chain-entries.ts'

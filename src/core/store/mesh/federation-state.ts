@@ -6,8 +6,8 @@
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
 import type { FederationState, FederationStateRequest } from '../../../model/federation-state.ts'
-import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold } from '../engine/tables.ts'
 
 const INDEX_KEY = 'federation-states'

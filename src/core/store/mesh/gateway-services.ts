@@ -14,8 +14,8 @@ import {
 } from '../../../model/config-entries/config-entry.ts'
 import type { GatewayService } from '../../../model/gateway.ts'
 import { deepEqual } from '../catalog/same.ts'
-import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix, gatewayServiceKey, serviceNamePrefix } from '../engine/tables.ts'
 
 export const GATEWAY_INDEX_KEY = 'gateway-services'

@@ -27,8 +27,8 @@ import { type Intention, type IntentionMutation, type IntentionOp, NO_INTENTION 
 import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'
 import { type GoTime, ZERO_TIME } from '../../../model/time.ts'
 import { deepEqual } from '../catalog/same.ts'
-import { raiseTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, fold, intentionEndPrefix, TABLES } from '../engine/tables.ts'
 import { setSystemMetadata, systemMetadata } from '../system-metadata.ts'
 

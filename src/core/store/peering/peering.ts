@@ -18,8 +18,8 @@ import {
   type RemoteCluster,
   TERMINATED,
 } from '../../../model/peering.ts'
-import { setTableIndex } from '../engine/counters.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
+import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold } from '../engine/tables.ts'
 
 export const PEERING_INDEX_KEY = 'peering'

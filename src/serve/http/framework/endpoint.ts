@@ -5,11 +5,11 @@
  * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those tables
  * until the OpenAPI document is requested.
  */
-import type { RequiredPermissions, Permission as Right } from '../../../core/acl/needs.ts'
+import type { RequiredPermissions, Permission as Right } from '../../../core/acl/required-permissions.ts'
 import type { Method } from '../../../model/rpc.ts'
-import type { HeaderName } from '../openapi/descriptions/headers.ts'
-import type { ParameterName } from '../openapi/descriptions/parameters.ts'
-import type { SchemaName } from '../openapi/descriptions/schemas.ts'
+import type { HeaderName } from '../openapi/components/headers.ts'
+import type { ParameterName } from '../openapi/components/parameters.ts'
+import type { SchemaName } from '../openapi/components/schemas.ts'
 import type { Handler } from './exchange.ts'
 
 export type Endpoint = ReadEndpoint | WriteEndpoint
@@ -83,7 +83,7 @@ export const requires = (...refused: Right[]): RequiredPermissions => ({ refused
 /** Results that the permissions do not cover are omitted. */
 export const filteredBy = (...filtered: Right[]): RequiredPermissions => ({ filtered })
 
-/** Whatever the RPC methods that the handler calls require (core/acl/needs.ts). */
+/** Whatever the RPC methods that the handler calls require (core/acl/required-permissions.ts). */
 export const viaRpc = (...rpc: Method[]): Permission => ({ rpc })
 
 /** A declaration, prepared for the router. */

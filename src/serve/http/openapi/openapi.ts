@@ -3,9 +3,9 @@
  * Loaded on the first request for it.
  */
 import { type Content, type Operation, operationsOf, type Route, type RouteOperation } from '../framework/endpoint.ts'
-import { HEADERS, type HeaderName } from './descriptions/headers.ts'
-import { PARAMETERS, type ParameterName } from './descriptions/parameters.ts'
-import { SCHEMAS } from './descriptions/schemas.ts'
+import { HEADERS, type HeaderName } from './components/headers.ts'
+import { PARAMETERS, type ParameterName } from './components/parameters.ts'
+import { SCHEMAS } from './components/schemas.ts'
 import { describePermission } from './permissions.ts'
 import { anyOf, list, listOrNull, orNull, ref, type Schema, string } from './schemas/schema.ts'
 

@@ -1,5 +1,9 @@
 /** Resolves the permission that an operation declares to ACL permissions, and describes them. */
-import { METHOD_PERMISSIONS, type RequiredPermissions, type Permission as Right } from '../../../core/acl/needs.ts'
+import {
+  METHOD_PERMISSIONS,
+  type RequiredPermissions,
+  type Permission as Right,
+} from '../../../core/acl/required-permissions.ts'
 import type { Permission } from '../framework/endpoint.ts'
 
 export function resolvePermission(permission: Permission): RequiredPermissions {

@@ -3,7 +3,7 @@
  * 10 to 20 seconds. Names follow github.com/armon/go-metrics, prometheus/prometheus.go.
  */
 import { type Labels, quantiles, type Series } from '../../../../base/metrics.ts'
-import { processText } from '../../../../host/process/process-text.ts'
+import { processText } from '../../../../host/process/prometheus.ts'
 
 const TYPES = { gauge: 'gauge', counter: 'counter', sample: 'summary' }
 const QUANTILES = [0.5, 0.9, 0.99]

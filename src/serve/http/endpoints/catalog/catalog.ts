@@ -20,6 +20,7 @@ import {
 import { gatewayServiceJson } from '../../../../wire/json/mesh.ts'
 import { nodeJson, nodeServiceJson, serviceNodeJson } from '../../../../wire/json/rows.ts'
 import { decodeDeregister, decodeRegister } from '../../decode/bodies.ts'
+import { cachedBody } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import {
   bodyWithMeta,
@@ -30,7 +31,6 @@ import {
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
-import { cachedBody } from '../../framework/kept-body.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import {
   consistencyOf,

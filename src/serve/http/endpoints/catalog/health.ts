@@ -8,9 +8,9 @@ import type {
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
 import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'
+import { cachedBody } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { bodyWithMeta, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
-import { cachedBody } from '../../framework/kept-body.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import {
   consistencyOf,

@@ -1,0 +1,161 @@
+/**
+ * ACL RPC handlers that need more than the state store: bootstrap, resolution of a token's policies and roles,
+ * authorization and replication status. Source: Consul's agent/consul/acl_endpoint.go.
+ */
+import type { Log } from '../../base/log.ts'
+import { uuid } from '../../base/random.ts'
+import { uuidError } from '../../base/uuid.ts'
+import { parseAccess } from '../../core/acl/authorizer.ts'
+import { BOOTSTRAP_INDEX_KEY, tokenByAccessor } from '../../core/store/acl/acl.ts'
+import { tokenHash } from '../../core/store/acl/acl-hash.ts'
+import { tokenBySecret, tokenWithCurrentLinks } from '../../core/store/acl/acl-reads.ts'
+import { fold } from '../../core/store/engine/tables.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import { type AclToken, MANAGEMENT_POLICY_ID } from '../../model/acl.ts'
+import type { AclMethods, AclReplicationStatus } from '../../model/acl-methods.ts'
+import { ConsulError, ERRORS, errorFromText } from '../../model/errors.ts'
+import type { CallContext } from '../../model/rpc.ts'
+import { timeOf } from '../../model/time.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Replica } from '../raft/replica.ts'
+import type { ChangeFeed } from './change-feed.ts'
+import type { ResolveToken } from './resolved-token.ts'
+
+/** File in the data directory with the reset index that allows another ACL bootstrap. */
+const RESET_FILE = 'acl-bootstrap-reset'
+
+type HandlerMethod =
+  | 'ACL.BootstrapTokens'
+  | 'ACL.PolicyResolve'
+  | 'ACL.RoleResolve'
+  | 'ACL.Authorize'
+  | 'ACL.ReplicationStatus'
+  | 'ACL.WatchChanges'
+
+export type AclHandlers = {
+  [M in HandlerMethod]: (args: AclMethods[M]['args'], context?: CallContext) => Promise<AclMethods[M]['reply']>
+}
+
+export interface AclHandlersDeps {
+  config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter'>
+  host: Pick<Host, 'date' | 'random'>
+  disk: Pick<Disk, 'readFile' | 'removeFile'>
+  store: Store
+  replica: Pick<Replica, 'propose'>
+  resolveToken: ResolveToken
+  feed: Pick<ChangeFeed, 'watch'>
+  /** Status of ACL replication from the primary datacenter. Only called on the leader. */
+  replication(): AclReplicationStatus
+  log: Log
+}
+
+const refused = (message: string) => new ConsulError('refused', message)
+const NO_META = { Index: 0, LastContact: 0, KnownLeader: true }
+
+export function aclHandlers({
+  config,
+  host,
+  disk,
+  store,
+  replica,
+  resolveToken,
+  feed,
+  replication,
+  log,
+}: AclHandlersDeps): AclHandlers {
+  /** @returns the index that an operator wrote to the reset file, or 0 if there is none */
+  async function resetIndex(): Promise<number> {
+    const bytes = await disk.readFile(RESET_FILE)
+    if (bytes === undefined) return 0
+    const [digits] = /^\s*\d+/.exec(Buffer.from(bytes).toString()) ?? []
+    if (digits === undefined) log.error('failed to parse bootstrap reset index path', { path: RESET_FILE })
+    return Number(digits ?? 0)
+  }
+
+  /**
+   * Checks that a repeated bootstrap is allowed. The reset file is removed even if the bootstrap then fails, so that it
+   * cannot allow another one after a snapshot restore.
+   */
+  async function checkBootstrapAllowed(bootstrapIndex: number): Promise<number> {
+    if (bootstrapIndex === 0) return 0
+    const specified = await resetIndex()
+    if (specified === 0) {
+      throw new ConsulError('acl-bootstrapped', `${ERRORS['acl-bootstrapped'].text} (reset index: ${bootstrapIndex})`)
+    }
+    if (specified !== bootstrapIndex)
+      throw refused(`Invalid bootstrap reset index (specified ${specified}, reset index: ${bootstrapIndex})`)
+    await disk.removeFile(RESET_FILE)
+    return specified
+  }
+
+  function newId(): string {
+    return uuid(host.random)
+  }
+
+  return {
+    async 'ACL.BootstrapTokens'({ BootstrapSecret: secret = '' }) {
+      if (config.datacenter !== config.primaryDatacenter) throw new ConsulError('acl-disabled')
+      const ResetIndex = await checkBootstrapAllowed(store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)))
+      const problem = secret === '' ? undefined : uuidError(secret)
+      if (problem !== undefined) throw refused(problem)
+      if (store.read((txn) => tokenBySecret(txn, secret) ?? tokenByAccessor(txn, secret)) !== undefined) {
+        throw refused('Provided token cannot be used because a token with that secret already exists.')
+      }
+      const blank: AclToken = {
+        ...{ AccessorID: newId(), SecretID: secret === '' ? newId() : secret },
+        Description: 'Bootstrap Token (Global Management)',
+        Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
+        ...{ Roles: null, ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false },
+        ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(host.date()), Hash: null },
+        ...{ CreateIndex: 0, ModifyIndex: 0 },
+      }
+      const Token = { ...blank, Hash: tokenHash(blank) }
+      const { result } = await replica.propose({ type: 'ACLBootstrap', body: { Token, ResetIndex } })
+      if (result.kind === 'failed') throw errorFromText(result.message)
+      log.info('ACL bootstrap completed')
+      return store.read((txn) => tokenWithCurrentLinks(txn, tokenBySecret(txn, Token.SecretID) ?? Token))
+    },
+
+    /** A client agent may request policies that are no longer linked to the token. */
+    async 'ACL.PolicyResolve'({ Token = '', PolicyIDs }) {
+      const { token } = await resolveToken(Token)
+      const roles = (token?.Roles ?? []).flatMap(({ ID }) => store.read((txn) => txn.get('acl-roles', fold(ID))) ?? [])
+      const linked = [token, ...roles].flatMap((each) => each?.Policies ?? [])
+      return { ...NO_META, Policies: linkedRows('acl-policies', linked, PolicyIDs) }
+    },
+
+    async 'ACL.RoleResolve'({ Token = '', RoleIDs }) {
+      const { token } = await resolveToken(Token)
+      return { ...NO_META, Roles: linkedRows('acl-roles', token?.Roles ?? [], RoleIDs) }
+    },
+
+    'ACL.ReplicationStatus': async () => replication(),
+
+    'ACL.WatchChanges': ({ After }, context) => feed.watch(After, context?.signal),
+
+    async 'ACL.Authorize'({ Token = '', Requests }) {
+      const { authorizer } = await resolveToken(Token)
+      return (Requests ?? []).map((request) => {
+        const { Resource, Access, Segment } = request
+        const named = parseAccess(Resource, Access)
+        if (typeof named === 'string') throw refused(named)
+        return { ...request, Allow: authorizer.allowed(named.resource, named.access, Segment) }
+      })
+    },
+  }
+
+  function linkedRows<T extends 'acl-policies' | 'acl-roles'>(
+    table: T,
+    linked: { ID: string }[],
+    requested: string[] | null,
+  ) {
+    const ids = new Set(linked.map(({ ID }) => fold(ID)))
+    return store.read((txn) =>
+      (requested ?? []).flatMap((id) => {
+        if (!ids.has(fold(id))) throw new ConsulError('permission-denied')
+        return txn.get(table, fold(id)) ?? []
+      }),
+    )
+  }
+}

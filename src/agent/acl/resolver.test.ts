@@ -1,0 +1,117 @@
+/**
+ * Tests how a server resolves a secret: from its state store, as a server management token, or through the primary
+ * datacenter.
+ */
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
+import { Registry } from '../../base/metrics.ts'
+import { memoryRows } from '../../core/store/engine/memory.ts'
+import { makeStore } from '../../core/store/store.ts'
+import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import { ConsulError } from '../../model/errors.ts'
+import { SERVER_TOKEN } from '../../model/system-metadata.ts'
+import { timeOf } from '../../model/time.ts'
+import { type ResolverDeps, serverResolver } from './resolver.ts'
+
+const SERVER_SECRET = '00000000-1111-1111-1111-111111111111'
+const token = (SecretID: string): AclToken => ({
+  ...{ AccessorID: `of-${SecretID}`, SecretID, Description: '', Policies: null, Roles: null, ServiceIdentities: null },
+  ...{ NodeIdentities: null, Type: '', Rules: '', Local: false, AuthMethod: '', ExpirationTime: null },
+  ...{ ExpirationTTL: 0, CreateTime: timeOf(0), Hash: null, CreateIndex: 0, ModifyIndex: 0 },
+})
+
+function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = undefined as AclToken | undefined } = {}) {
+  const store = makeStore(memoryRows())
+  let index = 0
+  const requests: string[] = []
+  const deps = {
+    config: {
+      acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication, tokenTtl: 30_000 },
+      ...{ datacenter, primaryDatacenter: 'first', nodeName: 'n' },
+    },
+    host: {
+      ...{ now: () => 1, date: () => 1, wake: () => () => {} },
+      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
+    },
+    tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },
+    caller: {
+      async call(_: string, { TokenID }: { TokenID: string }) {
+        requests.push(TokenID)
+        if (ofPrimary !== undefined) return { Token: ofPrimary, SourceDatacenter: 'first' }
+        throw new ConsulError('acl-not-found')
+      },
+    },
+    log: silentLog,
+  } as unknown as ResolverDeps
+  const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
+  const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
+  return {
+    asked: requests,
+    store,
+    rights: resolveToken,
+    write: (secret: string) =>
+      store.apply(++index, { type: 'ACLTokenSet', body: { ...options, Tokens: [token(secret)] } }),
+    setManagementToken(Value: string) {
+      const Entry = { Key: SERVER_TOKEN, Value, CreateIndex: 0, ModifyIndex: 0 }
+      store.apply(++index, { type: 'SystemMetadata', body: { Datacenter: 'first', Op: 'upsert', Entry } })
+    },
+    accessorOf: async (secret: string) => (await resolveToken(secret)).authorizer.accessor,
+    all: async (secret: string) => (await resolveToken(secret)).authorizer.all,
+  }
+}
+
+suite('server token resolver', () => {
+  test('resolves stored tokens, the agent recovery token and the anonymous token', async () => {
+    const { write, accessorOf } = setup()
+    write('a')
+    assert.equal(await accessorOf('a'), 'of-a')
+    assert.equal(await accessorOf('recovery'), 'agent-recovery:n')
+    assert.equal(await accessorOf(''), '00000000-0000-0000-0000-000000000002')
+    await assert.rejects(accessorOf('b'), { code: 'acl-not-found', message: /must be bootstrapped/ })
+    await assert.rejects(accessorOf('manage'), { message: 'Cannot resolve root ACL' })
+  })
+
+  test('grants full access to its own secret and to the latest server management token', async () => {
+    const { setManagementToken, all } = setup()
+    assert.equal(await all(SERVER_SECRET), true)
+    setManagementToken('made-first')
+    assert.equal(await all('made-first'), true)
+    setManagementToken('made-later')
+    assert.equal(await all('made-later'), true)
+    await assert.rejects(all('made-first'), { code: 'acl-not-found' })
+  })
+
+  test('without token replication, resolves through the primary and ignores leftover local tokens', async () => {
+    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second' })
+    write('a')
+    await assert.rejects(accessorOf('a'), { code: 'acl-not-found' })
+    assert.deepEqual(requests, ['a'])
+  })
+
+  test('in a secondary datacenter, applies restored policies to cached tokens', async () => {
+    const { store, rights: resolveToken } = setup({
+      datacenter: 'second',
+      ofPrimary: { ...token('a'), Policies: [{ ID: 'p', Name: 'p' }] },
+    })
+    const restore = (index: number, level: string) => {
+      const policy = { ID: 'p', Name: 'p', Rules: `operator = "${level}"`, Datacenters: null } as AclPolicy
+      store.restore(index, (txn) => txn.put('acl-policies', policy))
+    }
+    const mayWrite = async () => (await resolveToken('a')).authorizer.allowed('operator', 'write', '')
+    restore(1, 'write')
+    assert.equal(await mayWrite(), true)
+    restore(2, 'read')
+    assert.equal(await mayWrite(), false)
+  })
+
+  test('with token replication, resolves through the primary until the first token is replicated', async () => {
+    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second', tokenReplication: true })
+    await assert.rejects(accessorOf('a'))
+    assert.deepEqual(requests, ['a'])
+    write('a')
+    assert.equal(await accessorOf('a'), 'of-a')
+    await assert.rejects(accessorOf('b'))
+    assert.deepEqual(requests, ['a'])
+  })
+})

@@ -1,0 +1,141 @@
+/**
+ * Builds an agent's token resolver, which resolves a secret from the agent's own tokens, the local state store, or
+ * other servers.
+ */
+import type { Log } from '../../base/log.ts'
+import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
+import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
+import { ROOT_SECRETS } from '../../core/methods/acl-token.ts'
+import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
+import { exactKey, fold } from '../../core/store/engine/tables.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Host } from '../../host/host.ts'
+import { ANONYMOUS_SECRET, ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { Caller } from '../../model/rpc.ts'
+import { SERVER_TOKEN } from '../../model/system-metadata.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { type LocalAcls, remoteResolver, type WatchChanges } from './remote-resolver.ts'
+import { type ResolveToken, staticToken, UNRESTRICTED } from './resolved-token.ts'
+import { stateResolver } from './state-resolver.ts'
+import type { AgentTokens } from './tokens.ts'
+
+export interface ResolverDeps {
+  config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'nodeName'>
+  host: Host
+  tokens: AgentTokens
+  caller: Pick<Caller, 'call'>
+  log: Log
+  /** Called once if this agent caches tokens of other servers. */
+  watchChanges?: WatchChanges | undefined
+}
+
+/** Registers a secret for redaction in logs. The anonymous token's secret is public and is not redacted. */
+function redactor({ secrets }: Log): (secret: string) => void {
+  return (secret) => {
+    if (secret !== ANONYMOUS_SECRET) secrets.hide(secret)
+  }
+}
+
+/** Token resolver of a client agent. */
+export function clientResolver(deps: ResolverDeps): ResolveToken {
+  const { acl, datacenter } = deps.config
+  if (!acl.enabled) return () => UNRESTRICTED
+  const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
+  const hide = redactor(deps.log)
+  return withAgentTokens(
+    deps,
+    remoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide }),
+  )
+}
+
+/**
+ * Token resolver of a server.
+ * @param serverSecret the secret that this server uses for its internal requests; it never leaves the process
+ */
+export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret: string }): ResolveToken {
+  const { config, host, store } = deps
+  const { acl, datacenter, primaryDatacenter } = config
+  if (!acl.enabled) return () => UNRESTRICTED
+  const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
+  const hide = redactor(deps.log)
+  const resolveLocal = stateResolver({ store, datacenter, compile, host, hide })
+  const isPrimary = datacenter === primaryDatacenter
+  /** Without token replication, local copies of tokens are not deleted when the primary deletes them. */
+  const storesTokens = isPrimary || acl.tokenReplication
+  const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
+  const watchChanges = storesTokens ? undefined : deps.watchChanges
+  const resolveRemote = isPrimary ? undefined : remoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
+  /** Once a datacenter that stores the primary's tokens has any, its state is authoritative. */
+  const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
+  return withAgentTokens(deps, (secret) => {
+    const resolved = storesTokens ? resolveLocal(secret) : undefined
+    if (resolved !== undefined) return resolved
+    if (secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret))
+      return SERVER_ACCESS
+    if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
+    if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
+    throw unknownToken(store)
+  })
+}
+
+function localAcls(store: Store): LocalAcls {
+  return {
+    policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
+    role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
+    onChange(run) {
+      store.onReplace(run)
+      store.onCommit(({ changes }) => {
+        if (changes.some(({ table }) => table === 'acl-policies' || table === 'acl-roles')) run()
+      })
+    },
+  }
+}
+
+const SERVER_ACCESS = staticToken({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
+
+/**
+ * The server management token that the leader created, which Consul servers use for internal requests; "" if there is
+ * none.
+ */
+function serverManagementToken(store: Store): string {
+  return store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value ?? ''
+}
+
+function unknownToken(store: Store): ConsulError {
+  const notBootstrapped = store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
+  if (!notBootstrapped) return new ConsulError('acl-not-found')
+  const hint = 'ACL system must be bootstrapped before making any requests that require authorization'
+  return new ConsulError('acl-not-found', `${hint}: ACL not found`)
+}
+
+/**
+ * Resolves the tokens that need no server first, so that a partitioned agent can still be managed with its recovery
+ * token.
+ */
+function withAgentTokens({ config, tokens }: ResolverDeps, resolveToken: ResolveToken): ResolveToken {
+  const recovery = staticToken(recoveryAuthorizer(config.nodeName))
+  return (secret) => {
+    if (ROOT_SECRETS.has(secret)) throw new ConsulError('refused', 'Cannot resolve root ACL')
+    if (secret === '') return resolveToken(ANONYMOUS_SECRET)
+    return secretsEqual(tokens.get('agent_recovery'), secret) ? recovery : resolveToken(secret)
+  }
+}
+
+function recoveryAuthorizer(nodeName: string): ReturnType<Compile> {
+  const rules = new Permissions([
+    { resource: 'agent', prefix: false, name: nodeName, level: 'write' },
+    { resource: 'node', prefix: true, name: '', level: 'read' },
+  ])
+  return makeAuthorizer(rules, 'deny', `agent-recovery:${nodeName}`)
+}
+
+/** Constant-time comparison. @param expected "" matches nothing */
+function secretsEqual(expected: string, presented: string): boolean {
+  if (expected === '' || expected.length !== presented.length) return false
+  // Runs on every request: allocating two buffers for `timingSafeEqual` would cost more than the rest of the
+  // resolution.
+  let differs = 0
+  for (let i = 0; i < expected.length; i++) differs |= expected.charCodeAt(i) ^ presented.charCodeAt(i)
+  return differs === 0
+}

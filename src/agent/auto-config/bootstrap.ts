@@ -1,0 +1,240 @@
+/**
+ * Bootstraps a client agent that has a CA file but no certificate. It requests a certificate (`auto_encrypt`) or its
+ * whole configuration (`auto_config`) from the servers, and retries until one responds. Source: Consul's
+ * agent/auto-config.
+ */
+import { readFileSync } from 'node:fs'
+import { joinHostPort } from '../../base/host-port.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/units.ts'
+import { meshIdText } from '../../core/mesh/ids.ts'
+import type { Address, Disk, Host } from '../../host/host.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
+import type { AutoConfigResponse } from '../../model/auto-config.ts'
+import type { IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
+import type { Args, Reply } from '../../model/rpc.ts'
+import type { AgentTokens } from '../acl/tokens.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { isDiscovery, redactAddress } from '../config/secrets.ts'
+import { resolveJoin } from '../gossip/addresses.ts'
+import { type BootstrapMethod, bootstrapCall } from '../tls/bootstrap-call.ts'
+import type { ExpiryMonitor } from '../tls/expiry.ts'
+import type { AgentTls, AutoTlsMaterial } from '../tls/tls.ts'
+import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
+
+/** Initial retry backoff, doubled after each failure. Jitter spreads out the agents of a cluster that was down. */
+const BACKOFF_MS: Millis = 1_000
+const BACKOFF_MS_MAX: Millis = 60_000
+const JITTER = 0.25
+
+export interface BootstrapDeps {
+  config: RuntimeConfig
+  host: Pick<Host, 'now' | 'wake' | 'random' | 'dial' | 'lookup' | 'log'>
+  disk: Pick<Disk, 'readFile' | 'writeFile'>
+  tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
+  tokens: Pick<AgentTokens, 'forAgent'>
+  signer: CertSigner
+  expiry: Pick<ExpiryMonitor, 'watch'>
+  /** Reloads the configuration, with these settings at the lowest precedence. */
+  reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
+}
+
+/** The certificate that the servers issued, with its key and the CA roots. */
+export interface AgentCertificate {
+  issued: IssuedCert
+  roots: IndexedCaRoots
+}
+
+export interface Bootstrap {
+  /** The configuration, including the settings from the servers. */
+  config: RuntimeConfig
+  reread(): RuntimeConfig | Promise<RuntimeConfig>
+  /** Undefined if Connect is disabled: the servers then issue no certificate. */
+  certificate: AgentCertificate | undefined
+  /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
+  rebootstrap(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate | undefined>
+  /** Applies and persists a renewed certificate or new roots. */
+  renewed(certified: AgentCertificate): Promise<void>
+}
+
+/** Rejects if `signal` is aborted, or on an error that requires a configuration change. */
+export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): Promise<Bootstrap> {
+  const { host, disk, tls, tokens, signer, expiry } = deps
+  const log = host.log.named('auto_config')
+  const client = deps.config.autoConfig.client!
+  let { config } = deps
+  /** Set only with `auto_config`. */
+  let response: AutoConfigResponse | undefined
+
+  async function addresses(known: readonly string[]): Promise<Address[]> {
+    const found: Address[] = []
+    for (const server of [...known, ...client.servers]) {
+      if (isDiscovery(server)) {
+        log.error('cloud auto-join is not supported for server addresses', { address: redactAddress(server) })
+        continue
+      }
+      const { at = [], problem } = await resolveJoin(host, server, config.ports.server)
+      if (problem !== undefined) log.warn('IP resolution failed', { host: server, error: problem })
+      found.push(...at)
+    }
+    return found
+  }
+
+  async function tryServers<M extends BootstrapMethod>(
+    method: M,
+    args: Args<M>,
+    known: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Reply<M> | undefined> {
+    for (const address of await addresses(known)) {
+      if (signal.aborted) return undefined
+      const addr = joinHostPort(address.host, address.port)
+      log.debug(`making ${method} RPC`, { addr })
+      try {
+        return await bootstrapCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
+      } catch (error) {
+        if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
+      }
+    }
+    return undefined
+  }
+
+  /** @param args called for each attempt */
+  async function callWithRetry<M extends BootstrapMethod>(
+    method: M,
+    args: () => Promise<Args<M>>,
+    known: readonly string[],
+    signal: AbortSignal,
+  ): Promise<Reply<M>> {
+    for (let backoffMs = BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+      try {
+        const reply = await tryServers(method, await args(), known, signal)
+        if (reply !== undefined) return reply
+        const what = client.by === 'auto_config' ? 'No server' : 'No servers'
+        if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
+      } catch (error) {
+        log.error(messageOf(error))
+      }
+      if (!signal.aborted) await sleep(backoffMs * (1 + JITTER * host.random.float()), signal)
+      if (!signal.aborted) continue
+      log.info('interrupted while requesting the initial configuration from the servers')
+      throw new Error(`interrupted during ${client.by}`)
+    }
+  }
+
+  function sleep(ms: Millis, signal: AbortSignal): Promise<void> {
+    return new Promise((done) => {
+      const end = () => {
+        cancel()
+        signal.removeEventListener('abort', end)
+        done()
+      }
+      const cancel = host.wake(host.now() + ms, end)
+      signal.addEventListener('abort', end)
+    })
+  }
+
+  async function makeCsr() {
+    // The trust domain is not known yet; the servers fill it in.
+    const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
+    const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
+    return signer.run('request', {
+      names: [...client.names, id],
+      ...{ authority: false, keyType: 'ec', keyBits: 256 },
+    })
+  }
+
+  async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
+    await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
+    if (certified !== undefined) expiry.watch(certified.issued.CertPEM, true)
+  }
+
+  async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate> {
+    const { request: CSR, privateKey } = await makeCsr()
+    const { datacenter: Datacenter } = config
+    const args = async () => ({ Datacenter, CSR, Token: tokens.forAgent() })
+    const signed = await callWithRetry('AutoEncrypt.Sign', args, known, signal)
+    const certified = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
+    await adopt(certified, {
+      caPems: signed.ManualCARoots ?? [],
+      verifyServerHostname: signed.VerifyServerHostname,
+    })
+    return certified
+  }
+
+  function introToken(): string {
+    if (client.introToken !== '') return client.introToken
+    let text: string
+    try {
+      text = readFileSync(client.introTokenFile, 'utf8')
+    } catch (error) {
+      throw new Error(`Failed to read intro token from file: ${messageOf(error)}`, { cause: error })
+    }
+    if (text.trim() === '') throw new Error('intro_token_file did not contain any token')
+    log.secrets.hide(text.trim())
+    return text.trim()
+  }
+
+  async function autoConfig(known: readonly string[], signal: AbortSignal): Promise<AutoConfigResponse> {
+    const { request: CSR, privateKey } = await makeCsr()
+    const { datacenter: Datacenter, nodeName: Node } = config
+    const extra = { Segment: '', Partition: '', ConsulToken: '' }
+    const args = async () => ({ Datacenter, Node, ...extra, JWT: introToken(), CSR })
+    const reply = await callWithRetry('AutoConfig.InitialConfiguration', args, known, signal)
+    const { Certificate } = reply
+    return { ...reply, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
+  }
+
+  const reread = () => deps.reread(response?.Config ? settingsOf(response.Config) : {})
+
+  async function applyResponse(received: AutoConfigResponse): Promise<AgentCertificate | undefined> {
+    response = received
+    config = await reread()
+    await tls.reload(config)
+    const { Certificate: issued, CARoots: roots, Config, ExtraCACertificates } = received
+    const certified = issued && roots ? { issued, roots } : undefined
+    await adopt(certified, {
+      caPems: ExtraCACertificates ?? [],
+      verifyServerHostname: Config?.TLS?.VerifyServerHostname ?? false,
+    })
+    await persistAutoConfig(disk, received)
+    return certified
+  }
+
+  async function begin(): Promise<AgentCertificate | undefined> {
+    if (client.by === 'auto_encrypt') {
+      const certified = await autoEncrypt([], signal)
+      log.info('automatically upgraded to TLS')
+      return certified
+    }
+    const persisted = await loadAutoConfig(disk)
+    if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
+    else log.info('read persisted configuration')
+    return applyResponse(persisted ?? (await autoConfig([], signal)))
+  }
+
+  const certificate = await begin()
+  return {
+    config,
+    reread,
+    certificate,
+    async rebootstrap(known, signal) {
+      log.warn("agent's client certificate has expired")
+      return client.by === 'auto_encrypt' ? autoEncrypt(known, signal) : applyResponse(await autoConfig(known, signal))
+    },
+    async renewed({ issued, roots }) {
+      await adopt({ issued, roots })
+      if (response === undefined) return
+      response = { ...response, Certificate: issued, CARoots: roots }
+      await persistAutoConfig(disk, response)
+    },
+  }
+}
+
+function credentialsOf({ issued, roots }: AgentCertificate): Pick<AutoTlsMaterial, 'roots' | 'cert' | 'key'> {
+  return {
+    roots: (roots.Roots ?? []).map(({ RootCert }) => RootCert),
+    cert: issued.CertPEM,
+    key: issued.PrivateKeyPEM,
+  }
+}

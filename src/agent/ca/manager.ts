@@ -1,0 +1,280 @@
+/**
+ * The service mesh CA, which runs while this server is the leader. It manages the roots and signs certificates for
+ * services and agents. In the primary datacenter it creates its own root; in a secondary one, the primary's root signs
+ * its intermediate.
+ */
+
+import { isDeepStrictEqual } from 'node:util'
+import { limitReporter } from '../../base/limits.ts'
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { uuid } from '../../base/random.ts'
+import type { Millis } from '../../base/units.ts'
+import { initialConfiguration as firstConfiguration, pruneRootsCommand, stateOf } from '../../core/leader/ca.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
+import type { Command, Result } from '../../model/command.ts'
+import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { Caller } from '../../model/rpc.ts'
+import type { AgentTokens } from '../acl/tokens.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { builtInProvider } from './built-in.ts'
+import { initializePrimary, isSameConfiguration, maintainSigningCert, reconfigurePrimary } from './primary.ts'
+import type { Provider } from './provider.ts'
+import { adoptPrimaryRoot } from './secondary.ts'
+import { makeLeafSigner, type Sign } from './signing.ts'
+import { makeCaState } from './state.ts'
+import { vaultProvider } from './vault.ts'
+import type { FilePolicy } from './vault-files.ts'
+import { type Environment, vaultSettings } from './vault-settings.ts'
+import type { LoginCache } from './vault-token.ts'
+
+/** Initial retry backoff, doubled after each failure. */
+const BACKOFF_MS: Millis = 1_000
+const BACKOFF_MS_MAX: Millis = 60_000
+/** How often the leader checks whether the intermediate needs renewal, or the provider has a new root. */
+const RENEWAL_INTERVAL_MS: Millis = 3_600_000
+
+export interface CaManagerDeps {
+  config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'fetch' | 'metrics'>
+  store: Pick<Store, 'read'>
+  caller: Pick<Caller, 'call'>
+  /** The agent's tokens. The primary datacenter signs an intermediate only for a token with `operator:write`. */
+  tokens: Pick<AgentTokens, 'get'>
+  signer: CertSigner
+  /** For the `VAULT_*` variables. Defaults to `process.env`. */
+  env?: Environment
+  propose(command: Command): Promise<{ result: Result }>
+  log: Log
+}
+
+export interface CaManager {
+  start(): void
+  stop(): void
+  sign: Sign
+  /** Signs the intermediate CSR of a secondary datacenter. @returns PEM */
+  signIntermediate(request: string): Promise<string>
+  configure(requested: CaConfiguration): Promise<void>
+}
+
+const isEmpty = (state: CaConfiguration['State']) => Object.keys(state ?? {}).length === 0
+
+/** Does nothing if Connect is disabled. */
+export function makeCaManager(deps: CaManagerDeps): CaManager {
+  const { config, host, store, caller, tokens, signer, env = process.env, log } = deps
+  const { connect, datacenter, primaryDatacenter } = config
+  const isPrimary = primaryDatacenter === datacenter
+  const rows = makeCaState(store, deps.propose)
+  const logins: LoginCache = {}
+  /** Identifies the current leadership term; work started in an earlier one is abandoned. */
+  let term: object | undefined
+  let provider: Provider | undefined
+  /** The active root of the primary datacenter. */
+  let primaryRoot: CaRoot | undefined
+  let cancelRetry: Cancel = () => {}
+  let cancelRenewal: Cancel = () => {}
+  let rootsWatch: BlockingWatch | undefined
+  /** Serializes changes to the root and the configuration. */
+  let queue: Promise<unknown> = Promise.resolve()
+
+  function serialize<T>(run: () => Promise<T>): Promise<T> {
+    const result = queue.then(run)
+    queue = result.catch(() => {})
+    return result
+  }
+
+  async function makeProvider(configuration: CaConfiguration): Promise<Provider> {
+    const { Provider: name } = configuration
+    if (name !== 'consul' && name !== 'vault') {
+      const reason =
+        name === 'aws-pca' ? 'the CA provider "aws-pca" is not implemented' : `unknown CA provider "${name}"`
+      throw new ConsulError('refused', `could not initialize provider: ${reason}`)
+    }
+    try {
+      const common = { host, signer, isPrimary, log: log.named(name) }
+      return name === 'vault'
+        ? await vaultProvider({ ...common, env, logins, filePolicy: filePolicy() }, configuration)
+        : builtInProvider({ ...common, store, write: rows.write }, configuration)
+    } catch (error) {
+      throw new ConsulError('refused', `error configuring provider: ${messageOf(error)}`, { cause: error })
+    }
+  }
+
+  function filePolicy(): FilePolicy {
+    const settingsOf = (configuration: CaConfiguration | undefined) => {
+      try {
+        return configuration?.Provider === 'vault' ? vaultSettings(configuration, env) : undefined
+      } catch {
+        // An invalid configuration grants access to no file.
+        return undefined
+      }
+    }
+    const allowedDirs = connect.vaultCredentialDirs
+    return { allowedDirs, local: settingsOf(initialConfiguration('')), stored: settingsOf(rows.configuration()) }
+  }
+
+  /**
+   * Installs the provider if the term is still current. Stops whichever provider is left unused, so that it does not
+   * keep renewing its token.
+   */
+  function install(startedTerm: object | undefined, created: Provider): void {
+    const unused = term === startedTerm ? provider : created
+    if (term === startedTerm) provider = created
+    if (unused !== provider) unused?.stop?.()
+  }
+
+  const initialConfiguration = (clusterId: string) =>
+    firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
+  const primaryDeps = (startedTerm: object | undefined) => ({
+    ...{ host, store, rows, signer, makeProvider, log },
+    assertLeader() {
+      if (term !== startedTerm) throw new ConsulError('not-leader')
+    },
+  })
+  const secondary = {
+    ...{ host, store, rows, signer, log },
+    signAtPrimary: (CSR: string) =>
+      caller.call('ConnectCA.SignIntermediate', {
+        ...{ Datacenter: primaryDatacenter, CSR },
+        Token: tokens.get('replication'),
+      }),
+  }
+
+  async function initialize(startedTerm: object, backoffMs: Millis): Promise<void> {
+    try {
+      const created = await serialize(() =>
+        initializePrimary(primaryDeps(startedTerm), () => initialConfiguration(connect.clusterId || uuid(host.random))),
+      )
+      install(startedTerm, created)
+    } catch (error) {
+      if (term !== startedTerm) return
+      log.error('Failed to initialize Connect CA', { error: messageOf(error) })
+      cancelRetry = host.wake(
+        host.now() + backoffMs,
+        () => void initialize(startedTerm, Math.min(2 * backoffMs, BACKOFF_MS_MAX)),
+      )
+    }
+  }
+
+  /** @param root the primary datacenter's active root */
+  async function syncFromPrimary(startedTerm: object, root: CaRoot): Promise<void> {
+    if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: initialConfiguration('') })
+    const created = provider ?? (await makeProvider({ ...rows.configuration()!, ClusterID: root.ExternalTrustDomain }))
+    install(startedTerm, created)
+    if (term !== startedTerm) return
+    primaryRoot = root
+    await adoptPrimaryRoot(secondary, created, root)
+  }
+
+  /** Schedules the periodic renewal of the intermediate that signs leaf certificates, if there is one. */
+  function scheduleRenewal(startedTerm: object): void {
+    cancelRenewal = host.wake(host.now() + RENEWAL_INTERVAL_MS, () => {
+      serialize(() => renewIfDue(startedTerm)).catch((error: unknown) => {
+        if (term === startedTerm) log.error('error renewing intermediate certs', { error: messageOf(error) })
+      })
+      scheduleRenewal(startedTerm)
+    })
+  }
+
+  async function renewIfDue(startedTerm: object): Promise<void> {
+    const configuration = rows.configuration()
+    if (provider === undefined || configuration === undefined) return
+    const pruned = store.read((txn) => pruneRootsCommand(txn, host.date()))
+    if (pruned !== undefined) {
+      log.info('pruning old unused root CA')
+      await rows.propose(pruned)
+    }
+    if (isPrimary) await maintainSigningCert(primaryDeps(startedTerm), provider, configuration)
+    else if (primaryRoot !== undefined) await adoptPrimaryRoot(secondary, provider, primaryRoot)
+  }
+
+  /** Adopts a root that was rotated in the provider, without waiting for the next periodic check. */
+  async function syncRoot(startedTerm: object | undefined): Promise<void> {
+    const configuration = rows.configuration()
+    if (isPrimary && provider?.externalRoot && configuration)
+      await maintainSigningCert(primaryDeps(startedTerm), provider, configuration)
+  }
+
+  return {
+    start() {
+      if (!connect.enabled) return
+      const startedTerm = {}
+      term = startedTerm
+      scheduleRenewal(startedTerm)
+      if (isPrimary) {
+        void initialize(startedTerm, BACKOFF_MS)
+        return
+      }
+      rootsWatch = watchBlocking({
+        host,
+        read: (blocking, signal) =>
+          caller.call('ConnectCA.Roots', { ...blocking, Datacenter: primaryDatacenter }, { signal }),
+        async onReply({ Roots, ActiveRootID }) {
+          const root = Roots?.find(({ ID }) => ID === ActiveRootID)
+          if (root !== undefined) await serialize(() => syncFromPrimary(startedTerm, root))
+        },
+        onError: (error) =>
+          log.warn('failed to get an intermediate certificate from the primary datacenter, will retry', {
+            error: messageOf(error),
+          }),
+      })
+    },
+
+    stop() {
+      term = undefined
+      provider?.stop?.()
+      provider = undefined
+      cancelRetry()
+      cancelRenewal()
+      rootsWatch?.stop()
+      rootsWatch = undefined
+    },
+
+    sign: makeLeafSigner({
+      reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
+      host,
+      datacenter,
+      signer,
+      rows,
+      provider: () => provider,
+      reconfigured: () => queue,
+    }),
+
+    async signIntermediate(request) {
+      const startedTerm = term
+      // Otherwise the secondary could get an intermediate from a root that is not trusted yet.
+      if (provider?.externalRoot) await serialize(() => syncRoot(startedTerm))
+      if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
+      return provider.signIntermediate(request)
+    },
+
+    configure: (requested) =>
+      serialize(async () => {
+        const startedTerm = term
+        const before = rows.configuration() ?? initialConfiguration(connect.clusterId || uuid(host.random))
+        // A read-modify-write may send the state back unchanged.
+        const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
+        if (!isStateUnchanged) throw new ConsulError('refused', 'CA Provider State is read-only')
+        if (isSameConfiguration(requested, before)) return syncRoot(startedTerm)
+        // The cluster ID is immutable, and callers need not send it.
+        const next = { ...requested, ClusterID: before.ClusterID, State: stateOf(requested, before) }
+        if (isPrimary) {
+          install(startedTerm, await reconfigurePrimary(primaryDeps(startedTerm), provider, next))
+          return
+        }
+        if (primaryRoot === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
+        const created = await makeProvider(next)
+        try {
+          await adoptPrimaryRoot(secondary, created, primaryRoot, next)
+        } catch (error) {
+          created.stop?.()
+          throw error
+        }
+        install(startedTerm, created)
+      }),
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * The CA of the primary datacenter. Its root is created once, and rotated when the configuration requires another. Leaf
+ * certificates of the old root stay trusted until they expire, and cross-signing makes those of the new root valid for
+ * peers that know only the old one. Source: Consul's agent/consul/leader_connect_ca.go (primaryInitialize,
+ * UpdateConfiguration).
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { rootOf, setRootCommand } from '../../core/leader/ca.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
+import { ConsulError } from '../../model/errors.ts'
+import { type IntermediateDeps, isIntermediateDue, withIntermediate } from './intermediate.ts'
+import type { MakeProvider, Provider } from './provider.ts'
+import type { CaState } from './state.ts'
+
+export interface PrimaryDeps extends IntermediateDeps {
+  store: Pick<Store, 'read'>
+  rows: CaState
+  makeProvider: MakeProvider
+  /** @throws if this server is no longer the leader */
+  assertLeader(): void
+  log: Log
+}
+
+/** @param initialConfiguration used if the cluster has no CA configuration yet */
+export async function initializePrimary(
+  deps: PrimaryDeps,
+  initialConfiguration: () => CaConfiguration,
+): Promise<Provider> {
+  const { rows, makeProvider, log } = deps
+  const stored = rows.configuration()
+  const configuration = stored ?? initialConfiguration()
+  const provider = await makeProvider(configuration)
+  try {
+    if (stored === undefined) await rows.write({ Op: 'set-config', Config: configuration })
+    await maintainSigningCert(deps, provider, configuration)
+  } catch (error) {
+    provider.stop?.()
+    throw error
+  }
+  log.info('initialized primary datacenter CA with provider', { provider: configuration.Provider })
+  return provider
+}
+
+/** Creates the first root, adopts one that was rotated in the provider, and renews the intermediate when it is due. */
+export async function maintainSigningCert(
+  deps: PrimaryDeps,
+  provider: Provider,
+  configuration: CaConfiguration,
+): Promise<void> {
+  const { rows, log } = deps
+  const active = rows.active()
+  if (active === undefined) return activate(deps, provider, await rootFrom(provider, configuration))
+  const isDue = provider.generateIntermediate !== undefined && (await isIntermediateDue(deps, provider, active))
+  // A root that has vanished from the provider is replaced only once a new intermediate is needed.
+  const current = isDue ? await provider.root() : await provider.externalRoot?.()
+  if (current !== undefined && current.id !== active.ID) {
+    const root = rootOf(current, configuration.Provider, configuration.ClusterID)
+    const IntermediateCerts = await crossSignedIfPossible(provider, root, active, log)
+    await activate(deps, provider, { ...root, IntermediateCerts })
+    log.info('CA rotated to the new root found in the provider', { provider: configuration.Provider, id: root.ID })
+  } else if (isDue) {
+    await activate(deps, provider, active)
+  }
+}
+
+/** @returns the new provider. @throws ConsulError, leaving the previous configuration in effect */
+export async function reconfigurePrimary(
+  deps: PrimaryDeps,
+  before: Provider | undefined,
+  requested: CaConfiguration,
+): Promise<Provider> {
+  const { rows, makeProvider, assertLeader, log } = deps
+  const next = await makeProvider(requested)
+  try {
+    const root = await rootFrom(next, requested)
+    const active = rows.active()
+    assertLeader()
+    if (active?.ID !== root.ID) {
+      await rotate(deps, before, next, root, requested)
+      return next
+    }
+    // The root is unchanged, but its intermediate may have moved to another mount or provider.
+    const isOtherProvider = rows.configuration()?.Provider !== requested.Provider
+    if (isOtherProvider && !next.generateIntermediate) await activate(deps, next, root, requested)
+    else if (next.generateIntermediate && (await isIntermediateDue(deps, next, active)))
+      await activate(deps, next, active, requested)
+    else await rows.write({ Op: 'set-config', Config: requested })
+    log.info('CA provider config updated')
+    return next
+  } catch (error) {
+    next.stop?.()
+    throw error
+  }
+}
+
+async function rotate(
+  deps: PrimaryDeps,
+  before: Provider | undefined,
+  next: Provider,
+  root: CaRoot,
+  requested: CaConfiguration,
+): Promise<void> {
+  const { rows, log } = deps
+  const active = rows.active()
+  try {
+    const IntermediateCerts = active === undefined ? [] : await crossSigned(before, root, active, requested, log)
+    await activate(deps, next, { ...root, IntermediateCerts }, requested)
+  } catch (error) {
+    await next.cleanup(rows.configuration()).catch((reason) => log.warn(CLEANUP_FAILED, { error: messageOf(reason) }))
+    throw error
+  }
+  log.info('CA rotated to new root under provider', { provider: requested.Provider })
+  // The old provider's leftovers are harmless, so a failed cleanup is only logged.
+  await before?.cleanup(requested).catch((error) => log.warn(CLEANUP_FAILED, { error: messageOf(error) }))
+}
+
+const CLEANUP_FAILED = 'failed to clean up CA provider'
+
+async function rootFrom(provider: Provider, { Provider: name, ClusterID }: CaConfiguration): Promise<CaRoot> {
+  return rootOf(await provider.root(), name, ClusterID)
+}
+
+/** Commits the root as the active one, with a new intermediate if the provider uses one. */
+async function activate(deps: PrimaryDeps, provider: Provider, root: CaRoot, requested?: CaConfiguration) {
+  const { host, store, rows, assertLeader } = deps
+  assertLeader()
+  const signed = provider.generateIntermediate
+    ? await withIntermediate(deps, root, await provider.generateIntermediate())
+    : root
+  assertLeader()
+  await rows.propose(store.read((txn) => setRootCommand(txn, signed, host.date(), requested)))
+}
+
+async function crossSigned(
+  before: Provider | undefined,
+  root: CaRoot,
+  active: CaRoot,
+  { ForceWithoutCrossSigning }: CaConfiguration,
+  log: Log,
+): Promise<string[]> {
+  if (ForceWithoutCrossSigning) {
+    log.warn('ForceWithoutCrossSigning set, CA reconfiguration skipping cross-signing')
+    return []
+  }
+  if (before?.externalRoot && (await before.externalRoot())?.id === root.ID) {
+    return crossSignedIfPossible(before, root, active, log)
+  }
+  if (before?.crossSign !== undefined) return [await before.crossSign(root.RootCert, active.RootCert)]
+  const advice =
+    'Set ForceWithoutCrossSigning to rotate anyway; this disrupts services until they have new certificates.'
+  throw new ConsulError('refused', `The current CA Provider does not support cross-signing. ${advice}`)
+}
+
+/** A rotation inside the provider has already happened, so it is adopted even if the previous root can no longer sign. */
+async function crossSignedIfPossible(provider: Provider, root: CaRoot, active: CaRoot, log: Log): Promise<string[]> {
+  try {
+    return provider.crossSign ? [await provider.crossSign(root.RootCert, active.RootCert)] : []
+  } catch (error) {
+    const message = 'Could not cross-sign the new root: services reject new certificates until they have the new roots'
+    log.warn(message, { error: messageOf(error) })
+    return []
+  }
+}
+
+/** Whether an update leaves the provider and its configuration unchanged. */
+export function isSameConfiguration(one: CaConfiguration, other: CaConfiguration): boolean {
+  return one.Provider === other.Provider && isDeepStrictEqual(one.Config ?? {}, other.Config ?? {})
+}

@@ -1,0 +1,53 @@
+/**
+ * The CA of a secondary datacenter. It shares the primary's root, which signs its intermediate. Source: Consul's
+ * agent/consul/leader_connect_ca.go (secondaryInitializeIntermediateCA, renewIntermediate).
+ */
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { setRootCommand } from '../../core/leader/ca.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Host } from '../../host/host.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
+import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
+import { isIntermediateDue, withIntermediate } from './intermediate.ts'
+import type { Provider } from './provider.ts'
+import type { CaState } from './state.ts'
+
+export interface SecondaryDeps {
+  host: Pick<Host, 'date'>
+  store: Pick<Store, 'read'>
+  rows: CaState
+  signer: CertSigner
+  /** Sends the CSR to the primary datacenter. @returns PEM */
+  signAtPrimary(request: string): Promise<string>
+  log: Log
+}
+
+/**
+ * Adopts the primary's root, and requests a new intermediate if one is due.
+ * @throws if the primary does not sign; its root is adopted even then
+ */
+export async function adoptPrimaryRoot(
+  deps: SecondaryDeps,
+  provider: Provider,
+  root: CaRoot,
+  configuration?: CaConfiguration,
+): Promise<void> {
+  const { host, store, rows, log } = deps
+  const active = rows.active()
+  const adopt = (adopted: CaRoot) =>
+    rows.propose(store.read((txn) => setRootCommand(txn, { ...adopted, Active: true }, host.date(), configuration)))
+  if (active?.ID === root.ID && !(await isIntermediateDue(deps, provider, active))) {
+    if (configuration !== undefined) await rows.write({ Op: 'set-config', Config: configuration })
+    return
+  }
+  try {
+    await adopt(await withIntermediate(deps, root, await provider.renew(root.RootCert, deps.signAtPrimary)))
+    log.info('received new intermediate certificate from primary datacenter')
+  } catch (error) {
+    if (active?.ID !== root.ID) await adopt(root)
+    const fields = { error: messageOf(error) }
+    log.warn('Primary datacenter refused to sign our intermediate CA certificate', fields)
+    throw error
+  }
+}

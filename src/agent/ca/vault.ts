@@ -1,0 +1,187 @@
+/**
+ * The Vault CA provider, whose keys never leave Vault. One PKI mount holds the root, and another holds the intermediate
+ * that signs leaf certificates. Source: Consul's agent/connect/ca/provider_vault.go.
+ */
+import { randomInt, X509Certificate } from 'node:crypto'
+import { formatGoDuration } from '../../base/go-duration.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import { trustDomainOf } from '../../core/mesh/ids.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
+import type { CaConfiguration } from '../../model/connect-ca.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { Provider } from './provider.ts'
+import { openVault, type VaultClientDeps } from './vault-client.ts'
+import type { VaultData } from './vault-connection.ts'
+import { type VaultMount, vaultSettings } from './vault-settings.ts'
+
+export interface VaultDeps extends VaultClientDeps {
+  signer: CertSigner
+  isPrimary: boolean
+}
+
+/** The role for signing leaf certificates; Consul uses the same name. */
+const ROLE = 'leaf-cert'
+
+const NOT_SELF_ISSUED =
+  'Vault cannot cross-sign the new CA certificate, since it is an intermediate and not self-issued. ' +
+  'ForceWithoutCrossSigning (-force-without-cross-signing) rotates without; services may then fail until they have the new roots'
+const SAME_SUBJECT =
+  'The new root has the subject of the previous one: peers that use OpenSSL reject new certificates until they have the new roots. ' +
+  'Give each root its own common name'
+
+const duration = (ms: Millis) => formatGoDuration(ms * NANOS_PER_MS)
+
+/** Rejects if Vault cannot be set up. */
+export async function vaultProvider(deps: VaultDeps, configuration: CaConfiguration): Promise<Provider> {
+  const { signer, isPrimary, env, log } = deps
+  const settings = vaultSettings(configuration, env)
+  const { root, intermediate, rootMs, intermediateMs, leafMs, keyType, keyBits } = settings
+  const vault = await openVault(settings, deps)
+  const uri_sans = `spiffe://${trustDomainOf(configuration.ClusterID)}`
+  const key = { key_type: keyType, key_bits: keyBits }
+
+  /** @returns "" if the mount has no certificate yet, undefined if it does not exist */
+  const certificateAt = async (mount: VaultMount) => (await vault.text(mount, 'ca/pem'))?.trim()
+
+  const mounts = ({ namespace }: VaultMount) => ({ namespace, path: 'sys/mounts/' })
+  const nameOf = ({ path }: VaultMount) => path.replace(/\/$/, '')
+
+  async function setUp(): Promise<void> {
+    const config = { max_lease_ttl: duration(intermediateMs) }
+    if ((await certificateAt(intermediate)) === undefined) {
+      const body = { type: 'pki', description: 'intermediate CA backend for Consul Connect', config }
+      await vault.write(mounts(intermediate), nameOf(intermediate), body)
+    } else {
+      await vault.write(mounts(intermediate), `${nameOf(intermediate)}/tune`, config).catch((error: unknown) => {
+        // An operator who denies this permission manages the mount's TTLs.
+        log.debug('Failed to tune Intermediate PKI mount', { path: intermediate.path, error: messageOf(error) })
+      })
+    }
+    await vault.write(intermediate, `roles/${ROLE}`, {
+      ...{ allow_any_name: true, allowed_uri_sans: 'spiffe://*', key_type: 'any', max_ttl: duration(leafMs) },
+      ...{ no_store: true, require_cn: false },
+    })
+    const tidy = { enabled: true, tidy_expired_issuers: true }
+    await vault.write(intermediate, 'config/auto-tidy', tidy).catch((error: unknown) => {
+      const fields = { path: intermediate.path, reason: messageOf(error) }
+      log.info("Unable to enable Vault's auto-tidy feature for expired issuers", fields)
+    })
+  }
+
+  /** Generates and installs a new intermediate. @param sign signs its CSR */
+  async function renewIntermediate(sign: (request: string) => Promise<string>): Promise<string> {
+    const body = { common_name: commonName(configuration.ClusterID, isPrimary), uri_sans, ...key }
+    const generated = await vault.write(intermediate, 'intermediate/generate/internal', body)
+    const certificate = await sign(textOf(generated, 'csr'))
+    const imported = await vault.write(intermediate, 'intermediate/set-signed', { certificate })
+    await setDefaultIssuer(imported, generated.key_id)
+    return `${await certificateAt(intermediate)}\n`
+  }
+
+  /** Since 1.11, Vault keeps several issuers per mount and continues to sign with the old default. */
+  async function setDefaultIssuer({ mapping }: VaultData, keyId: unknown): Promise<void> {
+    if (typeof mapping !== 'object' || mapping === null) return
+    const next = Object.entries(mapping).find(([, issuerKeyId]) => issuerKeyId === keyId)?.[0]
+    if (next === undefined) throw new ConsulError('refused', `Vault has no issuer for the key ${String(keyId)}`)
+    const issuers = await vault.read(intermediate, 'config/issuers')
+    const previous = String(issuers.default ?? '')
+    if (previous === next) return
+    await vault.write(intermediate, 'config/issuers', { ...issuers, default: next })
+    if (previous === '') return
+    try {
+      const { key_id } = await vault.read(intermediate, `issuer/${previous}`)
+      await vault.delete(intermediate, `issuer/${previous}`)
+      await vault.delete(intermediate, `key/${String(key_id)}`)
+    } catch (error) {
+      const fields = { prev_issuer_id: previous, error: messageOf(error) }
+      log.warn('Could not delete the previous issuer: delete it in Vault so that issuers do not accumulate', fields)
+    }
+  }
+
+  const signedByRoot = async (csr: string, extra: VaultData = {}) => {
+    const body = { csr, use_csr_values: true, format: 'pem_bundle', ttl: duration(intermediateMs), ...extra }
+    return textOf(await vault.write(root, 'root/sign-intermediate', body), 'certificate')
+  }
+
+  const factsOf = (pem: string) => signer.run('factsOf', `${pem}\n`)
+
+  async function externalRoot() {
+    const certificate = await certificateAt(root)
+    return certificate ? factsOf((await vault.text(root, 'ca_chain'))?.trim() || certificate) : undefined
+  }
+
+  async function createRoot() {
+    if ((await certificateAt(root)) === undefined) {
+      const config = { max_lease_ttl: duration(rootMs), default_lease_ttl: duration(rootMs) }
+      await vault.write(mounts(root), nameOf(root), {
+        type: 'pki',
+        description: 'root CA backend for Consul Connect',
+        config,
+      })
+    }
+    const body = { common_name: commonName(configuration.ClusterID, isPrimary), uri_sans, ...key }
+    return factsOf(textOf(await vault.write(root, 'root/generate/internal', body), 'certificate'))
+  }
+
+  /** The path under which a root signs. After a rotation inside Vault, the previous root is no longer the default issuer. */
+  async function issuerPath(certificate: string): Promise<string> {
+    const { id } = await signer.run('factsOf', certificate)
+    const isWanted = async (pem: unknown) => !!pem && (await signer.run('factsOf', String(pem))).id === id
+    if (await isWanted(await certificateAt(root))) return 'root'
+    const { keys } = await vault.read(root, 'issuers?list=true')
+    for (const issuer of Array.isArray(keys) ? keys : []) {
+      if (await isWanted((await vault.read(root, `issuer/${issuer}/json`)).certificate)) return `issuer/${issuer}`
+    }
+    throw new ConsulError('refused', `the active root is not among the issuers of ${root.path} in Vault`)
+  }
+
+  try {
+    await setUp()
+  } catch (error) {
+    vault.stop()
+    throw error
+  }
+  return {
+    externalRoot,
+    root: async () => (await externalRoot()) ?? createRoot(),
+    signingCert: async () => {
+      const found = await certificateAt(intermediate)
+      return found ? `${found}\n` : ''
+    },
+    generateIntermediate: () => renewIntermediate(signedByRoot),
+    async signLeaf(csr) {
+      const signed = await vault.write(intermediate, `sign/${ROLE}`, { csr, ttl: duration(leafMs) })
+      return signer.run('factsOf', `${textOf(signed, 'certificate')}\n`)
+    },
+    signIntermediate: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
+    async crossSign(certificate, by) {
+      const next = new X509Certificate(certificate)
+      if (next.issuer !== next.subject) throw new ConsulError('refused', NOT_SELF_ISSUED)
+      // Vault sets the result's authority key ID to its own key ID, so OpenSSL treats it as self-signed.
+      if (next.subject === new X509Certificate(by).subject) log.warn(SAME_SUBJECT)
+      const path = `${await issuerPath(by)}/sign-self-issued`
+      const signed = await vault.write(root, path, { certificate: next.toString() })
+      return `${textOf(signed, 'certificate')}\n`
+    },
+    renew: (_, sign) => renewIntermediate(sign),
+    async cleanup(next) {
+      vault.stop()
+      const isUsed = next?.Provider === 'vault' && vaultSettings(next).intermediate.path === intermediate.path
+      if (!isUsed) await vault.delete(mounts(intermediate), nameOf(intermediate))
+    },
+    stop: vault.stop,
+  }
+}
+
+function textOf(data: VaultData, name: string): string {
+  const found = data[name]
+  if (typeof found === 'string' && found !== '') return found.trim()
+  throw new ConsulError('refused', `Vault's response has no ${name}`)
+}
+
+/** Returns a unique name, as the built-in provider does: some Vault versions index certificates by name. */
+function commonName(clusterId: string, isPrimary: boolean): string {
+  const suffix = Array.from({ length: 8 }, () => randomInt(36).toString(36)).join('')
+  return `${isPrimary ? 'pri' : 'sec'}-${suffix}.vault.ca.${clusterId.slice(0, 8)}.consul`
+}

@@ -1,0 +1,99 @@
+/** Test setup for leaf certificates: a fake CA that signs immediately, and a manual clock. */
+
+import { seededRandom } from '../base/random.ts'
+import { TimerQueue } from '../base/timer-queue.ts'
+import type { CertSigner } from '../host/x509/signer.ts'
+import { ConsulError } from '../model/errors.ts'
+import type { CancelSignal } from '../model/rpc.ts'
+import { timeOf } from '../model/time.ts'
+import type { LeafRequest } from '../serve/backend.ts'
+import { makeLeafCerts } from './leaf-certs.ts'
+
+const HOUR_MS = 3_600_000
+export const LIFE_MS = 72 * HOUR_MS
+
+export function setUpLeafCerts() {
+  let now = 0
+  const timers = new TimerQueue<() => unknown>()
+  const signed: string[] = []
+  let root = { id: 'first', index: 5 }
+  let limited = false
+  let unreachable = false
+  const tokens: string[] = []
+  const watchers = new Set<() => void>()
+  const roots = () => ({
+    ...{ Index: root.index, KnownLeader: true, LastContact: 0, ActiveRootID: root.id, TrustDomain: 'x.consul' },
+    Roots: [{ ID: root.id, Active: true, SigningKeyID: root.id }],
+  })
+  const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: CancelSignal }) => {
+    if (args.MinQueryIndex >= root.index) {
+      await new Promise<void>((done) => {
+        watchers.add(done)
+        signal?.addEventListener('abort', done)
+      })
+    }
+    return { reply: roots(), hit: true, ageMs: 0 }
+  }
+  const tasks = {
+    request: ({ names }: { names: { value: string }[] }) => ({ request: names.at(-1)!.value, privateKey: 'key' }),
+    factsOf: (pem: string) => JSON.parse(pem),
+  }
+  const host = {
+    now: () => now,
+    date: () => now,
+    wake(at: number, run: () => void) {
+      let wanted = true
+      timers.add(at, () => wanted && run())
+      return () => {
+        wanted = false
+      }
+    },
+    random: seededRandom(1),
+  }
+  const cache = { get: cached as never }
+  const leaves = makeLeafCerts({
+    ...{ datacenter: 'dc1', host, cache },
+    certifier: {
+      run: async (task: keyof typeof tasks, options: never) => tasks[task](options),
+    } as unknown as CertSigner,
+    caller: {
+      async call(_: string, { CSR, Token }: { CSR: string; Token: string }) {
+        if (unreachable) throw new ConsulError('no-servers')
+        if (limited) throw new ConsulError('refused', 'Rate limit reached, try again later')
+        signed.push(CSR)
+        tokens.push(Token)
+        const facts = { signerId: root.id, notBefore: now, notAfter: now + LIFE_MS }
+        const ModifyIndex = 10 + signed.length
+        return { CertPEM: JSON.stringify(facts), ModifyIndex, ValidBefore: timeOf(facts.notAfter) }
+      },
+    } as never,
+  })
+  const settle = () => new Promise<void>((done) => setImmediate(done))
+  return {
+    ...{ leaves, host, cache, signed, tokens },
+    get: (more: Partial<LeafRequest> = {}) =>
+      leaves.get({ service: 'web', names: [], token: '', index: 0, waitMs: 0, ...more }),
+    /** Makes the servers unreachable, or reachable again. */
+    setUnreachable(wanted: boolean) {
+      unreachable = wanted
+    },
+    setRateLimited(wanted: boolean) {
+      limited = wanted
+    },
+    async rotate() {
+      root = { id: 'second', index: root.index + 1 }
+      for (const notify of watchers) notify()
+      await settle()
+    },
+    async advance(ms: number) {
+      const until = now + ms
+      for (let at = timers.next(); at !== undefined && at <= until; at = timers.next()) {
+        now = Math.max(now, at)
+        timers.takeDue(now)?.()
+        await settle()
+      }
+      now = until
+      await settle()
+    },
+  }
+}

@@ -1,0 +1,198 @@
+/**
+ * Manages leaf certificates: those of services, which proxies request from this agent, and the agent's own if the
+ * servers issue it. Each is signed once, cached, and renewed before it expires or soon after a root rotation. Source:
+ * Consul's agent/leafcert.
+ */
+import type { Instant, Millis, WallMs } from '../base/units.ts'
+import { NANOS_PER_MS } from '../base/units.ts'
+import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
+import type { Host } from '../host/host.ts'
+import type { AlternativeName } from '../host/x509/certificate.ts'
+import type { CertSigner } from '../host/x509/signer.ts'
+import type { IndexedCaRoots, IssuedCert } from '../model/connect-ca.ts'
+import { ConsulError } from '../model/errors.ts'
+import type { Caller, CancelSignal } from '../model/rpc.ts'
+import type { LeafRequest } from '../serve/backend.ts'
+import type { AgentCache } from './cache.ts'
+
+/** Renewals after a root rotation are spread over this window, so that the servers are not overloaded. */
+const SPREAD_MS: Millis = 30_000
+/** A certificate is renewed at a random point between these fractions of its lifetime. */
+const RENEWED_FROM = 0.6
+const RENEWED_BY = 0.9
+/** Unused entries are evicted after this long. */
+const IDLE_MS_MAX: Millis = 72 * 3_600_000
+const WAIT_MS: Millis = 600_000
+/** Maximum number of entries; the least recently used is evicted. */
+const ENTRIES_MAX = 10_000
+const RATE_LIMITED = 'Rate limit reached, try again later'
+
+interface Entry {
+  issued: IssuedCert | undefined
+  /** Key ID of the signing CA. */
+  signerId: string
+  renewAt: WallMs
+  /** When to renew because of a root rotation. */
+  rotateAt: WallMs | undefined
+  usedAt: Instant
+  renewing: Promise<void> | undefined
+}
+
+export interface LeafCerts {
+  /** Returns the certificate. Blocks for up to `request.waitMs` until its index exceeds `request.index`. */
+  get(request: LeafRequest, callerSignal?: CancelSignal): Promise<{ issued: IssuedCert; hit: boolean }>
+  /** Seeds the cache with a certificate and key that were obtained elsewhere. */
+  put(request: LeafRequest, issued: IssuedCert): Promise<void>
+  stop(): void
+}
+
+export interface LeafCertsDeps {
+  datacenter: string
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
+  caller: Pick<Caller, 'call'>
+  cache: Pick<AgentCache, 'get'>
+  certifier: CertSigner
+}
+
+export function makeLeafCerts({ datacenter, host, caller, cache, certifier }: LeafCertsDeps): LeafCerts {
+  const entries = new Map<string, Entry>()
+  const ended = new AbortController()
+
+  function touch(request: LeafRequest): Entry {
+    const key = JSON.stringify([request.service, request.agent, request.names, request.token])
+    const entry = entries.get(key) ?? {
+      issued: undefined,
+      signerId: '',
+      renewAt: 0,
+      rotateAt: undefined,
+      usedAt: 0,
+      renewing: undefined,
+    }
+    const now = host.now()
+    entries.delete(key)
+    for (const [oldest, { usedAt }] of entries) {
+      if (entries.size < ENTRIES_MAX && now - usedAt < IDLE_MS_MAX) break
+      entries.delete(oldest)
+    }
+    entries.set(key, entry)
+    entry.usedAt = now
+    return entry
+  }
+
+  async function roots(after = 0, waitMs = WAIT_MS, signal?: CancelSignal): Promise<IndexedCaRoots> {
+    const blocking = { MinQueryIndex: after, MaxQueryTime: waitMs * NANOS_PER_MS }
+    const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: datacenter, ...blocking }, { signal })
+    return reply
+  }
+
+  function renew(entry: Entry, request: LeafRequest): Promise<void> {
+    entry.renewing ??= issue(entry, request).finally(() => {
+      entry.renewing = undefined
+    })
+    return entry.renewing
+  }
+
+  async function store(entry: Entry, issued: IssuedCert): Promise<void> {
+    const { signerId, notBefore, notAfter } = await certifier.run('factsOf', issued.CertPEM)
+    entry.issued = issued
+    entry.signerId = signerId
+    entry.rotateAt = undefined
+    entry.renewAt =
+      notBefore + (notAfter - notBefore) * (RENEWED_FROM + (RENEWED_BY - RENEWED_FROM) * host.random.float())
+  }
+
+  async function issue(entry: Entry, request: LeafRequest): Promise<void> {
+    const { TrustDomain: domain } = await roots()
+    const at = { host: domain, partition: 'default', datacenter }
+    const id: MeshId =
+      request.agent === undefined
+        ? { kind: 'service', ...at, namespace: 'default', service: request.service }
+        : { kind: 'agent', ...at, agent: request.agent }
+    const names: AlternativeName[] = [...request.names, { type: 'url', value: meshIdText(id) }]
+    const csr = await certifier.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
+    try {
+      const signed = await caller.call('ConnectCA.Sign', {
+        Datacenter: datacenter,
+        CSR: csr.request,
+        Token: request.token,
+      })
+      await store(entry, { ...signed, PrivateKeyPEM: csr.privateKey })
+    } catch (error) {
+      const keepCurrent =
+        entry.issued !== undefined && error instanceof ConsulError && error.message.includes(RATE_LIMITED)
+      if (!keepCurrent) throw error
+      entry.renewAt = host.date() + SPREAD_MS * host.random.float()
+      entry.rotateAt = entry.renewAt
+    }
+  }
+
+  /**
+   * Returns when the entry is due for renewal.
+   * @param isAwaited the caller is blocking and already has a certificate, so renewal after a root rotation can be
+   *   spread out
+   */
+  function dueAt(entry: Entry, { Roots }: IndexedCaRoots, isAwaited: boolean): WallMs {
+    const isCurrent = Roots?.some(({ Active, SigningKeyID }) => Active && SigningKeyID === entry.signerId)
+    if (isCurrent) return entry.renewAt
+    if (!isAwaited) return 0
+    entry.rotateAt ??= host.date() + SPREAD_MS * host.random.float()
+    return Math.min(entry.renewAt, entry.rotateAt)
+  }
+
+  /** Resolves after the delay or when the signal aborts. */
+  function sleep(ms: Millis, signal: CancelSignal): Promise<void> {
+    return new Promise((done) => {
+      const end = () => {
+        cancel()
+        signal.removeEventListener('abort', end)
+        done()
+      }
+      const cancel = host.wake(host.now() + ms, end)
+      signal.addEventListener('abort', end)
+      if (signal.aborted) end()
+    })
+  }
+
+  /** Waits until the CA roots change, the timeout expires or the caller cancels. */
+  async function waitForRootChange(
+    known: IndexedCaRoots,
+    ms: Millis,
+    callerSignal: CancelSignal | undefined,
+  ): Promise<void> {
+    if (callerSignal?.aborted) return
+    const done = new AbortController()
+    const end = () => done.abort()
+    for (const signal of [ended.signal, callerSignal]) signal?.addEventListener('abort', end)
+    const change = roots(known.Index, ms, done.signal).catch(() => sleep(ms, done.signal))
+    await Promise.race([change, sleep(ms, done.signal)])
+    for (const signal of [ended.signal, callerSignal]) signal?.removeEventListener('abort', end)
+    done.abort()
+  }
+
+  return {
+    async get(request, callerSignal) {
+      const entry = touch(request)
+      const until = host.now() + (request.waitMs || WAIT_MS)
+      const before = entry.issued
+      if (before === undefined) await renew(entry, request)
+      for (;;) {
+        if (ended.signal.aborted || callerSignal?.aborted) throw new ConsulError('shutting-down')
+        const known = await roots()
+        const due = dueAt(entry, known, request.index > 0)
+        if (due <= host.date()) await renew(entry, request)
+        const issued = entry.issued!
+        const left = until - host.now()
+        if (issued.ModifyIndex > request.index || left <= 0)
+          return { issued, hit: issued === before && request.index > 0 }
+        await waitForRootChange(known, Math.min(left, Math.max(0, due - host.date())), callerSignal)
+      }
+    },
+
+    put: (request, issued) => store(touch(request), issued),
+
+    stop() {
+      ended.abort()
+      entries.clear()
+    },
+  }
+}

@@ -1,0 +1,236 @@
+/**
+ * Opens the agent's HTTP, HTTPS and DNS listeners on every client address. The handlers are in serve/, and work the
+ * same on servers and client agents.
+ */
+import type { Disposables } from '../base/disposables.ts'
+import { joinHostPort, socketPath } from '../base/host-port.ts'
+import { type Limit, limitReporter } from '../base/limits.ts'
+import { messageOf } from '../base/message-of.ts'
+import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
+import type { Address, Host, HttpHandler, HttpLimits, HttpRequest, Listener, StreamLimits } from '../host/host.ts'
+import { withListenError } from '../host/net/listen-error.ts'
+import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
+import type { Backend } from '../serve/backend.ts'
+import { type DnsOptions, makeDns } from '../serve/dns.ts'
+import { makeWebUi, type WebUi } from '../serve/http/endpoints/ui/web-ui.ts'
+import { bodyBytesMax, makeHttpHandler } from '../serve/http/index.ts'
+import { withAudit } from './audit.ts'
+import type { OnReload } from './config/reload.ts'
+import type { RuntimeConfig } from './config/runtime.ts'
+import { withinCidrs } from './gossip/cidrs.ts'
+import { makeRecursors } from './recursors.ts'
+import type { AgentTls } from './tls/tls.ts'
+import { PROCONSUL_VERSION } from './version.ts'
+
+const DNS_CONNECTIONS: Limit = {
+  name: 'dns_tcp_max_conns',
+  message: 'rejected DNS connection: too many are open; make clients close idle connections',
+}
+
+type Dns = ReturnType<typeof makeDns>
+
+export interface HttpListeners {
+  http: Listener[]
+  https: Listener[]
+}
+
+export async function openHttp(
+  config: RuntimeConfig,
+  host: Host,
+  backend: Backend,
+  tls: Pick<AgentTls, 'https'>,
+  ends: Disposables,
+  onReload: OnReload,
+): Promise<HttpListeners> {
+  const options = {
+    kvMaxValueSize: config.kvMaxValueSize,
+    txnMaxReqLen: config.txnMaxReqLen,
+    responseHeaders: config.httpResponseHeaders,
+    enableScriptChecks: config.enableScriptChecks,
+    prometheus: config.telemetry.prometheusRetention > 0,
+    blockEndpoints: config.http.blockEndpoints,
+    ...(config.http.allowWriteFrom.length === 0 ? {} : { mayWrite: withinCidrs(config.http.allowWriteFrom) }),
+    printableOnly: config.http.printableOnly,
+    translateWanAddrs: config.translateWanAddrs,
+    useCache: config.http.useCache,
+    streams: config.server && config.streamingBackend,
+    discoveryMaxStale: config.http.discoveryMaxStale,
+    coordinates: config.gossip.coordinates,
+    enableDebug: config.http.debug,
+    acl: config.acl,
+    ui: uiOf(config, host, onReload),
+    metrics: config.ui.metrics.proxy,
+    relay: host.relay,
+    subRequests: (request: HttpRequest) => handle(request),
+  }
+  const handler = makeHttpHandler(backend, options)
+  const handle: HttpHandler = await withAudit(handler, { sinks: config.audit, host, backend, ends, onReload })
+  const limits = {
+    connsPerClientMax: config.httpMaxConnsPerClient,
+    headBytesMax: config.http.maxHeaderBytes,
+    socket: config.http.socket,
+    reportLimit: limitReporter(host),
+  }
+  const secured = { ...limits, secure: { server: tls.https, handshakeMs: config.tls.httpsHandshakeMs } }
+  onReload((fresh) => {
+    for (const each of [limits, secured]) each.connsPerClientMax = fresh.httpMaxConnsPerClient
+    options.enableDebug = fresh.http.debug
+    options.metrics = fresh.ui.metrics.proxy
+  })
+
+  async function open(protocol: 'HTTP' | 'HTTPS', address: string, port: number, own: HttpLimits): Promise<Listener> {
+    const path = socketPath(address)
+    const network = path === undefined ? 'tcp' : 'unix'
+    const at = { host: address, port: path === undefined ? port : 0 }
+    const listener = await withListenError(network, at, host.http(at, bodyBytesMax(options), handle, own))
+    const logFields = { address: path ?? joinHostPort(listener.address.host, listener.address.port), network }
+    ends.defer(() => {
+      host.log.info('Stopping server', { protocol, ...logFields })
+      return listener.close()
+    })
+    host.log.info(`Started ${protocol} server`, logFields)
+    return listener
+  }
+
+  const { ports, addresses } = config
+  const listeners: HttpListeners = { http: [], https: [] }
+  if (ports.http >= 0) for (const at of addresses.http) listeners.http.push(await open('HTTP', at, ports.http, limits))
+  if (ports.https < 0) return listeners
+  for (const at of addresses.https) listeners.https.push(await open('HTTPS', at, ports.https, secured))
+  return listeners
+}
+
+function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | undefined {
+  if (!config.ui.enabled) return undefined
+  const { folder, contentPath } = config.ui
+  let { ui } = config
+  onReload((fresh) => {
+    ui = fresh.ui
+  })
+  const files = async () => {
+    try {
+      return await readUiFiles(folder)
+    } catch (error) {
+      host.log.error('failed to read the web UI files', { error: messageOf(error) })
+      return undefined
+    }
+  }
+  const metricsScript = async () => {
+    try {
+      return await readMetricsScript(ui.metrics.files)
+    } catch (error) {
+      host.log.error('failed to read ui_config.metrics_provider_files', { error: messageOf(error) })
+      return undefined
+    }
+  }
+  const settings = () => ({
+    version: PROCONSUL_VERSION,
+    datacenter: config.datacenter,
+    acl: config.acl.enabled,
+    dashboards: ui.dashboards,
+    metrics: {
+      provider: ui.metrics.provider,
+      // The proxy's headers may hold secrets, so they are not sent to the UI.
+      proxy: ui.metrics.proxy.baseUrl !== '',
+      options: ui.metrics.options === '' ? {} : (JSON.parse(ui.metrics.options) as unknown),
+    },
+  })
+  return makeWebUi({ files, contentPath, settings, metricsScript })
+}
+
+export async function openDns(
+  config: RuntimeConfig,
+  host: Host,
+  backend: Backend,
+  ends: Disposables,
+  onReload: OnReload,
+): Promise<Listener[]> {
+  if (config.ports.dns < 0) return []
+  const reportLimit = limitReporter(host)
+  const recursors = makeRecursors(host, reportLimit)
+  await recursors.configure(config.dns)
+  const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
+  onReload(async (fresh) => {
+    Object.assign(options, dnsOptionsOf({ ...config, ...fresh }, backend))
+    await recursors.configure(fresh.dns).catch((error: unknown) => {
+      host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
+    })
+  })
+  const dns = makeDns(backend, options)
+  const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
+  const listeners: Listener[] = []
+  for (const address of config.addresses.dns) {
+    const { udp, tcp } = await openUdpAndTcp(host, { host: address, port: config.ports.dns }, dns, limits)
+    const boundAddress = joinHostPort(udp.address.host, udp.address.port)
+    const opened = (network: 'udp' | 'tcp', listener: Listener) => {
+      ends.defer(() => {
+        host.log.info('Stopping server', { protocol: 'DNS', address: boundAddress, network })
+        return listener.close()
+      })
+      host.log.info('Started DNS server', { address: boundAddress, network })
+    }
+    opened('udp', udp)
+    opened('tcp', tcp)
+    listeners.push(udp)
+  }
+  return listeners
+}
+
+/** Maximum attempts to find an ephemeral port that is free for both UDP and TCP. */
+const FREE_PORT_TRIES = 20
+
+/** Opens UDP and TCP listeners on the same port. */
+async function openUdpAndTcp(
+  host: Host,
+  at: Address,
+  dns: Dns,
+  limits: StreamLimits,
+): Promise<{ udp: Listener; tcp: Listener }> {
+  for (let tries = 1; ; tries++) {
+    const opening = host.udp(at, (bytes, from, port) => {
+      const answer = dns.udp(bytes, from.host)
+      if (answer instanceof Promise) answer.then((late) => late && port.send(late, from))
+      else if (answer !== undefined) port.send(answer, from)
+    })
+    const udp = await withListenError('udp', at, opening)
+    try {
+      const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host), limits)
+      return { udp, tcp: await withListenError('tcp', udp.address, messages) }
+    } catch (error) {
+      await udp.close()
+      if (at.port !== 0 || tries === FREE_PORT_TRIES) throw error
+    }
+  }
+}
+
+function dnsOptionsOf(config: RuntimeConfig, backend: Backend): Pick<DnsOptions, 'zone' | 'cache'> {
+  const { useCache, cacheMaxAge } = config.dns
+  return { zone: zoneOf(config, backend), cache: useCache ? { MaxAge: cacheMaxAge } : undefined }
+}
+
+/** DNS queries carry no token, so the agent's current DNS or default token is used. */
+function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig, { tokens }: Backend): Zone {
+  const { soa } = dns
+  return {
+    domain: dns.domain,
+    altDomain: dns.altDomain,
+    datacenter,
+    nodeName,
+    get token() {
+      return tokens?.get('dns') || (tokens?.get('default') ?? '')
+    },
+    nodeTtlSeconds: dns.nodeTtlSeconds,
+    serviceTtls: makeServiceTtls(dns.serviceTtlSeconds),
+    onlyPassing: dns.onlyPassing,
+    aRecordLimit: dns.aRecordLimit,
+    udpAnswerLimit: dns.udpAnswerLimit,
+    enableTruncate: dns.enableTruncate,
+    compress: !dns.disableCompression,
+    nodeMetaTxt: dns.nodeMetaTxt,
+    translateWanAddrs,
+    soa: { refresh: soa.refresh, retry: soa.retry, expire: soa.expire, minimum: soa.minttl },
+    hasRecursors: dns.recursors.length > 0,
+    allowStale: dns.allowStale,
+    maxStaleMs: dns.maxStale,
+  }
+}

@@ -1,0 +1,138 @@
+/** Takes periodic snapshots, to keep the log short and restarts fast. */
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Cancel, Host, LogDisk, SnapshotDisk } from '../../host/host.ts'
+import { encodeState } from '../../wire/archive/snapshot.ts'
+import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
+import type { ChunkAssembler } from '../../wire/raft/chunking.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import { type SnapshotMeters, snapshotMeters } from '../telemetry/raft-meters.ts'
+import { yieldingBetween } from './install.ts'
+import type { RetainedSnapshots } from './open-state.ts'
+import type { Replica } from './replica.ts'
+
+/** A snapshot is due after this much log however few the entries, because the log is held in memory. */
+const LOG_BYTES_MAX = 64 << 20
+/** Upper limit on the interval between threshold checks. Consul's `raft_snapshot_interval` is normally longer. */
+const CHECK_INTERVAL_MS_MAX = 5_000
+/** The limit while the disk is full, when writes are rejected until a snapshot succeeds. */
+const DISK_FULL_CHECK_INTERVAL_MS_MAX = 1_000
+/** A failed snapshot is retried after this long, or sooner once new entries may have made the state smaller. */
+const RETRY_MS = 30_000
+/** Pause for this many times a snapshot's duration, so that a large, busy state is not snapshotted continuously. */
+const PAUSE_FACTOR = 2
+
+export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
+  Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
+
+export interface SnapshotterDeps {
+  /** Updated in place on reload. */
+  config: SnapshotSettings
+  host: Host
+  store: Store
+  replica: Replica
+  logDisk: Pick<LogDisk, 'withReserve'>
+  snapshots: SnapshotDisk
+  retained: RetainedSnapshots
+  chunks: ChunkAssembler
+  isMemoryFull?(): boolean
+  log: Log
+}
+
+/** @returns a stop function, which resolves when any snapshot in progress has finished */
+export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
+  const { config, host, replica, logDisk, log, isMemoryFull = () => false } = deps
+  const meters = snapshotMeters(host.metrics)
+  let running: Promise<void> = Promise.resolve()
+  let cancel: Cancel = () => {}
+  let stopped = false
+  let pauseMs = 0
+  let failed: { entries: number; retryAt: number } | undefined
+  /** A snapshot has dropped the trailing entries since memory became full; another would free nothing. */
+  let isTrimmed = false
+
+  function due(): boolean {
+    if (!isMemoryFull()) isTrimmed = false
+    const { entries, bytes } = replica.sinceSnapshot()
+    if (failed?.entries === entries && host.now() < failed.retryAt) return false
+    if (failed !== undefined || replica.isDiskFull() || (isMemoryFull() && !isTrimmed)) return entries > 0
+    return entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
+  }
+
+  function snapshot(): Promise<void> {
+    const isFull = replica.isDiskFull()
+    const trailingLogs = () => {
+      isTrimmed = isMemoryFull()
+      return isFull || isTrimmed ? 0 : config.raftTrailingLogs
+    }
+    const take = () => takeSnapshot({ ...deps, meters, trailingLogs }, isFull)
+    return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
+  }
+
+  function schedule(): void {
+    if (stopped) return
+    const interval = Math.min(
+      config.raftSnapshotInterval,
+      replica.isDiskFull() ? DISK_FULL_CHECK_INTERVAL_MS_MAX : CHECK_INTERVAL_MS_MAX,
+    )
+    const wait = Math.max(interval * (1 + host.random.float()), pauseMs)
+    cancel = host.wake(host.now() + wait, () => {
+      pauseMs = 0
+      if (!due()) return schedule()
+      const startedAt = host.now()
+      const { entries } = replica.sinceSnapshot()
+      failed = undefined
+      running = snapshot()
+        .catch((error: unknown) => {
+          failed = { entries, retryAt: host.now() + RETRY_MS }
+          log.error('failed to take snapshot', { error: messageOf(error) })
+        })
+        .then(() => {
+          pauseMs = (host.now() - startedAt) * PAUSE_FACTOR
+          schedule()
+        })
+    })
+  }
+
+  schedule()
+  return () => {
+    stopped = true
+    cancel()
+    return running
+  }
+}
+
+interface TakeSnapshotDeps extends SnapshotterDeps {
+  meters: SnapshotMeters
+  /** Entries to keep for lagging followers, in memory and on disk. Called once the snapshot is saved. */
+  trailingLogs(): number | undefined
+}
+
+/** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
+async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<void> {
+  const { host, meters, store, replica, snapshots, retained, chunks, log } = deps
+  const startedAt = host.now()
+  const meta = replica.snapshotMeta()
+  const id = snapshotId(meta, host.date())
+  const pending = chunks.pending()
+  const { rows } = store.snapshot()
+  const viewTakenAt = host.now()
+  meters.captured.add(viewTakenAt - startedAt)
+  log.info('starting snapshot up to', { index: meta.index })
+  try {
+    await snapshots.save(id, encodeMeta(meta, id), yieldingBetween(encodeState(rows, meta.index, pending), host))
+  } finally {
+    rows.release()
+  }
+  // A newer snapshot may have been installed meanwhile.
+  if (meta.index > retained.newest) {
+    retained.previous = isFull ? meta.index : retained.newest
+    retained.newest = meta.index
+  }
+  replica.snapshotTaken(meta, deps.trailingLogs())
+  if (isFull) await snapshots.removeFallback?.(id)
+  meters.written.add(host.now() - viewTakenAt)
+  meters.taken.add(host.now() - startedAt)
+  log.info('snapshot complete up to', { index: meta.index, ms: Math.round(host.now() - startedAt) })
+}

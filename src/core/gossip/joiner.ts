@@ -1,0 +1,124 @@
+/**
+ * Joins other nodes: at given addresses, at those known before a restart, and periodically at a failed member's. The
+ * state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
+ */
+import type { Level } from '../../base/log.ts'
+import type { Random } from '../../base/random.ts'
+import type { SerfConfig } from './config.ts'
+import type { Memberlist } from './memberlist.ts'
+import type { GossipAddress } from './nodes.ts'
+import type { Roster } from './roster.ts'
+import type { PreviousAddress } from './serf-messages.ts'
+import type { GossipTimers, TimerCallback } from './timers.ts'
+
+export interface JoinerOptions {
+  name: string
+  timers: GossipTimers
+  random: Random
+  config: SerfConfig
+  list: Memberlist
+  roster: Roster
+  /** Whether this node has not started to leave. */
+  isAlive(): boolean
+  /** Broadcasts this node's join intent. */
+  announce(): void
+  log(level: Level, message: string): void
+}
+
+export interface JoinRequest {
+  addresses: readonly GossipAddress[]
+  /** Errors of the addresses that could not be resolved. */
+  unresolved?: readonly string[]
+  ignoreOldEvents: boolean
+}
+
+export class Joiner {
+  readonly #options: JoinerOptions
+  #ignoreOldEvents = 0
+  #reconnectTimer: TimerCallback | undefined
+
+  constructor(options: JoinerOptions) {
+    this.#options = options
+  }
+
+  /** Whether a join that ignores old events is in progress. */
+  get ignoresOldEvents(): boolean {
+    return this.#ignoreOldEvents > 0
+  }
+
+  /** @param done receives the number of nodes joined, and the errors if there were none */
+  join(
+    { addresses, unresolved = [], ignoreOldEvents }: JoinRequest,
+    done: (joined: number, error: string) => void,
+  ): void {
+    const { list, isAlive, announce, log } = this.#options
+    if (!isAlive()) {
+      done(0, "Serf can't Join after Leave or Shutdown")
+      return
+    }
+    let waiting = addresses.length
+    let joined = 0
+    const errors = [...unresolved]
+    if (ignoreOldEvents) this.#ignoreOldEvents += 1
+    const finish = () => {
+      if (ignoreOldEvents) this.#ignoreOldEvents -= 1
+      if (joined > 0) announce()
+      done(joined, joined > 0 || errors.length === 0 ? '' : formatErrors(errors))
+    }
+    if (waiting === 0) finish()
+    for (const to of addresses) {
+      list.join(to, (error) => {
+        if (error === '') joined += 1
+        else {
+          log('debug', `memberlist: Failed to join ${to.host}: ${error}`)
+          errors.push(`Failed to join ${to.host}: ${error}`)
+        }
+        waiting -= 1
+        if (waiting === 0) finish()
+      })
+    }
+  }
+
+  /** Tries the previously known nodes in order until one responds. */
+  rejoin(previous: readonly PreviousAddress[], at = 0): void {
+    const { name, list, isAlive, log } = this.#options
+    const known = previous[at]
+    if (known === undefined) {
+      log('warn', 'serf: Failed to re-join any previously known node')
+      return
+    }
+    if (known.name === name) {
+      this.rejoin(previous, at + 1)
+      return
+    }
+    const shown = `${known.name}: ${known.text}`
+    log('info', `serf: Attempting re-join to previously known node: ${shown}`)
+    list.join(known.address, (error) => {
+      if (error === '') log('info', `serf: Re-joined to previously known node: ${shown}`)
+      else {
+        log('debug', `memberlist: Failed to join ${known.address.host}: ${error}`)
+        if (isAlive()) this.rejoin(previous, at + 1)
+      }
+    })
+  }
+
+  /** Periodically tries to reconnect to a random failed member, while there are any. */
+  scheduleReconnect(): void {
+    if (this.#reconnectTimer !== undefined || !this.#options.roster.anyGone) return
+    const { timers, random, config, list, roster, isAlive, log } = this.#options
+    this.#reconnectTimer = timers.after(config.reconnectIntervalMs, () => {
+      this.#reconnectTimer = undefined
+      const member = roster.pickFailed(random.float(), (bound) => random.int(bound))
+      if (member !== undefined && isAlive()) {
+        log('info', `serf: attempting reconnect to ${member.name} ${member.addr}:${member.port}`)
+        list.join({ host: member.addr, port: member.port }, () => {})
+      }
+      this.scheduleReconnect()
+    })
+  }
+}
+
+function formatErrors(errors: readonly string[]): string {
+  const lines = errors.map((error) => `\t* ${error}`).join('\n')
+  return `${errors.length} error${errors.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`
+}

@@ -1,0 +1,235 @@
+/**
+ * Requests that only the leader serves: proposals, barriers, leadership verification, configuration changes, snapshot
+ * restores and leadership transfer. Other servers reject them immediately. See the Raft paper, section 8, and the
+ * thesis, sections 4.1 (membership changes), 3.10 (transfer) and 6.4 (reads).
+ */
+import { assert } from '../../base/assert.ts'
+import type { Index, ServerId } from '../../base/units.ts'
+import { applyChange, describeServers, validateConfiguration } from './configuration.ts'
+import { type LeaderState, PENDING_CHANGES_MAX, type PendingRequest } from './leader-state.ts'
+import type { ServerChange, SnapshotMeta } from './messages.ts'
+import { sendHeartbeat, syncPeers } from './replication.ts'
+import { NO_DATA, type RaftState } from './state.ts'
+
+export function propose(raft: RaftState, ticket: number, data: Uint8Array, extensions: Uint8Array | null): void {
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  const index = raft.append('command', data, extensions)
+  leaderState.proposals.push(index, ticket)
+  raft.effects.push({ kind: 'accepted', ticket, index, term: raft.term })
+}
+
+export function barrier(raft: RaftState, ticket: number): void {
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  leaderState.awaitingApply.push({ ticket, index: raft.append('barrier', NO_DATA, null) })
+}
+
+export function verify(raft: RaftState, ticket: number): void {
+  const { leaderState } = raft
+  if (leaderState === null) {
+    raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
+    return
+  }
+  // Until an entry of our term commits, our commit index may lag behind what earlier leaders committed.
+  leaderState.verifyNext.push({ ticket, index: Math.max(raft.commitIndex, leaderState.startIndex) })
+  if (raft.isSoleVoter() && leaderState.verifyNow.length === 0) beginVerifyRound(raft, leaderState)
+}
+
+/** Returns the leader state if this server may append now. Otherwise rejects the request and returns null. */
+function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
+  const { leaderState } = raft
+  if (leaderState === null) raft.refuse(ticket, raft.role === 'shutdown' ? 'shutdown' : 'not-leader')
+  else if (leaderState.transfer !== null) raft.refuse(ticket, 'transfer-in-progress')
+  else if (leaderState.restore !== null) raft.refuse(ticket, 'restore-in-progress')
+  else if (raft.writes.failing) raft.refuse(ticket, 'disk')
+  else return leaderState
+  return null
+}
+
+/** Only one round is in flight at a time. Requests that arrive meanwhile share the next round. */
+export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
+  leaderState.round++
+  leaderState.verifyNow = leaderState.verifyNext
+  leaderState.verifyNext = []
+  for (const { id } of raft.configurations.voters) {
+    const peer = leaderState.peers.get(id)
+    if (peer !== undefined) sendHeartbeat(raft, leaderState, peer)
+  }
+  settleVerifyRound(raft, leaderState)
+}
+
+export function settleVerifyRound(raft: RaftState, leaderState: LeaderState): void {
+  if (leaderState.verifyNow.length === 0 || !leaderState.roundConfirmed(raft.configurations.voters)) return
+  for (const read of leaderState.verifyNow) leaderState.awaitingApply.push(read)
+  leaderState.verifyNow = []
+  settleApplied(raft, leaderState)
+}
+
+export function settleApplied(raft: RaftState, leaderState: LeaderState): void {
+  if (leaderState.awaitingApply.length === 0) return
+  const waiting: PendingRequest[] = []
+  for (const each of leaderState.awaitingApply) {
+    if (each.index <= raft.appliedIndex) raft.resolve(each.ticket)
+    else waiting.push(each)
+  }
+  leaderState.awaitingApply = waiting
+}
+
+export function changeServers(raft: RaftState, ticket: number, change: ServerChange): void {
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  if (leaderState.changes.length >= PENDING_CHANGES_MAX) {
+    raft.refuse(ticket, 'invalid', 'too many pending configuration changes')
+    return
+  }
+  leaderState.changes.push({ ticket, change })
+  startChange(raft, leaderState)
+}
+
+/**
+ * Starts the next configuration change once the previous one and an entry of our own term are committed. Without the
+ * second condition, two leaders could each apply a single-server change to different configurations (Ongaro, raft-dev,
+ * "bug in single-server changes").
+ */
+export function startChange(raft: RaftState, leaderState: LeaderState): void {
+  const { configurations } = raft
+  while (
+    leaderState.changes.length > 0 &&
+    leaderState.transfer === null &&
+    leaderState.restore === null &&
+    raft.commitIndex >= leaderState.startIndex &&
+    raft.commitIndex >= configurations.latestIndex
+  ) {
+    const { ticket, change } = leaderState.changes.shift()!
+    const next = applyChange(configurations.latest, change)
+    const error = validateConfiguration(next)
+    if (error !== undefined) {
+      raft.refuse(ticket, 'invalid', error)
+    } else if (next === configurations.latest) {
+      raft.resolve(ticket)
+    } else {
+      raft.emitLog('info', 'updating configuration', {
+        command: CHANGE_NAMES[change.kind],
+        'server-id': 'id' in change ? change.id : change.servers.map(({ id }) => id).join(','),
+        'server-addr': 'address' in change ? change.address : '',
+        servers: describeServers(next.servers),
+      })
+      const index = raft.append('configuration', raft.codec.encode(next), null)
+      configurations.append(index, next)
+      leaderState.change = { ticket, index }
+      syncPeers(raft, leaderState)
+    }
+  }
+}
+
+/**
+ * Replaces the state with a user-supplied snapshot, like `Restore` in hashicorp/raft. The snapshot gets an index beyond
+ * the end of our log, so every follower is behind and receives it by InstallSnapshot. This leaves a gap in the log, and
+ * pending entries can no longer commit. If we fail before a quorum has the snapshot, the others continue with the old
+ * state and we must not acknowledge their entries: see `rejectDiverged` in follower.ts.
+ */
+export function restoreSnapshot(raft: RaftState, ticket: number, index: Index): void {
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  const { configurations } = raft
+  if (raft.commitIndex < Math.max(configurations.latestIndex, leaderState.startIndex)) {
+    const advice = `wait until the configuration entry at ${configurations.latestIndex} has been applied`
+    raft.refuse(ticket, 'invalid', `cannot restore snapshot now, ${advice} (have applied ${raft.appliedIndex})`)
+    return
+  }
+  for (const proposed of leaderState.proposals.drain()) raft.refuse(proposed, 'restored')
+  const meta: SnapshotMeta = {
+    index: Math.max(raft.log.lastIndex, index) + 1,
+    term: raft.term,
+    configuration: configurations.latest,
+    configurationIndex: configurations.latestIndex,
+  }
+  leaderState.restore = { ticket, meta }
+  raft.replacing = ticket
+  raft.effects.push({ kind: 'replace', ticket, meta })
+}
+
+/** Handles the result of storing a user-supplied snapshot and replacing the state with it. */
+export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): void {
+  if (raft.replacing !== ticket) return
+  raft.replacing = null
+  const { leaderState } = raft
+  // We lost leadership meanwhile, which already rejected the request and discarded the snapshot.
+  if (leaderState === null || leaderState.restore === null) {
+    raft.resetElectionTimer()
+    return
+  }
+  const { meta } = leaderState.restore
+  leaderState.restore = null
+  if (!ok) {
+    raft.refuse(ticket, 'disk')
+    startChange(raft, leaderState)
+    return
+  }
+  const { log, writes, configurations } = raft
+  assert(log.lastIndex < meta.index, 'the log grew during a snapshot restore')
+  writes.replaced(log.firstIndex, meta.index)
+  log.reset(meta.index, meta.term)
+  configurations.reset(meta.configuration, meta.configurationIndex, Number.POSITIVE_INFINITY)
+  raft.snapshot = meta
+  raft.commitIndex = meta.index
+  raft.clusterCommitIndex = meta.index
+  raft.appliedIndex = meta.index
+  raft.emitLog('info', 'restored user snapshot', { index: meta.index })
+  // The old state can still win, so serve no reads from the new one until a quorum has it.
+  leaderState.startIndex = raft.append('noop', NO_DATA, null)
+  leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })
+  settleApplied(raft, leaderState)
+}
+
+export function transferLeadership(raft: RaftState, ticket: number, to: ServerId | null): void {
+  const leaderState = writableLeader(raft, ticket)
+  if (leaderState === null) return
+  if (to === raft.id) {
+    raft.refuse(ticket, 'invalid', 'cannot transfer leadership to itself')
+    return
+  }
+  const peer =
+    to === null
+      ? leaderState.mostCaughtUp(raft.configurations.voters, raft.now - raft.timing.leaderLeaseTimeoutMs)
+      : raft.configurations.isVoter(to)
+        ? leaderState.peers.get(to)
+        : undefined
+  if (peer === undefined) {
+    raft.refuse(ticket, 'invalid', 'cannot find peer')
+    return
+  }
+  const { id, address } = peer.server
+  raft.emitLog('debug', 'starting leadership transfer', { id, address })
+  leaderState.transfer = { ticket, to: id, deadline: raft.now + raft.timing.electionTimeoutMs, sent: false }
+  advanceTransfer(raft, leaderState)
+}
+
+/** Sends TimeoutNow once the transfer target has our whole log. */
+export function advanceTransfer(raft: RaftState, leaderState: LeaderState): void {
+  const { transfer } = leaderState
+  if (transfer === null || transfer.sent) return
+  const peer = leaderState.peers.get(transfer.to)
+  if (peer === undefined || peer.match < raft.log.lastIndex) return
+  transfer.sent = true
+  leaderState.leaseBroken = true
+  raft.send(peer.server, { type: 'timeout-now', term: raft.term }, { kind: 'timeout-now', peer: transfer.to })
+}
+
+export function abortTransfer(raft: RaftState, leaderState: LeaderState, message: string): void {
+  if (leaderState.transfer === null) return
+  raft.emitLog('debug', message, {})
+  raft.refuse(leaderState.transfer.ticket, 'invalid', message)
+  leaderState.transfer = null
+  startChange(raft, leaderState)
+}
+
+/** The names that hashicorp/raft logs. */
+const CHANGE_NAMES: Record<ServerChange['kind'], string> = {
+  'add-voter': 'AddStaging',
+  'add-nonvoter': 'AddNonvoter',
+  're-address': 'UpdateAddresses',
+  demote: 'DemoteVoter',
+  remove: 'RemoveServer',
+}

@@ -1,0 +1,13 @@
+/** Describes why a request failed, with the error messages of Go's client. */
+import { dialErrorText, errorFields, handshakeErrorText, isNotTls } from '../probes/errors.ts'
+import { ProxyError } from './open.ts'
+import { fullAddress } from './proxies.ts'
+import type { HttpUrl } from './url.ts'
+
+export function describeRequestError(url: HttpUrl, error: unknown): string {
+  if (error instanceof ProxyError) return `proxyconnect tcp: ${describeRequestError(url, error.cause)}`
+  const { syscall } = errorFields(error)
+  if (isNotTls(error)) return 'http: server gave HTTP response to HTTPS client'
+  if (syscall === 'connect' || syscall === 'getaddrinfo') return dialErrorText('tcp', fullAddress(url), error)
+  return handshakeErrorText(error)
+}

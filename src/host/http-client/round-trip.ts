@@ -1,0 +1,46 @@
+/** Sends one HTTP/1 request on a connection and reads its response. */
+import type { Socket } from 'node:net'
+import type { ResponseHead, ResponseReader } from './response-reader.ts'
+
+export interface RoundTripOptions {
+  signal: AbortSignal
+  /** Called once the headers are parsed. @returns true to skip the body */
+  skipBody(response: ResponseHead): boolean
+}
+
+/**
+ * Resolves when the response is complete or its body is skipped, and also on an error or abort after the headers. The
+ * connection stays open; the caller closes or reuses it.
+ * @throws ResponseError, the system error, or the signal's reason
+ */
+export function roundTrip(
+  socket: Socket,
+  request: Uint8Array,
+  reader: ResponseReader,
+  { signal, skipBody }: RoundTripOptions,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const end = (error?: unknown) => {
+      socket.off('data', data).off('error', end).off('end', closed).off('close', closed)
+      signal.removeEventListener('abort', stop)
+      socket.pause()
+      if (error === undefined || reader.headersDone) resolve()
+      else reject(error)
+    }
+    const stop = () => end(signal.reason)
+    const closed = () => end(reader.eofError())
+    const data = (chunk: Buffer) => {
+      const hadHeaders = reader.headersDone
+      try {
+        if (reader.add(chunk) || (!hadHeaders && reader.headersDone && skipBody(reader))) end()
+      } catch (error) {
+        end(error)
+      }
+    }
+    signal.addEventListener('abort', stop, { once: true })
+    socket.on('data', data).on('error', end).on('end', closed).on('close', closed)
+    socket.resume()
+    socket.write(request)
+    if (signal.aborted) stop()
+  })
+}

@@ -1,0 +1,279 @@
+/**
+ * Fast path for service certificates, with hand-written DER and `node:crypto`; @peculiar/x509 is thirty times slower.
+ * Each function is equivalent to the one of the same name in mesh.ts, or returns undefined to fall back to it.
+ */
+import {
+  createHash,
+  createPrivateKey,
+  createPublicKey,
+  generateKeyPair,
+  type KeyObject,
+  X509Certificate as Parsed,
+  sign,
+  verify,
+} from 'node:crypto'
+import { isIP } from 'node:net'
+import { promisify } from 'node:util'
+import type { AlternativeName } from './certificate.ts'
+import {
+  BITS,
+  bitBytesOf,
+  countOf,
+  DerError,
+  der,
+  encodeTime,
+  fromPem,
+  integer,
+  membersOf,
+  OBJECT_ID,
+  OCTETS,
+  oidOf,
+  onlyValue,
+  pem,
+  SEQUENCE,
+  SET,
+  type Value,
+  valuesOf,
+} from './der.ts'
+import { bitsOf } from './keys.ts'
+import { parseDistinguishedName } from './names.ts'
+import { parseCertificate, parseExtensions } from './parse.ts'
+import { parsePublicKey } from './signature.ts'
+import { type CertificateInfo, DRIFT_MS, type SignOptions } from './types.ts'
+
+const generate = promisify(generateKeyPair)
+const signAsync = promisify(sign)
+const hex = (text: string) => Buffer.from(text, 'hex')
+const TRUE = hex('0101ff')
+const EMPTY = der(SEQUENCE)
+/** The SubjectPublicKeyInfo prefix of a P-256 key; the point follows it. */
+const P256_SPKI_PREFIX = hex('3059301306072a8648ce3d020106082a8648ce3d030107034200')
+const POINT_BYTES = 65
+/** Key size by curve OID. */
+const CURVES: Record<string, number> = { '2a8648ce3d030107': 256, '2b81040022': 384, '2b81040023': 521 }
+const PRINTABLE = /^[\x20-\x7e]+$/
+const REQUEST = 'CERTIFICATE REQUEST'
+
+/** Signature algorithm by OpenSSL's name of the curve or key type. */
+const SIGNATURE_ALGORITHMS: Record<string, { hash: string; algorithm: Buffer }> = {
+  prime256v1: { hash: 'sha256', algorithm: hex('300a06082a8648ce3d040302') },
+  secp384r1: { hash: 'sha384', algorithm: hex('300a06082a8648ce3d040303') },
+  secp521r1: { hash: 'sha512', algorithm: hex('300a06082a8648ce3d040304') },
+  rsa: { hash: 'sha256', algorithm: hex('300d06092a864886f70d01010b0500') },
+}
+const SUBJECT_KEY_ID = '551d0e'
+const AUTHORITY_KEY_ID = '551d23'
+const SUBJECT_ALT_NAME = '551d11'
+const REQUESTED_EXTENSIONS = '2a864886f70d01090e'
+/** Fixed extensions of a service certificate: key usage, extended key usage (client and server), and not a CA. */
+const SERVICE_EXTENSIONS = [
+  extension('551d0f', true, hex('030203b8')),
+  extension('551d25', false, hex('301406082b0601050507030206082b06010505070301')),
+  extension('551d13', true, EMPTY),
+]
+const NAME_TAGS: Record<AlternativeName['type'], number> = { email: 0x81, dns: 0x82, url: 0x86, ip: 0x87 }
+
+export async function request(options: {
+  names: AlternativeName[]
+  authority: boolean
+  keyType: string
+  keyBits: number
+}): Promise<{ request: string; privateKey: string } | undefined> {
+  const names = namesExtension(options.names)
+  if (options.authority || options.keyType !== 'ec' || options.keyBits !== 256 || names === undefined) return undefined
+  const { privateKey } = await generate('ec', { namedCurve: 'P-256' })
+  const sec1 = privateKey.export({ type: 'sec1', format: 'der' })
+  // The SEC 1 encoding ends with the public point.
+  const spki = Buffer.concat([P256_SPKI_PREFIX, sec1.subarray(-POINT_BYTES)])
+  const attribute = der(SEQUENCE, der(OBJECT_ID, hex(REQUESTED_EXTENSIONS)), der(SET, der(SEQUENCE, names)))
+  const info = der(SEQUENCE, hex('020100'), EMPTY, spki, der(0xa0, attribute))
+  const csrPem = pem(REQUEST, await signed(info, privateKey))
+  // If this process is the leader, it need not verify a CSR that it generated itself.
+  cacheCsr(csrPem, Promise.resolve({ spki, names: [...options.names] }))
+  return { request: csrPem, privateKey: pem('EC PRIVATE KEY', sec1) }
+}
+
+export async function readNames(options: { request: string }): Promise<AlternativeName[] | undefined> {
+  return (await readRequest(options.request))?.names
+}
+
+export async function signLeaf(
+  options: SignOptions & { names: AlternativeName[] },
+): Promise<CertificateInfo | undefined> {
+  const [csr, signer, names] = [
+    await readRequest(options.request),
+    signerOf(options.authority),
+    namesExtension(options.names),
+  ]
+  if (csr === undefined || signer === undefined || names === undefined) return undefined
+  const notBefore = options.now - DRIFT_MS
+  const notAfter = notBefore + options.lifeMs
+  const subjectKeyId = createHash('sha256').update(csr.spki).digest()
+  const content = der(
+    SEQUENCE,
+    hex('a003020102'),
+    integer(BigInt(options.serial)),
+    signer.algorithm,
+    signer.name,
+    der(SEQUENCE, encodeTime(notBefore), encodeTime(notAfter)),
+    EMPTY,
+    csr.spki,
+    der(
+      0xa3,
+      der(
+        SEQUENCE,
+        ...SERVICE_EXTENSIONS,
+        extension(SUBJECT_KEY_ID, false, der(OCTETS, subjectKeyId)),
+        extension(AUTHORITY_KEY_ID, false, der(SEQUENCE, der(0x80, signer.keyId))),
+        names,
+      ),
+    ),
+  )
+  return factsOf(pem('CERTIFICATE', await signed(content, signer.key)))
+}
+
+/** @throws DerError */
+export function factsOf(text: string): CertificateInfo | undefined {
+  const raw = fromPem('CERTIFICATE', text)
+  if (raw === undefined) return undefined
+  const { serial, subjectKeyId, authorityKeyId, notBefore, notAfter, publicKey } = parseCertificate(raw)
+  const curve = valuesOf(valuesOf(onlyValue(publicKey.spki, 'public key').body)![0]!.body)![1]
+  const keyBits = CURVES[curve?.body.toString('hex') ?? '']
+  return {
+    certificate: text.endsWith('\n') ? text : `${text}\n`,
+    id: withColons(createHash('sha1').update(raw).digest()),
+    serial: String(BigInt(`0x${serial.toString('hex')}`)),
+    keyId: withColons(subjectKeyId),
+    signerId: withColons(authorityKeyId),
+    ...{ notBefore, notAfter },
+    keyType: publicKey.type === 'ec' ? 'ec' : 'rsa',
+    keyBits: keyBits ?? bitsOf(createPublicKey({ key: publicKey.spki, format: 'der', type: 'spki' })),
+  }
+}
+
+function extension(id: string, critical: boolean, value: Buffer): Buffer {
+  return der(SEQUENCE, der(OBJECT_ID, hex(id)), ...(critical ? [TRUE] : []), der(OCTETS, value))
+}
+
+/** The SAN extension is critical because the subject is empty. */
+function namesExtension(names: readonly AlternativeName[]): Buffer | undefined {
+  const isPlain = ({ type, value }: AlternativeName) => (type === 'ip' ? isIP(value) === 4 : PRINTABLE.test(value))
+  if (names.length === 0 || !names.every(isPlain)) return undefined
+  const bytes = ({ type, value }: AlternativeName) =>
+    type === 'ip' ? Buffer.from(value.split('.').map(Number)) : Buffer.from(value)
+  return extension(
+    SUBJECT_ALT_NAME,
+    true,
+    der(SEQUENCE, ...names.map((each) => der(NAME_TAGS[each.type], bytes(each)))),
+  )
+}
+
+function signatureAlgorithmOf(key: KeyObject) {
+  return SIGNATURE_ALGORITHMS[key.asymmetricKeyDetails?.namedCurve ?? key.asymmetricKeyType ?? '']
+}
+
+/** RSA signatures are slow and go to the thread pool. For EC keys the handoff would cost more than the signature. */
+async function signed(content: Buffer, key: KeyObject): Promise<Buffer> {
+  const { hash, algorithm } = signatureAlgorithmOf(key)!
+  const signature = key.asymmetricKeyType === 'ec' ? sign(hash, content, key) : await signAsync(hash, content, key)
+  return der(SEQUENCE, content, algorithm, der(BITS, Buffer.of(0), signature))
+}
+
+interface ParsedCsr {
+  spki: Buffer
+  names: AlternativeName[]
+}
+
+/** Cache of parsed CSRs: each is read twice, first to authorize its names and then to sign it. */
+const csrCache = new Map<string, Promise<ParsedCsr | undefined>>()
+const CSR_CACHE_MAX = 256
+
+function readRequest(text: string): Promise<ParsedCsr | undefined> {
+  const cached = csrCache.get(text)
+  if (cached !== undefined) return cached
+  const found = tryParseRequest(text)
+  cacheCsr(text, found)
+  return found
+}
+
+function cacheCsr(text: string, found: Promise<ParsedCsr | undefined>): void {
+  csrCache.set(text, found)
+  for (const oldest of csrCache.keys()) if (csrCache.size > CSR_CACHE_MAX) csrCache.delete(oldest)
+}
+
+async function tryParseRequest(text: string): Promise<ParsedCsr | undefined> {
+  try {
+    return parseRequest(fromPem(REQUEST, text) ?? Buffer.of())
+  } catch {
+    // The library will report the error.
+    return undefined
+  }
+}
+
+/**
+ * @returns undefined for a CSR that requests more than SANs, or has an invalid or unusual signature. @throws if
+ *   malformed
+ */
+function parseRequest(bytes: Buffer): ParsedCsr | undefined {
+  const [info, algorithm, signature] = exactly(3, onlyValue(bytes, 'CSR'))
+  const [version, subject, publicKey, attributes] = exactly(4, info)
+  parseDistinguishedName(subject, 'subject')
+  const [id, values] = exactly(2, exactly(1, attributes, 0xa0)[0])
+  const extensions = parseExtensions(exactly(1, values, SET)[0])
+  if (countOf(version, 'version') !== 0 || oidOf(id, 'attribute') !== REQUESTED_EXTENSIONS) return undefined
+  const names =
+    extensions.size === 1 ? requestedNames(extensions.get(SUBJECT_ALT_NAME)?.value ?? Buffer.of()) : undefined
+  const { spki, type } = parsePublicKey(publicKey)
+  if (names === undefined || type === undefined) return undefined
+  const key = createPublicKey({ key: spki, format: 'der', type: 'spki' })
+  const scheme = signatureAlgorithmOf(key)
+  if (!scheme?.algorithm.equals(algorithm!.raw)) return undefined
+  return verify(scheme.hash, info!.raw, key, bitBytesOf(signature, 'signature')) ? { spki, names } : undefined
+}
+
+function exactly(count: number, value: Value | undefined, tag = SEQUENCE): Value[] {
+  const members = membersOf(value, 'CSR', tag)
+  if (members.length !== count) throw new DerError('malformed CSR')
+  return members
+}
+
+/** @returns undefined unless all are IPv4 addresses or printable ASCII */
+function requestedNames(extension: Buffer): AlternativeName[] | undefined {
+  const types = Object.entries(NAME_TAGS) as [AlternativeName['type'], number][]
+  const read = membersOf(onlyValue(extension, 'SANs'), 'SANs').map(({ tag, body }) => {
+    const [type] = types.find(([, each]) => each === tag) ?? []
+    if (type === 'ip') return body.length === 4 ? { type, value: body.join('.') } : undefined
+    const value = body.toString('latin1')
+    return type !== undefined && PRINTABLE.test(value) ? { type, value } : undefined
+  })
+  return read.length > 0 && read.every((each) => each !== undefined) ? read : undefined
+}
+
+interface Signer {
+  key: KeyObject
+  algorithm: Buffer
+  /** The CA's subject, as encoded in its certificate. */
+  name: Buffer
+  keyId: Buffer
+}
+
+/** Cached, since one CA signs many certificates. */
+let last: { pem: string; signer: Signer | undefined } | undefined
+
+function signerOf({ certificate, privateKey }: SignOptions['authority']): Signer | undefined {
+  const both = certificate + privateKey
+  if (last?.pem !== both) last = { pem: both, signer: readSigner(certificate, privateKey) }
+  return last.signer
+}
+
+function readSigner(certificate: string, privateKey: string): Signer | undefined {
+  const { subject, subjectKeyId: keyId } = parseCertificate(new Parsed(certificate).raw)
+  const key = createPrivateKey(privateKey)
+  const algorithm = signatureAlgorithmOf(key)?.algorithm
+  if (algorithm === undefined || keyId === undefined) return undefined
+  return { key, algorithm, name: Buffer.from(subject.id, 'latin1'), keyId }
+}
+
+function withColons(bytes: Buffer = Buffer.of()): string {
+  return (bytes.toString('hex').match(/../g) ?? []).join(':')
+}

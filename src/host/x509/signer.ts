@@ -1,0 +1,157 @@
+/**
+ * Creates keys, CSRs and certificates. The frequent per-service operations run in this process (fast-path.ts). Everything
+ * else runs in a child process, because the library (certificate.ts) is large and would block the thread that sends
+ * heartbeats. The child starts with the first request and exits when it is idle.
+ */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync } from 'node:fs'
+import { isSea } from 'node:sea'
+import { fileURLToPath } from 'node:url'
+import { messageOf } from '../../base/message-of.ts'
+import type { Millis } from '../../base/units.ts'
+import * as quick from './fast-path.ts'
+import type * as mesh from './mesh.ts'
+import { PROGRAM } from './program.ts'
+
+type Tasks = Omit<typeof mesh, 'factsOf'> & { factsOf(pem: string): mesh.CertificateInfo }
+export type Task = keyof Tasks
+export type TaskInput<T extends Task> = Parameters<Tasks[T]>[0]
+export type TaskResult<T extends Task> = Awaited<ReturnType<Tasks[T]>>
+
+/** Timeout of a task. Generating a long key takes seconds, and much longer on a busy machine. */
+const TASK_TIMEOUT_MS: Millis = 120_000
+const IDLE_MS: Millis = 30_000
+
+export interface CertSigner {
+  /** Rejects if the input is invalid or unsupported. */
+  run<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T>>
+  stop(): void
+}
+
+interface PendingTask {
+  resolve(result: unknown): void
+  reject(error: Error): void
+  timer: NodeJS.Timeout
+}
+
+type TaskRequest = { id: number; task: Task; wish: unknown }
+type TaskResponse = { id: number; made?: unknown; fault?: string }
+
+export function makeCertSigner(): CertSigner {
+  let child: ChildProcess | undefined
+  let idle: NodeJS.Timeout | undefined
+  let lastId = 0
+  const pending = new Map<number, PendingTask>()
+
+  function start(): ChildProcess {
+    const [program, ...script] = isSea() ? [ownFile()] : [process.execPath, fileURLToPath(import.meta.url)]
+    const started = spawn(program!, [...script, PROGRAM], {
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+      // The user's NODE_* settings are meant for their own programs.
+      env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_'))),
+    })
+    const onExit = (reason: string) => {
+      if (child !== started) return
+      child = undefined
+      for (const id of pending.keys()) settle({ id, fault: reason })
+    }
+    started.on('message', (response) => settle(response as TaskResponse))
+    started.on('error', (error) => onExit(error.message))
+    started.on('exit', () => onExit('the certificate signing process exited unexpectedly'))
+    return started
+  }
+
+  function settle({ id, made: result, fault: failure }: TaskResponse): void {
+    const entry = pending.get(id)
+    if (entry === undefined) return
+    pending.delete(id)
+    clearTimeout(entry.timer)
+    if (failure === undefined) entry.resolve(result)
+    else entry.reject(new Error(failure))
+    if (pending.size > 0) return
+    // An idle child must not keep the parent process alive.
+    child?.unref()
+    child?.channel?.unref()
+    idle = setTimeout(stop, IDLE_MS).unref()
+  }
+
+  function stop(): void {
+    clearTimeout(idle)
+    const former = child
+    child = undefined
+    former?.kill('SIGKILL')
+    for (const id of pending.keys()) settle({ id, fault: 'stopped' })
+    clearTimeout(idle)
+  }
+
+  function runInChild<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T>> {
+    return new Promise<TaskResult<T>>((resolve, reject) => {
+      clearTimeout(idle)
+      child ??= start()
+      child.ref()
+      child.channel?.ref()
+      const id = ++lastId
+      const timer = setTimeout(
+        () =>
+          settle({ id, fault: `the certificate signing process did not respond within ${TASK_TIMEOUT_MS / 1000} s` }),
+        TASK_TIMEOUT_MS,
+      )
+      pending.set(id, { resolve: resolve as (result: unknown) => void, reject, timer })
+      // A child that ran out of file descriptors has no IPC channel; its `error` event fails the request.
+      if (child.connected) child.send({ id, task, wish: input } satisfies TaskRequest)
+    })
+  }
+
+  return {
+    run: <T extends Task>(task: T, input: TaskInput<T>) =>
+      FAST_PATHS[task] === undefined
+        ? runInChild(task, input)
+        : runFastPath(task, input).then<TaskResult<T>>((result) => result ?? runInChild(task, input)),
+    stop,
+  }
+}
+
+/** On Linux, /proc/self/exe is the running binary even after an upgrade has replaced the file. */
+function ownFile(): string {
+  const running = '/proc/self/exe'
+  return existsSync(running) ? running : process.execPath
+}
+
+const FAST_PATHS: { [T in Task]?: (input: TaskInput<T>) => Promise<TaskResult<T> | undefined> } = {
+  request: quick.request,
+  readNames: quick.readNames,
+  signLeaf: quick.signLeaf,
+  factsOf: async (pem) => quick.factsOf(pem),
+}
+
+/** @returns undefined if the fast path does not support the task or its input */
+async function runFastPath<T extends Task>(task: T, input: TaskInput<T>): Promise<TaskResult<T> | undefined> {
+  try {
+    return await FAST_PATHS[task]?.(input)
+  } catch {
+    // The child process will report the error.
+    return undefined
+  }
+}
+
+/** Ignores send errors: the agent may have exited meanwhile. */
+function respond(response: TaskResponse): void {
+  process.send!(response, undefined, undefined, () => {})
+}
+
+async function serve(): Promise<void> {
+  const tasks = import('./mesh.ts')
+  process.on('message', async (request) => {
+    const { id, task, wish: input } = request as TaskRequest
+    try {
+      const run = (await tasks)[task] as (input: unknown) => unknown
+      respond({ id, made: await run(input) })
+    } catch (error) {
+      respond({ id, fault: messageOf(error) })
+    }
+  })
+}
+
+// In a single executable, argv[1] is the executable's path, which may no longer exist.
+const isMain = () => isSea() || process.argv[1] === fileURLToPath(import.meta.url)
+if (process.argv[2] === PROGRAM && isMain()) void serve()

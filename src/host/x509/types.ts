@@ -1,0 +1,37 @@
+/** Inputs and results of certificate signing, shared by mesh.ts and fast-path.ts. */
+import type { Millis, WallMs } from '../../base/units.ts'
+
+/** Metadata read from a certificate. IDs are colon-separated hex. */
+export interface CertificateInfo {
+  /** PEM. */
+  certificate: string
+  /** SHA-1 fingerprint. */
+  id: string
+  /** In decimal; up to 20 bytes. */
+  serial: string
+  /** The subject key ID; `signerId` is the authority key ID. */
+  keyId: string
+  signerId: string
+  notBefore: WallMs
+  notAfter: WallMs
+  keyType: string
+  keyBits: number
+}
+
+/** A CA's certificate and private key, as PEM. */
+export interface CaKeyPair {
+  certificate: string
+  privateKey: string
+}
+
+export interface SignOptions {
+  /** The CSR, as PEM. */
+  request: string
+  authority: CaKeyPair
+  serial: number
+  now: WallMs
+  lifeMs: Millis
+}
+
+/** Certificates are backdated by this much to tolerate clock drift. */
+export const DRIFT_MS: Millis = 60_000
