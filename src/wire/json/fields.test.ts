@@ -1,6 +1,8 @@
 /** JSON encoders and decoders derived from field tables. */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { test } from 'node:test'
+import { promisify } from 'node:util'
 import {
   always,
   boolean,
@@ -87,3 +89,16 @@ test('decoding errors name the Go types', () => {
   })
   assert.throws(() => decode({ Internal: 'x' }), { message: 'json: unknown field "Internal"' })
 })
+
+const NO_CODE_GENERATION = '--disallow-code-generation-from-strings'
+
+if (!process.execArgv.includes(NO_CODE_GENERATION)) {
+  test('the tests of this file also pass where code generation is disallowed', async () => {
+    const { stdout } = await promisify(execFile)(
+      process.execPath,
+      [NO_CODE_GENERATION, '--test-reporter=tap', import.meta.filename],
+      { env: { ...process.env, NODE_TEST_CONTEXT: undefined } },
+    )
+    assert.match(stdout, /^# pass [1-9]/m)
+  })
+}

@@ -81,7 +81,13 @@ function structJson({ fields, jsonOrder = [] }: StructShape, others: boolean, ov
   const slots = [...new Set([...jsonOrder, ...Object.keys(fields)])]
     .filter((name) => !fields[name]!.skipJson)
     .map((name) => slotOf(name, fields[name]!, overrides[name] ?? anyJsonOf(fields[name]!, others)))
-  return compile(slots, others)
+  try {
+    return compile(slots, others)
+  } catch (error) {
+    // A program that embeds an agent may run with --disallow-code-generation-from-strings.
+    if (error instanceof EvalError) return interpret(slots, others)
+    throw error
+  }
 }
 
 function slotOf(name: string, field: Field, write: Write<unknown>): Slot {
@@ -115,6 +121,20 @@ function compile(slots: readonly Slot[], others: boolean): Write<Row> {
       return json === '' ? '{}' : json + '}'
     }`
   return new Function('slots', 'appendOthers', source)(slots, appendOthers)
+}
+
+/** The equivalent of `compile` without code generation. */
+function interpret(slots: readonly Slot[], others: boolean): Write<Row> {
+  return (row) => {
+    let json = ''
+    for (const { name, write, zero, zeroJson, isEmpty } of slots) {
+      const value = row[name]
+      const text = value === undefined || value === zero ? zeroJson : isEmpty?.(value) ? undefined : write(value)
+      if (text !== undefined) json += `${json === '' ? '{' : ','}"${name}":${text}`
+    }
+    if (others && row.others !== undefined) json = appendOthers(json, row.others as Row)
+    return json === '' ? '{}' : `${json}}`
+  }
 }
 
 const quote = JSON.stringify
