@@ -19,7 +19,7 @@ const ROOT = resolve(import.meta.dirname, '..')
 const ENTRIES: Record<BundleName, string> = {
   commands: 'src/cli/main.ts',
   large: 'src/cli/large.ts',
-  certifier: 'src/host/x509/signer.ts',
+  signer: 'src/host/x509/signer.ts',
   regexps: relative(ROOT, createRequire(import.meta.url).resolve('re2js')),
 }
 

@@ -71,7 +71,7 @@ async function warmUpSigner(): Promise<void> {
       return true
     }
   })
-  load('certifier')
+  load('signer')
   const options: RootOptions = {
     ...{ keyType: 'ec', keyBits: 256, privateKey: '', certificate: '' },
     ...{ clusterId: 'built', serial: 1, lifeMs: DAY_MS, now: Date.now() as WallMs },

@@ -53,7 +53,7 @@ export function setUpLeafCerts() {
   const cache = { get: cached as never }
   const leaves = makeLeafCerts({
     ...{ datacenter: 'dc1', host, cache },
-    certifier: {
+    signer: {
       run: async (task: keyof typeof tasks, options: never) => tasks[task](options),
     } as unknown as CertSigner,
     caller: {

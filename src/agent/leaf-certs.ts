@@ -51,10 +51,10 @@ export interface LeafCertsDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
   caller: Pick<Caller, 'call'>
   cache: Pick<AgentCache, 'get'>
-  certifier: CertSigner
+  signer: CertSigner
 }
 
-export function makeLeafCerts({ datacenter, host, caller, cache, certifier }: LeafCertsDeps): LeafCerts {
+export function makeLeafCerts({ datacenter, host, caller, cache, signer }: LeafCertsDeps): LeafCerts {
   const entries = new Map<string, Entry>()
   const ended = new AbortController()
 
@@ -93,7 +93,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, certifier }: Le
   }
 
   async function store(entry: Entry, issued: IssuedCert): Promise<void> {
-    const { signerId, notBefore, notAfter } = await certifier.run('factsOf', issued.CertPEM)
+    const { signerId, notBefore, notAfter } = await signer.run('factsOf', issued.CertPEM)
     entry.issued = issued
     entry.signerId = signerId
     entry.rotateAt = undefined
@@ -109,7 +109,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, certifier }: Le
         ? { kind: 'service', ...at, namespace: 'default', service: request.service }
         : { kind: 'agent', ...at, agent: request.agent }
     const names: AlternativeName[] = [...request.names, { type: 'url', value: meshIdText(id) }]
-    const csr = await certifier.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
+    const csr = await signer.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
     try {
       const signed = await caller.call('ConnectCA.Sign', {
         Datacenter: datacenter,

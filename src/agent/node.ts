@@ -137,7 +137,7 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
 
   const cache = disposables.adopt(makeCache(host, caller, resolveToken), stop)
   const leafCerts = disposables.adopt(
-    makeLeafCerts({ datacenter: config.datacenter, host, caller, cache, certifier: signer }),
+    makeLeafCerts({ datacenter: config.datacenter, host, caller, cache, signer }),
     stop,
   )
   const calls = host.metrics.counter('client.rpc')

@@ -47,7 +47,7 @@ export interface CaConfiguration {
   ModifyIndex: Index
 }
 
-export type CaConfigurationWish = Pick<CaConfiguration, 'Provider' | 'Config'> &
+export type CaConfigurationInput = Pick<CaConfiguration, 'Provider' | 'Config'> &
   Partial<Pick<CaConfiguration, 'ForceWithoutCrossSigning'>>
 
 /** A service's leaf certificate with its private key. */
@@ -64,7 +64,7 @@ export interface LeafCertificate {
   ModifyIndex: Index
 }
 
-export interface ConnectionAsked {
+export interface AuthorizeRequest {
   /** Name of the destination service. */
   Target: string
   /** SPIFFE ID in the client's certificate. */
@@ -76,13 +76,13 @@ export interface Mesh {
   /** The CA roots from the servers. `agentRoots` returns the agent's cached copy. */
   roots(options?: ReadOptions): Promise<Reply<CaRoots>>
   configuration(options?: RequestOptions & { stale?: boolean }): Promise<CaConfiguration>
-  setConfiguration(input: CaConfigurationWish, options?: RequestOptions): Promise<void>
+  setConfiguration(input: CaConfigurationInput, options?: RequestOptions): Promise<void>
   agentRoots(options?: ReadOptions): Promise<Reply<CaRoots>>
   /**
    * A leaf certificate, issued on first use and renewed before it expires. Block with `index` to get the renewed one.
    */
   leaf(service: string, options?: ReadOptions): Promise<Reply<LeafCertificate>>
-  authorize(request: ConnectionAsked, options?: RequestOptions): Promise<{ Authorized: boolean; Reason: string }>
+  authorize(request: AuthorizeRequest, options?: RequestOptions): Promise<{ Authorized: boolean; Reason: string }>
 }
 
 export function makeMesh(caller: Caller): Mesh {

@@ -22,7 +22,7 @@ export interface UserEvent {
 }
 
 /** Filters are regular expressions. */
-export interface EventWish {
+export interface EventInput {
   name: string
   payload?: string | Uint8Array<ArrayBuffer>
   node?: string
@@ -33,7 +33,7 @@ export interface EventWish {
 
 export interface Events {
   /** @returns the event with its ID */
-  fire(input: EventWish, options?: RequestOptions): Promise<UserEvent>
+  fire(input: EventInput, options?: RequestOptions): Promise<UserEvent>
   /** The recent events that the agent has received, oldest first. */
   list(options?: ReadOptions & { name?: string }): Promise<Reply<UserEvent[]>>
 }

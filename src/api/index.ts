@@ -66,11 +66,11 @@ export type {
 export { ApiDecodeError, ApiError, fetchTransport, follow } from './client.ts'
 export type { ConfigEntries, ConfigEntry, ConfigKind } from './config.ts'
 export type {
+  AuthorizeRequest,
   CaConfiguration,
-  CaConfigurationWish,
+  CaConfigurationInput,
   CaRoot,
   CaRoots,
-  ConnectionAsked,
   LeafCertificate,
   Mesh,
 } from './connect.ts'
@@ -81,12 +81,13 @@ export {
   type DatacenterCoordinates,
   roundTripMs,
 } from './coordinate.ts'
+export type * from './deprecated.ts'
 export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './discovery-chain.ts'
-export type { Events, EventWish, UserEvent } from './event.ts'
+export type { EventInput, Events, UserEvent } from './event.ts'
 export type { FollowedRead, FollowOptions } from './follow-many.ts'
 export type { CheckServiceNode, Health, HealthCheck } from './health.ts'
 export type { HeldSession } from './held-session.ts'
-export type { Intention, Intentions, IntentionWish } from './intention.ts'
+export type { Intention, IntentionInput, Intentions } from './intention.ts'
 export type {
   Federation,
   FederationState,
@@ -106,7 +107,7 @@ export type { PreparedQuery, Queries, QueryResult } from './query.ts'
 export type { Session, SessionRequest, Sessions } from './session.ts'
 export type { Snapshots } from './snapshot.ts'
 export type { Status } from './status.ts'
-export type { CatalogOp, KVOp, Txn, TxnAnswer, TxnOp } from './txn.ts'
+export type { CatalogOp, KVOp, Txn, TxnOp, TxnResponse } from './txn.ts'
 export { type Plain, parseWatch, WatchError, type WatchPlan, type WatchRun, writePlain } from './watch.ts'
 
 export interface Consul {

@@ -53,15 +53,15 @@ export interface Intention {
   ModifyIndex: Index
 }
 
-export type IntentionWish = Pick<Intention, 'SourceName' | 'DestinationName' | 'Action'> & Partial<Intention>
+export type IntentionInput = Pick<Intention, 'SourceName' | 'DestinationName' | 'Action'> & Partial<Intention>
 
 export interface Intentions {
   list(options?: ReadOptions): Promise<Reply<Intention[]>>
   /** undefined if it does not exist. @throws ApiError */
   get(id: string, options?: ReadOptions): Promise<Intention | undefined>
   /** @returns the intention's ID */
-  create(intention: IntentionWish, options?: RequestOptions): Promise<string>
-  update(id: string, intention: IntentionWish, options?: RequestOptions): Promise<void>
+  create(intention: IntentionInput, options?: RequestOptions): Promise<string>
+  update(id: string, intention: IntentionInput, options?: RequestOptions): Promise<void>
   delete(id: string, options?: RequestOptions): Promise<void>
   /** The intention between two services; undefined if there is none. @throws ApiError */
   getExact(source: string, destination: string, options?: ReadOptions): Promise<Intention | undefined>

@@ -31,7 +31,7 @@ export interface CatalogOp {
 
 export type TxnOp = { KV: KVOp } | { Node: CatalogOp } | { Service: CatalogOp } | { Check: CatalogOp }
 
-export interface TxnAnswer {
+export interface TxnResponse {
   /** False if the transaction was rolled back because of `errors`. */
   committed: boolean
   results: Record<string, Record<string, unknown>>[]
@@ -39,7 +39,7 @@ export interface TxnAnswer {
 }
 
 /** @throws ApiError for an invalid request. A rolled-back transaction resolves with `committed: false`. */
-export type Txn = (ops: readonly TxnOp[], options?: RequestOptions) => Promise<TxnAnswer>
+export type Txn = (ops: readonly TxnOp[], options?: RequestOptions) => Promise<TxnResponse>
 
 const CONFLICT = 409
 
@@ -50,8 +50,8 @@ export function makeTxn(caller: Caller): Txn {
     const committed = response.status !== CONFLICT
     if (committed) expectOk(response)
     const { Results, Errors } = decodeJson<{
-      Results: TxnAnswer['results'] | null
-      Errors: TxnAnswer['errors'] | null
+      Results: TxnResponse['results'] | null
+      Errors: TxnResponse['errors'] | null
     }>(response)
     return { committed, results: Results ?? [], errors: Errors ?? [] }
   }

@@ -64,7 +64,7 @@ const load = makeBundleLoader(__filename, isSea() ? inExecutable : onDisk, requi
 
 const argv = process.argv.slice(2)
 // The certificate signer runs as a child process of this same program.
-if (argv[0] === PROGRAM && process.send !== undefined) load('certifier')
+if (argv[0] === PROGRAM && process.send !== undefined) load('signer')
 else {
   const { start } = load('commands') as typeof main
   void start(argv).then((code) => process.exit(code))

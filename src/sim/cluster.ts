@@ -87,7 +87,7 @@ export class Cluster {
     server.start(this.founders).catch((error: unknown) => {
       const { disk } = server
       // A transient disk error: retry, as a supervisor would.
-      if (error instanceof DiskError && error.fault !== 'corrupt') {
+      if (error instanceof DiskError && error.kind !== 'corrupt') {
         this.world.after(START_RETRY_MS, () => this.start(server))
         return
       }

@@ -79,15 +79,15 @@ suite('structs', () => {
   })
 
   test('reject a value of another type', () => {
-    assert.throws(() => read(outer, 'a161'), { fault: 'mismatch' })
-    assert.throws(() => read(outer, '81a14405'), { fault: 'mismatch' })
-    assert.throws(() => read(outer, '8101c3'), { fault: 'mismatch' })
+    assert.throws(() => read(outer, 'a161'), { reason: 'mismatch' })
+    assert.throws(() => read(outer, '81a14405'), { reason: 'mismatch' })
+    assert.throws(() => read(outer, '8101c3'), { reason: 'mismatch' })
   })
 
   test('cannot be allocated out of proportion to the input size', () => {
     const checks = filled(list(healthCheck), () => [])
     for (const element of ['80', 'c0'])
-      assert.throws(() => read(checks, `dd00010000${element.repeat(65536)}`), { fault: 'too-large' })
+      assert.throws(() => read(checks, `dd00010000${element.repeat(65536)}`), { reason: 'too-large' })
     const real = write(healthCheck, healthCheck.zero())
     assert.equal(read(checks, `dd00010000${real.repeat(65536)}`).length, 65536)
   })
@@ -155,7 +155,7 @@ suite('times', () => {
       'b00100000000000000000000000000ffff',
       'ae010000000000000000000000ffff',
     ])
-      assert.throws(() => read(time, hex), { fault: 'mismatch' })
+      assert.throws(() => read(time, hex), { reason: 'mismatch' })
   })
 })
 

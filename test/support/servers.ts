@@ -21,7 +21,7 @@ import type { Args, Caller, Method, Reply } from '../../src/model/rpc.ts'
 import { checkHost } from './checked-agent.ts'
 import type { LeakOptions } from './leaks.ts'
 import { freePorts, type Ports } from './process.ts'
-import { certifierHere } from './signer.ts'
+import { inProcessSigner } from './signer.ts'
 
 const NAMING: MetricsNaming = { prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }
 
@@ -167,7 +167,7 @@ function makeMember(
       const tokens = await openTokens(config.acl, held, host.log)
       const tls = await openTls(config)
       running = await startServer({
-        ...{ config, nodeId: id, host, disk: held, tokens, tls, signer: certifierHere, cluster, disposables },
+        ...{ config, nodeId: id, host, disk: held, tokens, tls, signer: inProcessSigner, cluster, disposables },
         ...{ reloads: makeReloads(host.log, undefined), registry, stopAgent: () => {} },
       })
       running.opened()

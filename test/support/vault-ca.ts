@@ -11,7 +11,7 @@ import type { OutboundRequest } from '../../src/host/host.ts'
 import { sendRequest } from '../../src/host/http-client/outbound-request.ts'
 import type { Caller } from '../../src/model/rpc.ts'
 import { makeCluster } from './cluster.ts'
-import { certifierHere } from './signer.ts'
+import { inProcessSigner } from './signer.ts'
 import { makeUntil } from './until.ts'
 
 export type CaConfig = Record<string, unknown>
@@ -27,7 +27,7 @@ export const until = makeUntil(60_000)
 
 export async function csrFor(uri: string, authority = false): Promise<string> {
   const names = [{ type: 'url', value: uri } as const]
-  return (await certifierHere.run('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
+  return (await inProcessSigner.run('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
 }
 
 export function makeCaServer() {
@@ -75,7 +75,7 @@ export function makeCaServer() {
       const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? {} }
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
       authority = makeCaManager({
-        ...{ host, env, store: cluster.store, signer: certifierHere, tokens: { get: () => '' } },
+        ...{ host, env, store: cluster.store, signer: inProcessSigner, tokens: { get: () => '' } },
         config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect },
         caller: {} as Caller,
         propose: async (command) => cluster.apply(command),

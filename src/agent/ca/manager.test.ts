@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { makeCluster } from '../../../test/support/cluster.ts'
-import { certifierHere } from '../../../test/support/signer.ts'
+import { inProcessSigner } from '../../../test/support/signer.ts'
 import { makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { seededRandom } from '../../base/random.ts'
@@ -49,7 +49,7 @@ function setup(
       store: cluster.store,
       caller: { call } as unknown as Pick<Caller, 'call'>,
       tokens: { get: () => '' },
-      signer: certifierHere,
+      signer: inProcessSigner,
       async propose(command) {
         await turn()
         written.push(command)
@@ -267,7 +267,7 @@ const CONFIGURATION: CaConfiguration = {
 
 async function requestFor(value: string): Promise<string> {
   const options = { names: [{ type: 'url', value } as const], authority: false, keyType: 'ec', keyBits: 256 }
-  return (await certifierHere.run('request', options)).request
+  return (await inProcessSigner.run('request', options)).request
 }
 
 const opOf = (command: Command) => (command.type === 'ConnectCA' ? command.body.Op : command.type)

@@ -450,9 +450,9 @@ class UnresolvedToken {
   readonly token: string
   readonly pending: Promise<ResolvedToken>
 
-  constructor(token: string, rights: Promise<ResolvedToken>) {
+  constructor(token: string, pending: Promise<ResolvedToken>) {
     this.token = token
-    this.pending = rights
+    this.pending = pending
   }
 }
 

@@ -67,7 +67,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
   let woken: { run(shares: boolean): void }[] = []
   let rerunCount = 0
   /** The latest result, reused by identical queries within the same tick. */
-  let shared: { meaning: unknown; args: object; can: Authorizer; seen: TracedResult<unknown> } | undefined
+  let shared: { definition: unknown; args: object; authorizer: Authorizer; seen: TracedResult<unknown> } | undefined
 
   function scheduleRerun(waiting: { run(shares: boolean): void }): void {
     if (woken.push(waiting) === 1) void Promise.resolve().then(rerunWoken)
@@ -204,8 +204,12 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
 
     #share(): TracedResult<FoundOf<M>> {
       const [definition, args, authorizer] = [this.#definition, this.#args, this.#authorizer]
-      if (shared?.meaning !== definition || !samePermissions(shared.can, authorizer) || !sameQuery(shared.args, args)) {
-        shared = { meaning: definition, args, can: authorizer, seen: this.#trace() }
+      if (
+        shared?.definition !== definition ||
+        !samePermissions(shared.authorizer, authorizer) ||
+        !sameQuery(shared.args, args)
+      ) {
+        shared = { definition: definition, args, authorizer: authorizer, seen: this.#trace() }
       }
       return shared.seen as TracedResult<FoundOf<M>>
     }

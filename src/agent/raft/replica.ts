@@ -368,7 +368,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     transfer: (to = null) => done(submit((ticket) => ({ kind: 'transfer-leadership', ticket, to }))),
     diskError: () => disk.lowSpace?.() ?? (writeError === undefined ? undefined : messageOf(writeError)),
     isDiskFull: () =>
-      disk.lowSpace?.() !== undefined || (writeError instanceof DiskError && writeError.fault === 'full'),
+      disk.lowSpace?.() !== undefined || (writeError instanceof DiskError && writeError.kind === 'full'),
     leaseHolds: () => raft.leaseHolds(host.now()),
     isCaughtUp: () => raft.isCaughtUp(),
     status: () => raft.status(host.now()),

@@ -17,7 +17,7 @@ export function writeErrorLogger(log: Log, now: () => Instant): (message: string
     states.set(message, state)
     state.count += 1
     if (now() < state.quietUntil) return
-    const remedy = error instanceof DiskError && error.fault === 'full' ? FREE_SPACE : CHECK_DISK
+    const remedy = error instanceof DiskError && error.kind === 'full' ? FREE_SPACE : CHECK_DISK
     log.error(message, { error: `${messageOf(error)}. ${remedy}`, count: state.count })
     state.count = 0
     state.quietUntil = now() + LIMIT_LOG_INTERVAL_MS

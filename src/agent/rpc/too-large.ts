@@ -4,6 +4,6 @@ import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 
 /** @returns the client-facing error for a size violation; other errors unchanged */
 export function tooLarge(error: unknown): Error {
-  if (!(error instanceof MsgpackError) || error.fault !== 'too-large') return error as Error
+  if (!(error instanceof MsgpackError) || error.reason !== 'too-large') return error as Error
   return new ConsulError('too-large', 'Request body too large', { cause: error })
 }

@@ -10,13 +10,13 @@ import type { Caller } from '../../model/rpc.ts'
 import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
 
 export interface Central {
-  follow(id: string, question: CentralConfigRequest): void
+  follow(id: string, request: CentralConfigRequest): void
   unfollow(id: string): void
   /**
    * Fetches the configuration once.
    * @throws ConsulError naming the service if the RPC fails
    */
-  fetch(id: string, question: CentralConfigRequest): Promise<CentralDefaults>
+  fetch(id: string, request: CentralConfigRequest): Promise<CentralDefaults>
   /** Starts the queries; none run before this. */
   start(): void
   /** Retries failed queries immediately. */
@@ -67,9 +67,9 @@ export function followCentral(deps: {
       watches.get(id)?.reading?.stop()
       watches.delete(id)
     },
-    async fetch(id, question) {
+    async fetch(id, request) {
       try {
-        return await caller.call('ConfigEntry.ResolveServiceConfig', { ...question, AllowStale: true })
+        return await caller.call('ConfigEntry.ResolveServiceConfig', { ...request, AllowStale: true })
       } catch (error) {
         const what = `could not retrieve initial service_defaults config for service "${id}"`
         const code = error instanceof ConsulError ? error.code : 'refused'

@@ -74,7 +74,7 @@ export function localFiles(
         if (canonical !== file) rename(file, canonical, bytes)
         values.set(canonical, stored)
       } catch (error) {
-        if (error instanceof DiskError && error.fault !== 'corrupt') throw error
+        if (error instanceof DiskError && error.kind !== 'corrupt') throw error
         log.error('failed to read a persisted registration, skipping it', {
           file,
           error: String(error),

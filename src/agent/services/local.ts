@@ -229,8 +229,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
     const { service, token } = registration
     if (!config.centralConfig || !isCentral(service)) return registration
-    const question = centralConfigRequest(service, token, config.datacenter)
-    return { ...registration, defaults: await central.fetch(service.ID || service.Service, question) }
+    const request = centralConfigRequest(service, token, config.datacenter)
+    return { ...registration, defaults: await central.fetch(service.ID || service.Service, request) }
   }
 
   const load = async (newConfig: ReloadableConfig) => {

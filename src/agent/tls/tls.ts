@@ -132,7 +132,7 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
         dialer?.connect(conn, verifyServerHostname ? serverName(datacenter) : undefined) ?? unconfigured('to', conn)
       )
     },
-    credentials: () => current.papers,
+    credentials: () => current.credentials,
     clientSettings() {
       const { options, verifyServerHostname } = config.tls.internalRpc
       return { caPems: options.ca, verifyServerHostname }
@@ -147,13 +147,13 @@ async function build({ tls, ports, autoConfig }: TlsAgentConfig, autoTls: AutoTl
   const { https } = tls
   const isClient = autoConfig.client !== undefined
   const rpc = withAutoTls(tls.internalRpc, autoTls, isClient)
-  const papers: ProbeCredentials = {
+  const credentials: ProbeCredentials = {
     ca: [...rpc.options.ca, ...autoTls.roots],
     cert: rpc.options.cert,
     key: rpc.options.key,
   }
   if (rpc.options.cert === '' && rpc.options.ca.length === 0 && ports.https < 0 && !isClient) {
-    return { rpc, papers, contexts: undefined }
+    return { rpc, credentials, contexts: undefined }
   }
   const [{ secureAcceptor, secureDialer }, { makeTlsServer }] = await Promise.all([
     import('../../host/tls/secure-conn.ts'),
@@ -184,7 +184,7 @@ async function build({ tls, ports, autoConfig }: TlsAgentConfig, autoTls: AutoTl
         failed: (error, peer) => failed('HTTPS', 'from', peer, error),
       }),
     }
-    return { rpc, papers, contexts }
+    return { rpc, credentials, contexts }
   } catch (error) {
     const message = `failed to load the TLS certificates: ${messageOf(error)}`
     throw new ConsulError('refused', message, { cause: error })

@@ -1,5 +1,5 @@
 /** `consul connect ca`: reads and updates the service mesh CA configuration. */
-import type { CaConfigurationWish } from '../../api/index.ts'
+import type { CaConfigurationInput } from '../../api/index.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
@@ -53,7 +53,7 @@ Each subcommand has its own help.`,
             io.err('The -config-file flag is required')
             return 1
           }
-          let request: CaConfigurationWish
+          let request: CaConfigurationInput
           try {
             request = JSON.parse(textOfFile(readFileBytes(file, 'Error reading config file')))
           } catch (error) {

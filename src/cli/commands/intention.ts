@@ -1,7 +1,7 @@
 /** `consul intention`: manages which mesh services may connect to each other. */
 
 import { readFileSync } from 'node:fs'
-import type { Intention, IntentionWish } from '../../api/intention.ts'
+import type { Intention, IntentionInput } from '../../api/intention.ts'
 import { openError } from '../../base/errno.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -65,7 +65,7 @@ const create = command({
       io.err('Only one of -allow or -deny may be specified.')
       return 1
     }
-    let requests: IntentionWish[]
+    let requests: IntentionInput[]
     try {
       requests = flags.file
         ? args.map(requestFromFile)
@@ -116,7 +116,7 @@ function requestFromArgs(
   args: string[],
   Action: 'allow' | 'deny',
   meta: Record<string, string> | undefined,
-): IntentionWish {
+): IntentionInput {
   const [source, destination] = args
   if (source === undefined || destination === undefined || args.length > 2) {
     throw new Error('Must specify two arguments: source and destination')
@@ -142,14 +142,14 @@ function parseTarget(given: string, what: string): [namespace: string, name: str
   return [given.slice(0, slash), name]
 }
 
-function requestFromFile(path: string): IntentionWish {
+function requestFromFile(path: string): IntentionInput {
   let text: string
   try {
     text = textOfFile(readFileSync(path))
   } catch (error) {
     throw new Error(openError(error, path))
   }
-  return JSON.parse(text) as IntentionWish
+  return JSON.parse(text) as IntentionInput
 }
 
 type Side = 'Source' | 'Destination'

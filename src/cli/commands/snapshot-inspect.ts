@@ -93,7 +93,7 @@ async function metaBeside(file: string): Promise<Uint8Array> {
 }
 
 /** Formats the tables as Consul does, with each line indented by one space. */
-function pretty({ meta, tally, unknown, fault }: Inspected): string {
+function pretty({ meta, tally, unknown, error }: Inspected): string {
   const head = [
     [' ID', meta.id],
     [' Size', String(meta.size)],
@@ -104,7 +104,7 @@ function pretty({ meta, tally, unknown, fault }: Inspected): string {
   const parts = [tabbed(head), table('Type', tally.records, tally.bytes)]
   if (tally.keys.length > 0) parts.push(table('Key Name', tally.keys, tally.keyBytes))
   if (unknown.length > 0) parts.push(unknownTable(unknown))
-  if (fault !== undefined) parts.push(` This version cannot restore it: ${fault}`)
+  if (error !== undefined) parts.push(` This version cannot restore it: ${error}`)
   return parts.join('\n\n')
 }
 
@@ -129,7 +129,7 @@ function sizeText(bytes: number): string {
   return `${(bytes / 1024 ** power).toFixed(1).replace(/\.0$/, '')}${UNITS[power]}`
 }
 
-function json({ meta: { id, size, index, term }, tally, unknown, fault }: Inspected): string {
+function json({ meta: { id, size, index, term }, tally, unknown, error }: Inspected): string {
   const toStats = (tallies: readonly Tally[]) =>
     tallies.map(({ name, bytes, count }) => ({ Name: name, Sum: bytes, Count: count }))
   const report = {
@@ -141,7 +141,7 @@ function json({ meta: { id, size, index, term }, tally, unknown, fault }: Inspec
     ...(unknown.length > 0 && {
       Unknown: unknown.map(({ record, what, count }) => ({ Type: record, What: what, Count: count })),
     }),
-    ...(fault !== undefined && { Fault: fault }),
+    ...(error !== undefined && { Fault: error }),
   }
   return JSON.stringify(report, null, 3)
 }

@@ -42,7 +42,7 @@ export function migrationSummary(
       : ' After Proconsul has run, roll back only all servers together, which restores the current state. To roll back a single server, make it leave and start Consul on a new directory, keeping the old ones.'
   const width = Math.max(...rows.map(([what]) => what!.length))
   return `Migrated ${from}:
-${rows.map(([what, says]) => `  ${what!.padEnd(width)}  ${says}`).join('\n')}
+${rows.map(([what, value]) => `  ${what!.padEnd(width)}  ${value}`).join('\n')}
 
 Proconsul can start with data_dir = ${JSON.stringify(to)} now. ${from} is unchanged.${rollbackNote}`
 }

@@ -36,8 +36,8 @@ export interface Aliases {
   stop(id: string): void
   /** Call when that service or one of its checks is added, removed or changes status; "" for a node check. */
   changed(service: string): void
-  onResponse(now: Instant, question: number, health: NodeHealth): void
-  failed(now: Instant, question: number, message: string): void
+  onResponse(now: Instant, requestId: number, health: NodeHealth): void
+  failed(now: Instant, requestId: number, message: string): void
   tick(now: Instant): void
   wakeAt(): Instant | null
 }
@@ -81,11 +81,11 @@ export function makeAliases(
     emit({ kind: 'ask-alias', request, node, service, index, token })
   }
 
-  function settle(question: number): [string, Alias] | undefined {
-    const id = idByRequest.get(question)
+  function settle(requestId: number): [string, Alias] | undefined {
+    const id = idByRequest.get(requestId)
     const alias = id === undefined ? undefined : aliases.get(id)
     if (id === undefined || alias === undefined) return undefined
-    idByRequest.delete(question)
+    idByRequest.delete(requestId)
     alias.request = 0
     return [id, alias]
   }
@@ -102,8 +102,8 @@ export function makeAliases(
         if (alias.node === '' && (service === '' || alias.service === service)) due.set(id, IMMEDIATELY)
       }
     },
-    onResponse(now, question, { index, checks, exists }) {
-      const found = settle(question)
+    onResponse(now, requestId, { index, checks, exists }) {
+      const found = settle(requestId)
       if (found === undefined) return
       const [id, alias] = found
       alias.failures = 0
@@ -112,8 +112,8 @@ export function makeAliases(
       update(now, id, status, output)
       due.set(id, now)
     },
-    failed(now, question, message) {
-      const found = settle(question)
+    failed(now, requestId, message) {
+      const found = settle(requestId)
       if (found === undefined) return
       const [id, alias] = found
       alias.failures += 1

@@ -41,7 +41,7 @@ export interface Store {
   /** Runs a read and records its watch set, for a blocking query. */
   trace<T>(query: (txn: ReadTxn) => T): { value: T; watchSet: WatchSet }
   /** Calls `wake` once, on the first commit that matches the watch set or when the state is replaced. */
-  watch(footprint: WatchSet, wake: (replaced: boolean) => void): () => void
+  watch(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void
   /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
   /** Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. */
@@ -147,8 +147,8 @@ class RowsStore implements Store {
     })
   }
 
-  watch(footprint: WatchSet, wake: (replaced: boolean) => void): () => void {
-    return this.watches.add(footprint, wake)
+  watch(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void {
+    return this.watches.add(watchSet, wake)
   }
 
   onCommit(listener: (commit: Commit) => void): () => void {

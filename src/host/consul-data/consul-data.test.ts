@@ -50,7 +50,7 @@ suite("a Consul server's BoltDB raft log", () => {
     writeFileSync(db, bytes.fill(7, newest + 40, newest + 60))
     assert.ok([last, last - 1].includes(read().last))
     writeFileSync(db, bytes.fill(7, 0, 8192))
-    assert.throws(read, { fault: 'corrupt', message: new RegExp(`"${db}": invalid meta pages`) })
+    assert.throws(read, { kind: 'corrupt', message: new RegExp(`"${db}": invalid meta pages`) })
   })
 
   test('terminates on any corruption, with errors that name the file', () => {
@@ -100,7 +100,7 @@ suite("a Consul server's raft-wal log", () => {
     writeFileSync(tail, Buffer.from(good).fill(0, at, at + 5))
     assert.equal(readWal().last, 148)
     writeFileSync(tail, Buffer.from(good).fill(0, 200, 205))
-    assert.throws(readWal, { fault: 'corrupt', message: new RegExp(`"${tail}": the checksum`) })
+    assert.throws(readWal, { kind: 'corrupt', message: new RegExp(`"${tail}": the checksum`) })
     rmSync(tail)
     assert.throws(readWal, { message: new RegExp(tail) })
   })
@@ -126,9 +126,9 @@ suite("a Consul server's snapshots", () => {
   test('are named in the error when damaged', async () => {
     const state = join(folder, 'raft/snapshots', STORED.snapshotName, 'state.bin')
     writeSync(openSync(state, 'r+'), 'x', 1000)
-    await assert.rejects(drain(), { fault: 'corrupt', message: new RegExp(`"${state}": checksum mismatch`) })
+    await assert.rejects(drain(), { kind: 'corrupt', message: new RegExp(`"${state}": checksum mismatch`) })
     truncateSync(state, 1000)
-    await assert.rejects(drain(), { fault: 'corrupt', message: /state\.bin has 1000 bytes, not \d+/ })
+    await assert.rejects(drain(), { kind: 'corrupt', message: /state\.bin has 1000 bytes, not \d+/ })
   })
 })
 
@@ -138,7 +138,7 @@ suite("a Consul agent's data directory", () => {
     const holder = spawn('flock', [db, 'sh', '-c', 'echo held; exec cat'], { stdio: ['pipe', 'pipe', 'ignore'] })
     try {
       await once(holder.stdout, 'data')
-      await assert.rejects(openConsulData(folder), { fault: 'in-use', message: /in use by .*stop the agent first/ })
+      await assert.rejects(openConsulData(folder), { kind: 'in-use', message: /in use by .*stop the agent first/ })
       assert.equal(await isLocked(db), true)
     } finally {
       holder.stdin.end()
@@ -151,13 +151,13 @@ suite("a Consul agent's data directory", () => {
     const data = await openConsulData(folder)
     await data.assertUnchanged()
     writeFileSync(join(folder, 'serf/local.snapshot'), 'alive: x 127.0.0.1:1\n', { flag: 'a' })
-    await assert.rejects(data.assertUnchanged(), { fault: 'in-use' })
+    await assert.rejects(data.assertUnchanged(), { kind: 'in-use' })
   })
 
   test('is distinguished from other directories', async () => {
     await assert.rejects(openConsulData(join(root, 'none')), { message: /none": no such directory/ })
-    await assert.rejects(openConsulData(root), { fault: 'foreign', message: /does not belong to an agent/ })
+    await assert.rejects(openConsulData(root), { kind: 'foreign', message: /does not belong to an agent/ })
     writeFileSync(join(folder, 'proconsul.json'), '{"layout":3}')
-    await assert.rejects(openConsulData(folder), { fault: 'foreign', message: /already belongs to Proconsul/ })
+    await assert.rejects(openConsulData(folder), { kind: 'foreign', message: /already belongs to Proconsul/ })
   })
 })

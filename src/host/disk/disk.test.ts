@@ -46,9 +46,9 @@ suite('a data directory', () => {
     const without = () => {
       throw Object.assign(new Error('database is locked'), { errcode: 5 })
     }
-    await assert.rejects(lockDirectory(folder, without), { fault: 'io', message: /does not support locks/ })
+    await assert.rejects(lockDirectory(folder, without), { kind: 'io', message: /does not support locks/ })
     const lock = await lockDirectory(folder)
-    await assert.rejects(lockDirectory(folder), { fault: 'in-use' })
+    await assert.rejects(lockDirectory(folder), { kind: 'in-use' })
     lock.release()
     assert.deepEqual(readdirSync(folder).sort(), ['proconsul.lock', 'proconsul.pid'])
   })
@@ -82,7 +82,7 @@ suite('a data directory', () => {
     writeFileSync(path, '')
     for (const each of [path, join(path, 'below')])
       await assert.rejects(openDisk(each, silentLog), {
-        fault: 'not-a-directory',
+        kind: 'not-a-directory',
         message: new RegExp(`^data directory "${each}": `),
       })
     const link = join(folder, 'link')
@@ -96,7 +96,7 @@ suite('a data directory', () => {
     try {
       for (const path of [folder, join(folder, 'below')])
         await assert.rejects(openDisk(path, silentLog), {
-          fault: 'permission',
+          kind: 'permission',
           message: `data directory "${path}": permission denied`,
         })
     } finally {
@@ -108,8 +108,8 @@ suite('a data directory', () => {
   test('of HashiCorp Consul is rejected unchanged, with migration advice', async () => {
     mkdirSync(join(folder, 'raft'))
     writeFileSync(join(folder, 'raft', 'raft.db'), 'bolt')
-    await assert.rejects(openDisk(folder, silentLog), (error: Error & { fault?: string }) => {
-      assert.equal(error.fault, 'foreign')
+    await assert.rejects(openDisk(folder, silentLog), (error: Error & { kind?: string }) => {
+      assert.equal(error.kind, 'foreign')
       assert.ok(error.message.startsWith(`data directory "${folder}" belongs to a HashiCorp Consul server`))
       assert.ok(error.message.includes(`"consul migrate data ${folder} NEW_DATA_DIR"`))
       return true
@@ -122,9 +122,9 @@ suite('a data directory', () => {
     const file = join(folder, 'proconsul.json')
     const good = readFileSync(file)
     writeFileSync(file, '{"layout":4}')
-    await assert.rejects(openDisk(folder, silentLog), { fault: 'foreign', message: /has layout 4/ })
+    await assert.rejects(openDisk(folder, silentLog), { kind: 'foreign', message: /has layout 4/ })
     writeFileSync(file, '{')
-    await assert.rejects(openDisk(folder, silentLog), { fault: 'corrupt', message: /proconsul\.json is unreadable/ })
+    await assert.rejects(openDisk(folder, silentLog), { kind: 'corrupt', message: /proconsul\.json is unreadable/ })
     writeFileSync(file, good)
     await withDisk(folder, async () => {})
   })
@@ -132,7 +132,7 @@ suite('a data directory', () => {
   test('can be opened only once within a process', async () => {
     const first = await openDisk(folder, silentLog)
     await assert.rejects(openDisk(folder, silentLog), {
-      fault: 'in-use',
+      kind: 'in-use',
       message: `data directory "${folder}" is in use by process ${process.pid}`,
     })
     await first.close()
@@ -143,7 +143,7 @@ suite('a data directory', () => {
     const child = await spawnLockHolder(folder)
     try {
       await assert.rejects(openDisk(folder, silentLog), {
-        fault: 'in-use',
+        kind: 'in-use',
         message: `data directory "${folder}" is in use by process ${child.pid}`,
       })
     } finally {

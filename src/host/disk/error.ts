@@ -22,10 +22,10 @@ export type DiskErrorKind =
 
 export class DiskError extends Error {
   override name = 'DiskError'
-  readonly fault: DiskErrorKind
-  constructor(fault: DiskErrorKind, message: string, options?: ErrorOptions) {
+  readonly kind: DiskErrorKind
+  constructor(kind: DiskErrorKind, message: string, options?: ErrorOptions) {
     super(message, options)
-    this.fault = fault
+    this.kind = kind
   }
 }
 
@@ -52,14 +52,14 @@ export const REPLACE_DATA_DIR =
 export function diskError(what: string, error: unknown): DiskError {
   if (error instanceof DiskError) return error
   const code = (error as { code?: unknown } | null)?.code
-  const [fault, reason] = (typeof code === 'string' ? BY_ERRNO[code] : undefined) ?? ['io', messageOf(error)]
-  return new DiskError(fault, `${what}: ${reason}`, { cause: error })
+  const [kind, reason] = (typeof code === 'string' ? BY_ERRNO[code] : undefined) ?? ['io', messageOf(error)]
+  return new DiskError(kind, `${what}: ${reason}`, { cause: error })
 }
 
 /** Whether a failed read says nothing about the data, which must then not be treated as lost or corrupt. */
 export function isEnvironmental(error: unknown): boolean {
-  const { fault } = diskError('', error)
-  return fault === 'exhausted' || fault === 'permission'
+  const { kind } = diskError('', error)
+  return kind === 'exhausted' || kind === 'permission'
 }
 
 export function hasCode(error: unknown, code: string): boolean {

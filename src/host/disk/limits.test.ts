@@ -76,7 +76,7 @@ suite('a data directory at a resource limit', { skip }, () => {
     await write(1, 1_500_000)
     await withoutDescriptors(async () => {
       await write(2, 10)
-      await assert.rejects(write(3, 1_500_000), { fault: 'exhausted' })
+      await assert.rejects(write(3, 1_500_000), { kind: 'exhausted' })
     })
     await write(3, 1_500_000)
     const { entries, lost } = await log.load()
@@ -88,8 +88,8 @@ suite('a data directory at a resource limit', { skip }, () => {
     await snapshots.save('1-10-1', Buffer.from('old'), chunks())
     const received = await snapshots.receive!(chunks())
     await withoutDescriptors(async () => {
-      await assert.rejects(received.keep('1-15-1', Buffer.from('new')), { fault: 'exhausted' })
-      await assert.rejects(snapshots.save('1-20-1', Buffer.from('new'), chunks()), { fault: 'exhausted' })
+      await assert.rejects(received.keep('1-15-1', Buffer.from('new')), { kind: 'exhausted' })
+      await assert.rejects(snapshots.save('1-20-1', Buffer.from('new'), chunks()), { kind: 'exhausted' })
       await assert.rejects(snapshots.open(), /EMFILE|too many open files/)
     })
     await snapshots.save('1-30-1', Buffer.from('new'), chunks())

@@ -71,7 +71,7 @@ export async function openSnapshotDisk(
           const size = await verify(path)
           return await read(path, size)
         } catch (error) {
-          if (diskError('', error).fault === 'exhausted') throw diskError(`snapshot "${path}"`, error)
+          if (diskError('', error).kind === 'exhausted') throw diskError(`snapshot "${path}"`, error)
           log.warn('skipping a snapshot that cannot be used', { path, error: messageOf(error) })
         }
       }
@@ -81,7 +81,7 @@ export async function openSnapshotDisk(
     async save(name, meta, state, alone = false) {
       const startGeneration = generation
       const received = await receive(name, state).catch(async (error: unknown) => {
-        if (error instanceof DiskError && error.fault === 'full') await removeFallbacks(folder, log)
+        if (error instanceof DiskError && error.kind === 'full') await removeFallbacks(folder, log)
         throw error
       })
       await serialize(async () => {

@@ -206,12 +206,12 @@ suite('an encrypted data directory', () => {
     const before = snapshot()
     const named = `data directory "${path}" is encrypted with the key ${idOf(1)}, and `
     await assert.rejects(openDisk(path, silentLog), {
-      fault: 'permission',
+      kind: 'permission',
       message: `${named}proconsul.encryption.key_file is not set`,
     })
     writeFileSync(keyFile, `${keyText(2)}\n${keyText(3)}`)
     await assert.rejects(openDisk(path, silentLog, ON()), {
-      fault: 'permission',
+      kind: 'permission',
       message: `${named}"${keyFile}" holds ${idOf(2)}, ${idOf(3)}`,
     })
     assert.deepEqual(snapshot(), before)
@@ -250,6 +250,6 @@ suite('an encrypted data directory', () => {
     writeFileSync(keyFile, keyText(1))
     await withDisk(ON(), fill)
     renameSync(join(path, 'services', 'a'), join(path, 'services', 'b'))
-    await withDisk(ON(), (disk) => assert.rejects(disk.readFile('services/b'), { fault: 'corrupt' }))
+    await withDisk(ON(), (disk) => assert.rejects(disk.readFile('services/b'), { kind: 'corrupt' }))
   })
 })

@@ -345,7 +345,7 @@ class SegmentedLog implements LogDisk {
       this.log.warn('failed to write the raft log', { error: messageOf(error) })
       await this.commit([NO_CHANGE]).catch(async (retryError: unknown) => {
         // A full disk must not prevent startup, since the server may be able to free space.
-        if ([error, retryError].some((each) => diskError('', each).fault !== 'full')) throw retryError
+        if ([error, retryError].some((each) => diskError('', each).kind !== 'full')) throw retryError
         await current.file.sync()
       })
     }
@@ -370,7 +370,7 @@ class SegmentedLog implements LogDisk {
       return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], retired: undefined }
     } catch (error) {
       // Out of descriptors, the segment serves the next attempt: retries must not fill the disk with unused ones.
-      if (this.spare === undefined && diskError('', error).fault === 'exhausted') this.spare = segment
+      if (this.spare === undefined && diskError('', error).kind === 'exhausted') this.spare = segment
       else this.remove(segment.number)
       throw error
     }

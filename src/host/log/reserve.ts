@@ -26,7 +26,7 @@ export async function checkHeadroom(files: LogFiles, segments: number, segmentBy
 
 /** Adds the remedy to the error of a snapshot that did not fit even with the reserve. */
 function withRemedy(error: unknown): unknown {
-  if (!(error instanceof DiskError) || error.fault !== 'full') return error
+  if (!(error instanceof DiskError) || error.kind !== 'full') return error
   const remedy = 'The raft log cannot be compacted until a snapshot fits. Free disk space, or delete more keys'
   return new DiskError('full', `${error.message}. ${remedy}`, { cause: error })
 }

@@ -71,8 +71,8 @@ suite('the raft log of formats 1 and 2', () => {
       try {
         assert.deepEqual(read(), expected)
       } catch (error) {
-        const { fault, message } = error as Error & { fault?: string }
-        assert.equal(fault, 'corrupt', message)
+        const { kind, message } = error as Error & { kind?: string }
+        assert.equal(kind, 'corrupt', message)
         assert.ok(message.startsWith(`raft log "${path}": `), message)
         errors.add(message.replaceAll(/\d+/g, 'N'))
       }
@@ -84,8 +84,8 @@ suite('the raft log of formats 1 and 2', () => {
     rmSync(path, { force: true })
     assert.equal(openOldLog(path), undefined)
     writeFileSync(path + BEGUN, '')
-    assert.throws(() => openOldLog(path), { fault: 'corrupt', message: /missing or empty/ })
+    assert.throws(() => openOldLog(path), { kind: 'corrupt', message: /missing or empty/ })
     writeFileSync(path, '')
-    assert.throws(() => openOldLog(path), { fault: 'corrupt', message: /missing or empty/ })
+    assert.throws(() => openOldLog(path), { kind: 'corrupt', message: /missing or empty/ })
   })
 })

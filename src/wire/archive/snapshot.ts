@@ -125,7 +125,7 @@ export class StateReader {
       this.#read(type, from)
       return from.at
     } catch (error) {
-      if (error instanceof MsgpackError && error.fault === 'truncated') return -1
+      if (error instanceof MsgpackError && error.reason === 'truncated') return -1
       throw error
     }
   }

@@ -20,10 +20,10 @@ export class UnknownFinder {
     this.#guard(() => this.#reader.push(chunk))
   }
 
-  /** @returns the unknown parts, and in `fault` the error if this version cannot restore the state at all */
-  finish(): { unknown: UnknownPart[]; fault: string | undefined } {
+  /** @returns the unknown parts, and in `error` the error if this version cannot restore the state at all */
+  finish(): { unknown: UnknownPart[]; error: string | undefined } {
     const summary = this.#guard(() => this.#reader.finish())
-    return { unknown: summary?.unknown ?? [], fault: this.#error }
+    return { unknown: summary?.unknown ?? [], error: this.#error }
   }
 
   #guard<T>(run: () => T): T | undefined {

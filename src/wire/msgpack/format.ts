@@ -17,12 +17,12 @@ export type MsgpackErrorReason =
 
 export class MsgpackError extends Error {
   override name = 'MsgpackError'
-  readonly fault: MsgpackErrorReason
+  readonly reason: MsgpackErrorReason
   /** Offset of the offending byte in the input. */
   readonly at: number
-  constructor(fault: MsgpackErrorReason, message: string, at: number) {
+  constructor(reason: MsgpackErrorReason, message: string, at: number) {
     super(`msgpack: ${message} at byte ${at}`)
-    this.fault = fault
+    this.reason = reason
     this.at = at
   }
 }

@@ -187,7 +187,7 @@ suite('strings and bytes', () => {
 
   test('a string field rejects bin headers, and a bytes field accepts both', () => {
     for (const hex of ['c40161', 'c5000161', 'c60000000161']) {
-      assert.throws(() => read(hex, (r) => r.text()), { fault: 'mismatch' })
+      assert.throws(() => read(hex, (r) => r.text()), { reason: 'mismatch' })
       assert.deepEqual(
         read(hex, (r) => r.bytes()),
         Uint8Array.of(0x61),
@@ -330,7 +330,7 @@ suite('other values', () => {
       ['c2', 'c3', '00', '01', 'c0'].map((hex) => read(hex, (r) => r.bool())),
       [false, true, false, true, false],
     )
-    assert.throws(() => read('02', (r) => r.bool()), { fault: 'mismatch' })
+    assert.throws(() => read('02', (r) => r.bool()), { reason: 'mismatch' })
   })
 
   test('nil reads as the zero value of every type', () => {
@@ -374,7 +374,7 @@ suite('other values', () => {
         for (let i = 0; i < 101; i++) w.int(1)
       },
     ]) {
-      assert.throws(write, { name: 'MsgpackError', fault: 'too-large' })
+      assert.throws(write, { name: 'MsgpackError', reason: 'too-large' })
       w.clear()
     }
     w.bytes(new Uint8Array(90))
@@ -424,8 +424,8 @@ suite('other values', () => {
         skipping.skip()
         assert.equal(skipping.at, bytes.length)
         for (let end = 0; end < bytes.length; end++) {
-          assert.throws(() => new Reader(bytes, 0, end).any(), { fault: 'truncated' })
-          assert.throws(() => new Reader(bytes, 0, end).skip(), { fault: 'truncated' })
+          assert.throws(() => new Reader(bytes, 0, end).any(), { reason: 'truncated' })
+          assert.throws(() => new Reader(bytes, 0, end).skip(), { reason: 'truncated' })
         }
       }),
     )
@@ -444,26 +444,26 @@ suite('hostile input', () => {
       'deffffc0',
       'df80000001c0c0',
     ]) {
-      assert.throws(() => read(hex, (r) => r.any()), { fault: 'truncated' })
-      assert.throws(() => read(hex, (r) => r.skip()), { fault: 'truncated' })
+      assert.throws(() => read(hex, (r) => r.any()), { reason: 'truncated' })
+      assert.throws(() => read(hex, (r) => r.skip()), { reason: 'truncated' })
     }
     const before = process.memoryUsage().arrayBuffers
-    for (let i = 0; i < 1000; i++) assert.throws(() => read('c6ffffffff61', (r) => r.bytes()), { fault: 'truncated' })
+    for (let i = 0; i < 1000; i++) assert.throws(() => read('c6ffffffff61', (r) => r.bytes()), { reason: 'truncated' })
     assert.ok(process.memoryUsage().arrayBuffers - before < 50e6)
   })
 
   test('decoding limits the nesting depth, and skipping needs no limit', () => {
     const deep = (levels: number) => `${'91'.repeat(levels)}c0`
     assert.ok(Array.isArray(read(deep(DEPTH_MAX), (r) => r.any())))
-    assert.throws(() => read(deep(DEPTH_MAX + 1), (r) => r.any()), { fault: 'too-large' })
-    assert.throws(() => read('81a16b'.repeat(100_000), (r) => r.any()), { fault: 'too-large' })
+    assert.throws(() => read(deep(DEPTH_MAX + 1), (r) => r.any()), { reason: 'too-large' })
+    assert.throws(() => read('81a16b'.repeat(100_000), (r) => r.any()), { reason: 'too-large' })
     read(deep(100_000), (r) => r.skip())
   })
 
   test('invalid first bytes are malformed', () => {
     for (const hex of ['c1', 'c7', 'c9', 'd4', 'd8']) {
-      assert.throws(() => read(hex, (r) => r.any()), { fault: 'malformed' })
-      assert.throws(() => read(hex, (r) => r.skip()), { fault: 'malformed' })
+      assert.throws(() => read(hex, (r) => r.any()), { reason: 'malformed' })
+      assert.throws(() => read(hex, (r) => r.skip()), { reason: 'malformed' })
     }
   })
 

@@ -60,7 +60,7 @@ export class Reader {
   /** Charges fields against the decoding budget before a struct is allocated. */
   charge(fields: number): void {
     this.#fieldsLeft -= fields
-    if (this.#fieldsLeft < 0) throw this.#fault('too-large', 'the message decodes to too many fields for its size')
+    if (this.#fieldsLeft < 0) throw this.#error('too-large', 'the message decodes to too many fields for its size')
   }
 
   /** Consumes a nil, if one is next. */
@@ -320,7 +320,7 @@ export class Reader {
     if (code === 0xc0) return null
     if (code === 0xc2) return false
     if (code === 0xc3) return true
-    throw this.#fault('malformed', `0x${code.toString(16)} starts no value`)
+    throw this.#error('malformed', `0x${code.toString(16)} starts no value`)
   }
 
   /** Reads the value of an unknown field: like `any` if possible, and otherwise as its raw encoding. */
@@ -348,7 +348,7 @@ export class Reader {
       pending -= 1
       const code = this.#next()
       const shape = SHAPES[code]!
-      if (shape === BAD) throw this.#fault('malformed', `0x${code.toString(16)} starts no value`)
+      if (shape === BAD) throw this.#error('malformed', `0x${code.toString(16)} starts no value`)
       const lengthBytes = shape >> 4
       let amount = lengthBytes === 0 ? FIXED[code]! : this.#length(lengthBytes)
       const kind = shape & 0x0f
@@ -382,7 +382,7 @@ export class Reader {
 
   #nested<T>(read: () => T): T {
     this.#depth += 1
-    if (this.#depth > DEPTH_MAX) throw this.#fault('too-large', `nested deeper than ${DEPTH_MAX}`)
+    if (this.#depth > DEPTH_MAX) throw this.#error('too-large', `nested deeper than ${DEPTH_MAX}`)
     const value = read()
     this.#depth -= 1
     return value
@@ -430,16 +430,16 @@ export class Reader {
   }
 
   #truncated(): MsgpackError {
-    return this.#fault('truncated', 'the input ends inside a value')
+    return this.#error('truncated', 'the input ends inside a value')
   }
 
   #mismatch(expected: string, code: number): MsgpackError {
     this.at -= 1
-    return this.#fault('mismatch', `${expected} was expected, not 0x${code.toString(16).padStart(2, '0')}`)
+    return this.#error('mismatch', `${expected} was expected, not 0x${code.toString(16).padStart(2, '0')}`)
   }
 
-  #fault(fault: MsgpackErrorReason, message: string): MsgpackError {
-    return new MsgpackError(fault, message, this.at)
+  #error(reason: MsgpackErrorReason, message: string): MsgpackError {
+    return new MsgpackError(reason, message, this.at)
   }
 }
 

@@ -68,13 +68,13 @@ suite('ValueScanner', () => {
   })
 
   test('rejects an oversized value as soon as its header is read', () => {
-    assert.throws(() => new ValueScanner(100).push(bytesOf('dbffffffff')), { fault: 'too-large' })
-    assert.throws(() => new ValueScanner(100).push(bytesOf('ddffffffff')), { fault: 'too-large' })
+    assert.throws(() => new ValueScanner(100).push(bytesOf('dbffffffff')), { reason: 'too-large' })
+    assert.throws(() => new ValueScanner(100).push(bytesOf('ddffffffff')), { reason: 'too-large' })
     const scanner = new ValueScanner(100)
     assert.equal(scanner.push(bytesOf('da0061')), -1)
     assert.equal(scanner.push(new Uint8Array(0x61)), 0x61)
     const nested = new ValueScanner(100)
-    assert.throws(() => nested.push(bytesOf('91'.repeat(200))), { fault: 'too-large' })
+    assert.throws(() => nested.push(bytesOf('91'.repeat(200))), { reason: 'too-large' })
   })
 
   test('on random bytes, throws MsgpackError or agrees with the reader', () => {
@@ -83,7 +83,7 @@ suite('ValueScanner', () => {
         try {
           const end = new ValueScanner(1000).push(bytes)
           const reader = new Reader(bytes)
-          if (end < 0) assert.throws(() => reader.skip(), { fault: 'truncated' })
+          if (end < 0) assert.throws(() => reader.skip(), { reason: 'truncated' })
           else {
             reader.skip()
             assert.equal(reader.at, end)

@@ -99,7 +99,7 @@ suite('log commands', () => {
 
   test('a truncated command is rejected', () => {
     for (let end = 0; end < KVS_SET.length; end++)
-      assert.throws(() => decodeCommand(KVS_SET.subarray(0, end)), { name: 'MsgpackError', fault: 'truncated' })
+      assert.throws(() => decodeCommand(KVS_SET.subarray(0, end)), { name: 'MsgpackError', reason: 'truncated' })
   })
 
   test('random bytes cause only MsgpackError', () => {

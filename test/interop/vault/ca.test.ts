@@ -6,7 +6,7 @@ import { vaultProvider } from '../../../src/agent/ca/vault.ts'
 import { makeLog } from '../../../src/base/log.ts'
 import { sendRequest } from '../../../src/host/http-client/outbound-request.ts'
 import type { CaConfiguration } from '../../../src/model/connect-ca.ts'
-import { certifierHere } from '../../support/signer.ts'
+import { inProcessSigner } from '../../support/signer.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
 
 const CLUSTER = '11111111-2222-3333-4444-555555555555'
@@ -33,11 +33,11 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
       () => 'error',
     )
     const access = { env: {}, filePolicy: { allowedDirs: [] }, logins: {} }
-    return vaultProvider({ ...access, host, signer: certifierHere, isPrimary, log }, configuration)
+    return vaultProvider({ ...access, host, signer: inProcessSigner, isPrimary, log }, configuration)
   }
 
   const newCsr = async () =>
-    (await certifierHere.run('request', { names: [ID], authority: false, keyType: 'ec', keyBits: 256 })).request
+    (await inProcessSigner.run('request', { names: [ID], authority: false, keyType: 'ec', keyBits: 256 })).request
   const issued = (one: string, by: string) => new X509Certificate(one).checkIssued(new X509Certificate(by))
 
   test('signs leaf certificates with an intermediate, and keeps both CAs when reopened', async () => {

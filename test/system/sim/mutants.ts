@@ -113,8 +113,8 @@ export const MUTANTS = {
     patches: [
       {
         file: 'leader-requests.ts',
-        from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  leaderState.applying.push({ ticket, index: leaderState.startIndex })",
-        to: "leaderState.applying.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
+        from: "leaderState.startIndex = raft.append('noop', NO_DATA, null)\n  leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })",
+        to: "leaderState.awaitingApply.push({ ticket, index: raft.append('noop', NO_DATA, null) })",
       },
     ],
   },
@@ -124,7 +124,7 @@ export const MUTANTS = {
     patches: [
       {
         file: 'follower.ts',
-        from: 'const diverged = raft.astrayIn === raft.term',
+        from: 'const diverged = raft.divergedInTerm === raft.term',
         to: 'const diverged = raft.term < 0',
       },
     ],
@@ -156,7 +156,7 @@ export const LOG_MUTANTS = {
   'back-to-the-old': {
     about: 'after a failed write to a new segment the log continues in the old one, but a restart uses the new one',
     from: 190,
-    patches: [{ file: 'log.ts', from: "this.current.over ??= 'superseded'", to: '{}' }],
+    patches: [{ file: 'log.ts', from: "this.current.retired ??= 'superseded'", to: '{}' }],
   },
   'tail-unchecked': {
     about: 'a log without its newest segments is accepted as complete',
@@ -176,7 +176,7 @@ export const LOG_MUTANTS = {
       {
         file: 'log.ts',
         from: 'await current.file.write(current.at, bytes)',
-        to: 'await this.mark({ ...current, batch }); await current.file.write(current.at, bytes)',
+        to: 'await this.advanceTailMarker({ ...current, batch }); await current.file.write(current.at, bytes)',
       },
     ],
   },

@@ -133,7 +133,7 @@ suite('the raft log of an older version', () => {
     const folder = oldDirectory()
     const path = join(folder, 'raft', 'log.mdb')
     writeFileSync(path, readFileSync(path).subarray(0, 100_000))
-    const expectedError = { fault: 'corrupt', message: /log\.mdb": .*Copy the data directory to a safe place first/ }
+    const expectedError = { kind: 'corrupt', message: /log\.mdb": .*Copy the data directory to a safe place first/ }
     await assert.rejects(contentOf(folder), expectedError)
     await assert.rejects(contentOf(folder), expectedError)
     assert.equal(readFileSync(join(folder, 'proconsul.json'), 'utf8'), '{"layout":1}\n')

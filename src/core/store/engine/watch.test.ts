@@ -38,13 +38,13 @@ suite('watches', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const watches = new Watches()
-        const model: { footprint: WatchSet; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
+        const model: { watchSet: WatchSet; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []
         const woken: number[] = []
         for (const next of steps) {
           if (next.do === 'add') {
             const watched = { keys: new Set(next.keys), prefixes: new Set(next.prefixes) }
             const at = model.length
-            model.push({ footprint: watched, state: 'watching', stop: watches.add(watched, () => woken.push(at)) })
+            model.push({ watchSet: watched, state: 'watching', stop: watches.add(watched, () => woken.push(at)) })
           } else if (next.do === 'stop') {
             const one = model[next.which]
             one?.stop()
@@ -54,7 +54,7 @@ suite('watches', () => {
             else watches.touchAll()
             for (const one of model) {
               if (one.state !== 'watching') continue
-              const { keys, prefixes } = one.footprint
+              const { keys, prefixes } = one.watchSet
               const hit =
                 next.do === 'touch'
                   ? keys.has(next.changed) || [...prefixes].some((prefix) => next.changed.startsWith(prefix))

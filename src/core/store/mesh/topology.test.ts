@@ -41,7 +41,7 @@ function readTopology(store: Store, service: string, kind: ServiceKind = '') {
   const names = (sources: Record<string, string> | null) => Object.keys(sources ?? {}).sort()
   const { UpstreamSources, DownstreamSources } = value.value.ServiceTopology
   return {
-    ...{ index: value.value.Index, inSlices: value.whole, footprint: watchSet },
+    ...{ index: value.value.Index, inSlices: value.whole, watchSet: watchSet },
     ...{ calls: names(UpstreamSources), callers: names(DownstreamSources) },
   }
 }
@@ -55,14 +55,14 @@ suite('service topology', () => {
     const before = readTopology(store, 'db')
     assert.deepEqual(before.callers, [])
     let woken = 0
-    store.watch(before.footprint, () => woken++)
+    store.watch(before.watchSet, () => woken++)
     proxy('web', 'db', 'cache')
     assert.equal(woken, 1)
     const after = readTopology(store, 'db')
     assert.deepEqual(after.callers, ['web'])
     assert.ok(after.index > before.index)
     assert.deepEqual(readTopology(store, 'web').calls, ['cache', 'db'])
-    store.watch(after.footprint, () => woken++)
+    store.watch(after.watchSet, () => woken++)
     store.apply(50, { type: 'Deregister', body: { Node: 'a', ServiceID: 'web-proxy' } })
     assert.equal(woken, 2)
     assert.deepEqual(readTopology(store, 'db').callers, [])

@@ -70,14 +70,14 @@ export class Exchange {
   /** Set when the client is known to have disconnected, so the response is never delivered. */
   disconnected = false
 
-  constructor(door: HttpContext, request: HttpRequest, path: string, params: Params, rest: string) {
-    this.context = door
+  constructor(context: HttpContext, request: HttpRequest, path: string, params: Params, rest: string) {
+    this.context = context
     this.request = request
     this.method = request.method
     this.path = path
     this.params = params
     this.rest = rest
-    this.depth = door.pretty || params.has('pretty') ? 0 : COMPACT
+    this.depth = context.pretty || params.has('pretty') ? 0 : COMPACT
   }
 
   get backend(): Backend {
