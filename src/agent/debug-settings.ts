@@ -5,10 +5,10 @@
  */
 import { formatGoDuration } from '../base/go-duration.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
-import { settingAt } from './config/decode.ts'
 import { makeReader, type Reader } from './config/reader.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { HIDDEN, redactValue } from './config/secrets.ts'
+import { settingAt } from './config/settings.ts'
 import { BUILD_DATE } from './version.ts'
 
 type DebugFields = Record<string, unknown>

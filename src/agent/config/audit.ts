@@ -4,8 +4,8 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { type Settings, settingAt } from './decode.ts'
 import { readDuration } from './duration.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 export interface AuditSink {
   name: string

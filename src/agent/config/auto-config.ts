@@ -9,8 +9,8 @@ import { blankIdentity } from '../../core/login/identity.ts'
 import { interpolate, TemplateError } from '../../core/login/template.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
 import { parseIp } from './addresses.ts'
-import { type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 /** A subject alternative name that a client agent requests in its certificate. */
 export interface SubjectAltName {

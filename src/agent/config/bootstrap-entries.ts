@@ -5,7 +5,7 @@
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { configEntryError, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { readEntry } from '../../serve/http/decode/config-bodies.ts'
-import { type Settings, settingAt } from './decode.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 /** @returns the entries, or an error message with the index of the invalid one */
 export function bootstrapEntries(settings: Settings): ConfigEntry[] | string {

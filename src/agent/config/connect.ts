@@ -5,8 +5,8 @@
  */
 import { isAbsolute } from 'node:path'
 import { uuidError } from '../../base/uuid.ts'
-import { type Setting, type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
+import { type Setting, type Settings, settingAt } from './settings.ts'
 
 export interface ConnectConfig {
   enabled: boolean

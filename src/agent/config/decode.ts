@@ -7,17 +7,12 @@ import { quoteGo } from '../../base/go-flags.ts'
 import { HclBlocks, positionOf } from '../../base/hcl/hcl.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { CONFIG_SHAPE } from './keys.ts'
+import type { Setting, Settings } from './settings.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'
 import { unknownKeyText } from './unknown-keys.ts'
 
 /** Removed long ago; ignored with a warning, as in Consul. */
 const DEPRECATED_KEYS = new Set(['acl_enforce_version_8'])
-
-/** Values of the shapes in keys.ts, by canonical key. */
-export interface Settings {
-  [key: string]: Setting
-}
-export type Setting = string | number | boolean | Setting[] | Settings
 
 export interface Decoded {
   settings: Settings
@@ -69,21 +64,6 @@ export function mergeSettings(first: Settings, second: Settings, shape: StructSh
     else out[key] = of.merge === 'replace' ? value : mergeSettings(old as Settings, value as Settings, of)
   }
   return out
-}
-
-/** The setting under a dotted key. */
-export function settingAt(settings: Settings, key: string): Setting | undefined {
-  let at: Setting | undefined = settings
-  for (const part of key.split('.')) {
-    if (typeof at !== 'object' || Array.isArray(at)) return undefined
-    at = Object.hasOwn(at, part) ? at[part] : undefined
-  }
-  return at
-}
-
-/** Builds settings that contain only this dotted key. */
-export function settingOf(key: string, value: Setting): Settings {
-  return key.split('.').reduceRight<Setting>((inner, part) => ({ [part]: inner }), value) as Settings
 }
 
 interface DecodeState {

@@ -1,6 +1,7 @@
 /** The defaults that the keys declare, in the form of a configuration file. Source: agent/config/default.go. */
-import type { Settings } from './decode.ts'
+
 import { KEYS } from './keys.ts'
+import type { Settings } from './settings.ts'
 
 export const DEFAULTS = collect('default')
 /** Merged over the defaults by -dev. */

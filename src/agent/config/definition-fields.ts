@@ -1,7 +1,7 @@
 /** Derives the configuration keys of a field table (model/fields.ts), and reads the decoded settings back into its type. */
 import { type Field, type FieldTable, hclName, type Values, zeroOf } from '../../model/fields.ts'
-import type { Setting, Settings } from './decode.ts'
 import { readDuration } from './duration.ts'
+import type { Setting, Settings } from './settings.ts'
 import { type Shape, type StructShape, struct } from './shapes.ts'
 
 /** @param keys additional keys, and shapes that override those derived from the fields */

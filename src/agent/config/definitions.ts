@@ -11,8 +11,8 @@ import { connectProxyConfig, upstream } from '../../model/proxy.ts'
 import { serviceMetaError, weightsError } from '../../model/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
-import type { Setting, Settings } from './decode.ts'
 import { fromSettings } from './definition-fields.ts'
+import type { Setting, Settings } from './settings.ts'
 
 export interface ConfiguredCheck extends CheckDefinition {
   token: string

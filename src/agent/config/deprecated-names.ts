@@ -2,8 +2,9 @@
  * Translates keys that Consul has renamed. A file may use either name; the rest of this directory sees only the new
  * one. If a source sets both, the new name wins. Source: agent/config/deprecated.go.
  */
-import { type Decoded, mergeSettings, type Setting, type Settings, settingAt, settingOf } from './decode.ts'
+import { type Decoded, mergeSettings } from './decode.ts'
 import { RENAMED_KEYS } from './keys.ts'
+import { type Setting, type Settings, settingAt, settingOf } from './settings.ts'
 
 /** New names by deprecated name. If a file sets two names of the same key, the first one here wins. */
 export const RENAMED: ReadonlyMap<string, string> = new Map(RENAMED_KEYS.map((key) => [key.name, key.renamedTo]))

@@ -3,11 +3,11 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { socketPath } from '../../base/host-port.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { AddressReader } from './addresses.ts'
-import { type Settings, settingAt } from './decode.ts'
 import { readDuration } from './duration.ts'
 import { ConfigError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { DnsConfig } from './runtime.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 export function buildDns(settings: Settings, read: Reader, reader: AddressReader, problems: string[]): DnsConfig {
   const seconds = (nanos: Nanos) => Math.floor(nanos / NANOS_PER_SECOND)

@@ -4,11 +4,11 @@ import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { makeLog } from '../../base/log.ts'
 import { load, loadError } from './build.testing.ts'
-import { type Setting, settingOf } from './decode.ts'
 import type { ConfigKey } from './keys/key.ts'
 import { KEYS } from './keys.ts'
 import { referenceText } from './reference.ts'
 import { makeReloads, type ReloadableConfig } from './reload.ts'
+import { type Setting, settingOf } from './settings.ts'
 
 const ACTIVE = [...KEYS.values()].filter(({ inactive }) => inactive === undefined)
 const withKey = (name: string, value: Setting) => ({ args: ['-dev'], settings: settingOf(name, value) })

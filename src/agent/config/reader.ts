@@ -1,8 +1,8 @@
 /** Typed accessors for merged settings, whose shapes decode.ts has validated. */
 import type { Nanos } from '../../base/units.ts'
-import { type Setting, type Settings, settingAt } from './decode.ts'
 import { readDuration } from './duration.ts'
 import { KEYS } from './keys.ts'
+import { type Setting, type Settings, settingAt } from './settings.ts'
 
 export interface Reader {
   isSet(key: string): boolean

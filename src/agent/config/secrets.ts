@@ -3,7 +3,7 @@
  * Consul's agent/config/runtime.go (Sanitized), which does not redact passwords.
  */
 import { HIDDEN, passwordsIn, withoutPassword } from '../../base/without-password.ts'
-import type { Setting } from './decode.ts'
+import type { Setting } from './settings.ts'
 
 export { HIDDEN } from '../../base/without-password.ts'
 

@@ -4,15 +4,7 @@
  * build).
  */
 import { parseGoFlags } from '../../base/go-flags.ts'
-import {
-  type Decoded,
-  decodeSettings,
-  mergeSettings,
-  type Setting,
-  type Settings,
-  settingAt,
-  settingOf,
-} from './decode.ts'
+import { type Decoded, decodeSettings, mergeSettings } from './decode.ts'
 import { DEFAULTS, DEV_DEFAULTS } from './defaults.ts'
 import { withCurrentNames } from './deprecated-names.ts'
 import { ConfigError } from './error.ts'
@@ -26,6 +18,7 @@ import {
 } from './files.ts'
 import { AGENT_FLAGS } from './flags.ts'
 import { withPositions } from './positions.ts'
+import { type Setting, type Settings, settingAt, settingOf } from './settings.ts'
 import { supportWarnings } from './support.ts'
 
 export interface Gathered {

@@ -5,9 +5,9 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { TlsOptions, TlsVersion } from '../../host/tls/options.ts'
 import { type CertificateFiles, type CertificateReader, isValidFor, makeCertificateReader } from './certificates.ts'
-import { type Settings, settingAt } from './decode.ts'
 import type { ConfigDisk } from './files.ts'
 import type { Reader } from './reader.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 /** TLS settings of one kind of connection. */
 export interface TlsProtocolConfig {

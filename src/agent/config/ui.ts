@@ -3,9 +3,9 @@
  * agent/config/builder.go.
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { type Settings, settingAt } from './decode.ts'
 import type { Reader } from './reader.ts'
 import type { UiConfig, UiMetrics } from './runtime.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 const PATH = /^[A-Za-z0-9/_-]+$/
 const NAME = /^[a-z0-9_-]+$/

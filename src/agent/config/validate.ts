@@ -8,11 +8,11 @@ import { joinHostPort } from '../../base/host-port.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { uuidError } from '../../base/uuid.ts'
 import { isAnyAddress } from './addresses.ts'
-import { type Settings, settingAt } from './decode.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { type ConfigDisk, reasonOf } from './files.ts'
 import { firstRuleError, lateRuleError, ruleWarnings } from './rules.ts'
 import type { RuntimeConfig } from './runtime.ts'
+import { type Settings, settingAt } from './settings.ts'
 
 export interface Validation {
   config: RuntimeConfig
