@@ -80,7 +80,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
-  cli: ['api', 'client', 'agent/*', 'host', 'base', 'model', 'cli/table.ts'],
+  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
   'cli/agent': ['cli', 'client', 'api', 'host', 'base'],
   'cli/commands': ['mesh', 'cli', 'cli/agent', 'api', 'agent/*', 'host', 'base', 'model'],
   /** The command table, which loads commands on demand. */
