@@ -28,6 +28,8 @@ export async function switchOver(kinds: Kind[], network: string, real?: string):
 
   const quorum = await startQuorum(kinds, {
     network,
+    // An election fails writes, so a stall of a busy machine must not cost the leader its lease. This is Consul's default.
+    settings: { performance: { raft_multiplier: 5 } },
     within(host, command, args) {
       write(host, {})
       return { command: command === CONSUL ? command : real!, args: [...args, `-config-file=${pathOf(host)}`] }
