@@ -37,7 +37,7 @@ export const NO_CHANGE: Body = { manifest: null, truncateFrom: null, entries: []
  * Little-endian: a u32 bit mask of the fields present, then those fields in this order. Indexes and terms are f64
  * integers below 2^53.
  */
-const FIELD_BITS = { standing: 1, truncateFrom: 2, entries: 4, hardState: 8, compactTo: 16 }
+const FIELD_BITS = { manifest: 1, truncateFrom: 2, entries: 4, hardState: 8, compactTo: 16 }
 /** f64 term, u32 data length, u8 type, u24 extensions length plus 1 (0 for no extensions). */
 const ENTRY_HEADER_BYTES = 16
 const RUN_BYTES = 32
@@ -72,7 +72,7 @@ export function encodeBody(body: Body, out: Buffer): void {
     at = out.writeUInt32LE(value, at)
   }
   if (manifest !== null) {
-    present += FIELD_BITS.standing
+    present += FIELD_BITS.manifest
     number(manifest.first)
     number(manifest.last)
     count(manifest.runs.length)
@@ -140,7 +140,7 @@ export function decodeBody(bytes: Uint8Array): Body {
     return from.readUInt32LE(at - 4)
   }
   const body: Body = { ...NO_CHANGE }
-  if (present & FIELD_BITS.standing) {
+  if (present & FIELD_BITS.manifest) {
     const [first, last, runs, terms] = [number(), number(), count(), count()]
     body.manifest = {
       first,

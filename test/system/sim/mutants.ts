@@ -97,7 +97,7 @@ export const MUTANTS = {
       NEVER_STEPS_DOWN,
     ],
   },
-  'late-word-to-stand': {
+  'stale-timeout-now': {
     about: 'a TimeoutNow from an earlier term is obeyed, which breaks the lease of the current leader',
     // Every second: several transfers, then the leader is isolated while delayed copies of their requests still arrive.
     faults: [2000, 3000, 4000, 5000, 6000].flatMap((at): Fault[] => [
@@ -105,7 +105,9 @@ export const MUTANTS = {
       { at: at + 500, kind: 'isolate', server: LEADER },
       { at: at + 900, kind: 'heal' },
     ]),
-    patches: [{ file: 'raft.ts', from: 'if (term === null || term >= raft.term) elect', to: 'if (true) elect' }],
+    patches: [
+      { file: 'raft.ts', from: 'if (term === null || term >= raft.term) startElection', to: 'if (true) startElection' },
+    ],
   },
   'restored-read-too-soon': {
     about: 'a restored state is read before a quorum has it',
