@@ -115,7 +115,7 @@ const ARGUMENTS: Readonly<Record<string, readonly Subject[]>> = {
   'intention get': [agent('services')],
   'intention match': [agent('services')],
   'acl set-agent-token': [
-    words('agent', 'agent_recovery', 'config_file_service_registration', 'default', 'replication'),
+    words('agent', 'config_file_service_registration', 'default', 'dns', 'recovery', 'replication'),
     words(),
   ],
 }
