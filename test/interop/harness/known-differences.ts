@@ -36,7 +36,7 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /./,
     reason: 'the endpoint is not implemented yet, and says so',
-    applies: (ours) => ours.status === 501 && ours.body.includes('is not built yet in Proconsul'),
+    applies: (ours) => ours.status === 501 && ours.body.includes('is not implemented yet in Proconsul'),
   },
   {
     request: /./,

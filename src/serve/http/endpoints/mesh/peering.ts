@@ -16,7 +16,7 @@ import { callRpc } from '../../framework/read.ts'
 /** A handler that returns 501 and names the missing feature. */
 function notImplemented(what: string): Handler {
   return () => {
-    throw new HttpError(501, `${what} not built yet in Proconsul`)
+    throw new HttpError(501, `${what} not implemented yet in Proconsul`)
   }
 }
 

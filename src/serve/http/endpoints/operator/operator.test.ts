@@ -135,7 +135,7 @@ suite('operator endpoints', () => {
     assert.equal((await request('GET', '/v1/peering/'))[0], 400)
     for (const path of ['token', 'establish']) {
       const built = await request('POST', `/v1/peering/${path}`)
-      assert.deepEqual(built, [501, 'Cluster peering is not built yet in Proconsul'])
+      assert.deepEqual(built, [501, 'Cluster peering is not implemented yet in Proconsul'])
     }
   })
 
