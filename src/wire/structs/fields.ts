@@ -92,10 +92,8 @@ function isSet(field: Field, value: unknown): boolean {
   if (value === undefined || value === null) return false
   switch (field.kind) {
     case 'struct': {
-      const fields_ = value as Record<string, unknown>
-      return (
-        fields_.others !== undefined || Object.entries(field.fields).some(([name, each]) => isSet(each, fields_[name]))
-      )
+      const row = value as Record<string, unknown>
+      return row.others !== undefined || Object.entries(field.fields).some(([name, each]) => isSet(each, row[name]))
     }
     case 'time':
       return !isZeroTime(value as GoTime)
