@@ -200,6 +200,15 @@ test('each layer imports only the Node built-ins it is allowed', () => {
   assert.deepEqual(wrong, [])
 })
 
+test('the agent reads only configuration and credential files without its host', () => {
+  const direct = all.filter(({ from, to }) => from.startsWith('agent/') && to === 'node:fs').map(({ from }) => from)
+  assert.deepEqual(direct.sort(), [
+    'agent/auto-config/bootstrap.ts',
+    'agent/ca/vault-files.ts',
+    'agent/config/files.ts',
+  ])
+})
+
 test('cores use no clock, random source or timer', () => {
   const forbidden =
     /\b(Date\.now|new Date\(\)|Math\.random|setTimeout|setInterval|setImmediate|performance\.now|process\.)/

@@ -1,6 +1,6 @@
 /**
  * Sinks for statsd and DogStatsD (datagrams) and statsite (TCP). They send every sample value, each counter's sum since
- * the last flush, and gauges once per interval. Formats: github.com/statsd/statsd docs/metric_types.md,
+ * the last flush, and gauges once per interval. Formats: github.com/statsd/statsd/blob/master/docs/metric_types.md,
  * docs.datadoghq.com (DogStatsD datagrams).
  */
 

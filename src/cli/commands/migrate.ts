@@ -50,7 +50,7 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
           () => checkDatacenter(consul),
           (error: unknown) => {
             if (paths.length === 0) throw error
-            return [{ standing: 'unseen', subject: 'datacenter', message: messageOf(error) }]
+            return [{ standing: 'unseen', subject: 'datacenter', says: messageOf(error) }]
           },
         )
         if (paths.length > 0) {

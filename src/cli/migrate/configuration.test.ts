@@ -12,10 +12,7 @@ suite('configuration check', () => {
   const read = (name: string, text: string, format = '') => {
     writeFileSync(join(folder, name), text)
     const findings = checkConfiguration(join(folder, name), format)
-    return {
-      safe: isSafe(findings),
-      text: findings.map(({ standing, message }) => `${standing}: ${message}`).join('\n'),
-    }
+    return { safe: isSafe(findings), text: findings.map(({ standing, says }) => `${standing}: ${says}`).join('\n') }
   }
 
   test('supported settings are reported as the same', () => {
@@ -47,6 +44,6 @@ suite('configuration check', () => {
 
   test('checks a directory, and reports a missing one', () => {
     assert.equal(isSafe(checkConfiguration(join(folder, 'none'))), false)
-    assert.match(checkConfiguration(folder)[0]!.message, /did not|not start|license_path/)
+    assert.match(checkConfiguration(folder)[0]!.says, /did not|not start|license_path/)
   })
 })

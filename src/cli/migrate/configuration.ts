@@ -35,23 +35,23 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     for (const { part, keys } of inactiveKeys(given, settings)) {
       if (keys.every((key) => Object.hasOwn(DIFFERENCES, key.split('.')[0]!))) continue
       const standing = ENABLE_ONLY.has(part ?? '') ? 'differs' : 'missing'
-      const message =
+      const says =
         part === undefined
           ? `${keys[0]} requires Consul Enterprise`
           : `no support for ${part}: ${keys.join(', ')} would have no effect`
-      findings.push({ standing, subject, message })
+      findings.push({ standing, subject, says })
     }
-    for (const [key, message] of Object.entries(DIFFERENCES))
+    for (const [key, says] of Object.entries(DIFFERENCES))
       if (given.some((each) => each === key || each.startsWith(`${key}.`)))
-        findings.push({ standing: 'differs', subject, message })
+        findings.push({ standing: 'differs', subject, says })
     const { warnings } = loadConfig({ args, hostname: 'here', interfaces: interfaces(), given: PLACEHOLDERS })
     // Consul prints the other warnings too.
     const ours = warnings.filter((warning) => /^Proconsul does not/.test(warning))
-    findings.push(...ours.map((message): Finding => ({ standing: 'missing', subject, message })))
-    if (findings.length === 0) findings.push({ standing: 'same', subject, message: 'all settings are supported' })
+    findings.push(...ours.map((says): Finding => ({ standing: 'missing', subject, says })))
+    if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })
   } catch (error) {
-    if (!(error instanceof ConfigError)) return [{ standing: 'unseen', subject, message: (error as Error).message }]
-    findings.push({ standing: 'missing', subject, message: `an agent would not start: ${error.message.trim()}` })
+    if (!(error instanceof ConfigError)) return [{ standing: 'unseen', subject, says: (error as Error).message }]
+    findings.push({ standing: 'missing', subject, says: `an agent would not start: ${error.message.trim()}` })
   }
   return findings
 }

@@ -8,7 +8,7 @@ const TESTED_VERSIONS = { from: [1, 8], to: [1, 16] } as const
 
 type Check = (consul: Consul) => Promise<Omit<Finding, 'subject'>[]>
 
-const finding = (standing: Standing, message: string) => [{ standing, message }]
+const finding = (standing: Standing, says: string) => [{ standing, says }]
 const plural = (count: number, one: string, many = `${one}s`) => `${count} ${count === 1 ? one : many}`
 const listed = (names: readonly string[]) =>
   names.length > LISTED_MAX

@@ -6,11 +6,12 @@
  */
 export type Standing = 'same' | 'differs' | 'missing' | 'unseen'
 
+/** `-format=json` prints these fields under these names. */
 export interface Finding {
   standing: Standing
   /** The feature or file concerned. */
   subject: string
-  message: string
+  says: string
 }
 
 const HEADINGS: Record<Standing, string> = {
@@ -31,7 +32,7 @@ export function formatFindings(findings: readonly Finding[]): string {
     const rows = findings.filter((each) => each.standing === standing)
     if (rows.length === 0) return []
     return [
-      `${HEADINGS[standing]}:\n${rows.map(({ subject, message }) => `  ${subject.padEnd(width)}  ${message}`).join('\n')}`,
+      `${HEADINGS[standing]}:\n${rows.map(({ subject, says }) => `  ${subject.padEnd(width)}  ${says}`).join('\n')}`,
     ]
   })
   return [...parts, conclusion(findings)].join('\n\n')
