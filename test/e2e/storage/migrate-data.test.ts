@@ -42,6 +42,15 @@ test('migrate check inspects the configuration and reports an unreachable agent'
   assert.equal(code, 2)
   assert.match(stdout, /license_path requires Consul Enterprise/)
   assert.match(stdout, /datacenter +.*connection refused/)
+
+  const json = await runCommand(['migrate', 'check', '-format=json', `-http-addr=127.0.0.1:${http}`, file])
+  const { Safe, Findings } = JSON.parse(json.stdout)
+  assert.equal(Safe, false)
+  assert.deepEqual(Findings.at(-1), {
+    standing: 'missing',
+    subject: file,
+    says: 'license_path requires Consul Enterprise',
+  })
 })
 
 suite("a Consul server's data directory", () => {
