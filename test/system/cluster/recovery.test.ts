@@ -17,7 +17,9 @@ async function threeServers(settings: Record<string, unknown> = {}) {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-recovery-'))
   const ports: Ports[] = await Promise.all([freePorts(), freePorts(), freePorts()])
   const file = join(folder, 'settings.json')
-  writeFileSync(file, JSON.stringify({ performance: { raft_multiplier: 2 }, ...settings }))
+  // Autopilot would remove a server whose restart is slow, and add it back as a nonvoter that cannot make a quorum.
+  const autopilot = { cleanup_dead_servers: false }
+  writeFileSync(file, JSON.stringify({ performance: { raft_multiplier: 2 }, autopilot, ...settings }))
   const agents: (AgentProcess | undefined)[] = []
   const dataDir = (n: number) => join(folder, String(n))
   return {

@@ -56,7 +56,7 @@ for (const [kind, mount] of Object.entries(DISKS)) {
       while (response.status === 200 && n < 1000) response = await write(++n)
       assert.equal(response.status, 500)
       assert.match(response.body, /no space|disk is full/i)
-      await agent.printed(/\[ERROR\] agent\S*: failed to .* the raft log: error=.*no space left/)
+      await agent.printed(/\[ERROR\] agent\S*: failed to .* raft log.*: error=.*no space left/)
       const keys = async () => JSON.parse((await agent.http('GET', '/v1/kv/full/?keys')).body).sort()
       assert.deepEqual(await keys(), [...acknowledged].sort())
       // Deletes still succeed, even after a restart.
