@@ -73,15 +73,15 @@ const colours = HighlightStyle.define([
   { tag: tags.propertyName, color: 'var(--accent)' },
   { tag: [tags.string, tags.content], color: 'var(--passing)' },
   { tag: [tags.number, tags.bool, tags.null, tags.keyword], color: 'var(--warning)' },
-  { tag: tags.comment, color: 'var(--quiet)', fontStyle: 'italic' },
+  { tag: tags.comment, color: 'var(--muted)', fontStyle: 'italic' },
 ])
 
 const theme = EditorView.theme({
-  '&': { border: '1px solid var(--line)', borderRadius: '6px', background: 'var(--paper)', color: 'var(--ink)' },
+  '&': { border: '1px solid var(--border)', borderRadius: '6px', background: 'var(--background)', color: 'var(--text)' },
   '&.cm-focused': { outline: '3px solid var(--accent)', outlineOffset: '1px' },
   '.cm-scroller': { fontFamily: 'ui-monospace, "Noto Sans Mono", monospace', fontSize: '0.9em', maxHeight: '65vh' },
-  '.cm-content': { minHeight: '11em', caretColor: 'var(--ink)' },
-  '.cm-gutters': { background: 'var(--raised)', color: 'var(--quiet)', borderRight: '1px solid var(--line)' },
+  '.cm-content': { minHeight: '11em', caretColor: 'var(--text)' },
+  '.cm-gutters': { background: 'var(--raised)', color: 'var(--muted)', borderRight: '1px solid var(--border)' },
 })
 
 export function openCode(host: HTMLElement, text: string, options: CodeOptions, onText: (text: string) => void): Code {

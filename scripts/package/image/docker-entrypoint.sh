@@ -1,5 +1,5 @@
 #!/usr/bin/dumb-init /bin/sh
-# Runs what the container was told to, and agents as the container's variables say. They are those of Consul's image.
+# Runs the container's command. Agents are configured by the same environment variables as in Consul's image.
 set -ef
 
 fail() {
@@ -9,11 +9,11 @@ fail() {
 
 # Prints a flag with the first IPv4 address of an interface: FLAG VARIABLE INTERFACE.
 address_flag() {
-  [ -e "/sys/class/net/$3" ] || fail "$2: there is no interface '$3', but $(ls /sys/class/net | xargs)"
+  [ -e "/sys/class/net/$3" ] || fail "$2: interface '$3' not found (available: $(ls /sys/class/net | xargs))"
   found=$(ip -o -4 addr show dev "$3" | awk '{ sub("/.*", "", $4); print $4 }')
   [ -n "$found" ] || fail "$2: the interface '$3' has no IPv4 address"
   first=${found%%[!0-9.]*}
-  [ "$found" = "$first" ] && several= || several=', its first of several'
+  [ "$found" = "$first" ] && several= || several=' (the first of several addresses)'
   echo "==> $2: $3 has $first$several" >&2
   echo "$1=$first"
 }
@@ -43,7 +43,7 @@ case "$1" in
 esac
 
 if [ -n "$CONSUL_LOCAL_CONFIG" ]; then
-  fault=$(printf %s "$CONSUL_LOCAL_CONFIG" | jq empty 2>&1) || fail "CONSUL_LOCAL_CONFIG is not JSON: ${fault#*: }"
+  error=$(printf %s "$CONSUL_LOCAL_CONFIG" | jq empty 2>&1) || fail "CONSUL_LOCAL_CONFIG is not JSON: ${error#*: }"
   if ! { printf '%s\n' "$CONSUL_LOCAL_CONFIG" >"$config/local.json"; } 2>/dev/null; then
     fail "CONSUL_LOCAL_CONFIG cannot be written to $config/local.json: mount a volume or a tmpfs there"
   fi
@@ -56,23 +56,23 @@ if [ "$1" = consul ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+x}" ] && [ "$(id -u)" =
   case "$uid:$gid" in
     *[!0-9:]*) fail "CONSUL_UID and CONSUL_GID must be numbers, not '$uid' and '$gid'" ;;
   esac
-  become="--gid=$gid --groups=$gid --uid=$uid"
-  if fault=$(capsh $become --shell=/bin/true -- 2>&1); then
-    for folder in "$data" "$config"; do
-      # What is mounted to be read only stays as it is.
-      [ "$(stat -c %u "$folder")" = "$uid" ] || chown "$uid:$gid" "$folder" || true
+  capsh_args="--gid=$gid --groups=$gid --uid=$uid"
+  if error=$(capsh $capsh_args --shell=/bin/true -- 2>&1); then
+    for dir in "$data" "$config"; do
+      # chown fails on read-only mounts, which is harmless.
+      [ "$(stat -c %u "$dir")" = "$uid" ] || chown "$uid:$gid" "$dir" || true
     done
     if [ -n "${CONSUL_ALLOW_PRIVILEGED_PORTS+x}" ]; then
-      become="--keep=1 $become --inh=cap_net_bind_service --addamb=cap_net_bind_service"
-      capsh $become --shell=/bin/true -- 2>/dev/null ||
+      capsh_args="--keep=1 $capsh_args --inh=cap_net_bind_service --addamb=cap_net_bind_service"
+      capsh $capsh_args --shell=/bin/true -- 2>/dev/null ||
         fail 'CONSUL_ALLOW_PRIVILEGED_PORTS: this container lacks the capability NET_BIND_SERVICE'
     fi
     export HOME=/home/consul
     shift
-    set -- capsh $become --shell=/bin/consul -- "$@"
+    set -- capsh $capsh_args --shell=/bin/consul -- "$@"
   else
-    echo "==> This container's root lacks the capabilities to become the user $uid:$gid, and runs the agent itself." >&2
-    echo "    Starting the container as that user avoids this. ($fault)" >&2
+    echo "==> Running as root: the container lacks the capabilities to switch to user $uid:$gid." >&2
+    echo "    To avoid this, start the container as that user. ($error)" >&2
   fi
 fi
 

@@ -164,7 +164,7 @@ export function debian(packages: string): void {
       sh('dpkg --install /mnt/consul.deb; cp -r /mnt/data/. /opt/consul; chown -R consul: /opt/consul')
       const old = sums()
 
-      assert.match(sh(`dpkg --install ${deb}`), /the data of Consul in \/opt\/consul: sudo proconsul-take-over\n/)
+      assert.match(sh(`dpkg --install ${deb}`), /the Consul data in \/opt\/consul: sudo proconsul-take-over\n/)
       const refusing = await start({ wait: false })
       assert.equal(await refusing.exited, 1)
       assert.match(refusing.output(), /"\/opt\/consul" belongs to a HashiCorp Consul server/)
@@ -174,8 +174,8 @@ export function debian(packages: string): void {
       assert.equal(JSON.parse((await agent.http('GET', '/v1/agent/self')).body).Config.NodeID, STORED.nodeId)
       assert.equal(JSON.parse((await agent.http('GET', '/v1/kv/?keys')).body).length, 51)
       await agent.kill()
-      assert.match(sh('proconsul-take-over --find || proconsul-take-over /opt/consul || true'), /taken over already/)
-      assert.match(sh('proconsul-take-over 2>&1 || true'), /taken over already: the service runs on/)
+      assert.match(sh('proconsul-take-over --find || proconsul-take-over /opt/consul || true'), /already been migrated/)
+      assert.match(sh('proconsul-take-over 2>&1 || true'), /already been migrated: the service uses/)
 
       // Consul's configuration and user are still in use by our package.
       sh('dpkg --purge consul; getent passwd consul; dpkg --remove proconsul; dpkg --install /mnt/consul.deb')

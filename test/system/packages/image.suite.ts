@@ -137,7 +137,7 @@ export function image(packages: string): void {
         return start([`--network=ns:/run/netns/${space}`, ...variables], 'agent', `-node=at-${host.split('.')[3]}`)
       })
       await Promise.all(servers.map((server) => server.printed(/New leader elected/)))
-      assert.match(servers[0]!.output(), /CONSUL_BIND_INTERFACE: eth0 has 10\.\d+\.\d+\.1, its first of several/)
+      assert.match(servers[0]!.output(), /CONSUL_BIND_INTERFACE: eth0 has 10\.\d+\.\d+\.1 \(the first of several addresses\)/)
       await servers[0]!.exec('consul', 'kv', 'put', 'colour', 'green')
       assert.equal(await servers[2]!.exec('consul', 'kv', 'get', 'colour'), 'green\n')
       await Promise.all(servers.map((server) => server.kill()))
@@ -159,7 +159,7 @@ export function image(packages: string): void {
     assert.match(version.output, /^Consul v1\.16\.4\n/)
     assert.deepEqual(shell, { code: 7, output: '' })
     const messages = [
-      /CONSUL_CLIENT_INTERFACE: there is no interface 'eth7', but lo\n$/,
+      /CONSUL_CLIENT_INTERFACE: interface 'eth7' not found \(available: lo\)\n$/,
       /CONSUL_LOCAL_CONFIG is not JSON: .* at line 1, column 17\n$/,
       /CONSUL_LOCAL_CONFIG cannot be written to \/consul\/config\/local\.json: mount a volume or a tmpfs there\n$/,
       /CONSUL_UID and CONSUL_GID must be numbers, not 'me' and '1000'\n$/,
