@@ -139,11 +139,11 @@ suite('every command', () => {
     assert.equal(out, '')
     const listed = [
       'Subcommands:',
-      '    delete    Removes data from the KV store',
-      '    export    Exports a tree from the KV store as JSON',
-      '    get       Retrieves or lists data from the KV store',
-      '    import    Imports a tree stored as JSON to the KV store',
-      '    put       Sets or updates data in the KV store',
+      '    delete    Delete a key, or all keys with a prefix',
+      '    export    Print the keys with a prefix as JSON',
+      '    get       Read a key, or list keys',
+      '    import    Write the keys of a JSON export',
+      '    put       Write a key',
       '',
     ]
     assert.ok(err.endsWith(`\n\n${listed.join('\n')}`))
