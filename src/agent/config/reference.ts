@@ -2,6 +2,8 @@
  * The key reference in docs/configuration.md, from the key declarations and the flags.
  * `node scripts/configuration-reference.ts` writes it; a test fails if it is stale.
  */
+import { checkRun } from '../../model/check-run.ts'
+import { type FieldTable, hclName } from '../../model/fields.ts'
 import { AGENT_FLAGS } from './flags.ts'
 import type { ConfigKey, DefaultValue, Inactive } from './keys/key.ts'
 import { CONFIG_SHAPE, KEYS, RENAMED_KEYS } from './keys.ts'
@@ -61,8 +63,16 @@ function statusOf(inactive: Inactive): string {
   return typeof inactive === 'string' ? STATUSES[inactive] : 'not implemented'
 }
 
+/** The duration keys of a check, which its shape declares as strings. A service has durations only in its checks. */
+const DURATIONS = new Set(
+  Object.entries(checkRun.fields as FieldTable)
+    .filter(([, { kind }]) => kind === 'duration' || kind === 'nanos')
+    .map(([name, field]) => hclName(name, field)),
+)
+
 /** The fields of a service or check definition. Nested definitions are not expanded. */
 function definitionRows(shape: Shape, path: string): Row[] {
+  if (DURATIONS.has(path)) return [[code(path), 'duration']]
   if (typeof shape !== 'object' || shape.kind !== 'struct') return [[code(path), typeOf(shape)]]
   return [...shape.fields]
     .sort(([a], [b]) => (a < b ? -1 : 1))
