@@ -28,7 +28,7 @@ import { decodePacket, encodeMessage, encodePacket } from '../src/wire/gossip/go
 import { gossipCodec } from '../src/wire/gossip/serf.ts'
 
 const KEY = new Uint8Array(16).fill(7)
-const PING = { type: 'ping', SeqNo: 1, Node: 'me', SourceAddr: '', SourcePort: 0, SourceNode: 'asker' } as const
+const PING = { type: 'ping', SeqNo: 1, Node: 'me', SourceAddr: '', SourcePort: 0, SourceNode: 'other' } as const
 const SECONDS = 5
 
 function report(what: string, figure: string): void {

@@ -122,7 +122,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'connect ca get-config': { synopsis: 'Show the CA configuration', module: connectCa },
   'connect ca set-config': { synopsis: 'Update the CA configuration', module: connectCa },
   'connect envoy': { synopsis: 'Start Envoy as a mesh proxy', module: connect },
-  'connect envoy pipe-bootstrap': { synopsis: 'Pass a bootstrap configuration to Envoy through a pipe (internal)', module: connect },
+  'connect envoy pipe-bootstrap': {
+    synopsis: 'Pass a bootstrap configuration to Envoy through a pipe (internal)',
+    module: connect,
+  },
   'connect expose': { synopsis: 'Add a mesh service to an ingress gateway', module: connectExpose },
   'connect proxy': { synopsis: 'Run the built-in mesh proxy', module: connectProxy },
   'connect redirect-traffic': {

@@ -77,7 +77,12 @@ const colours = HighlightStyle.define([
 ])
 
 const theme = EditorView.theme({
-  '&': { border: '1px solid var(--border)', borderRadius: '6px', background: 'var(--background)', color: 'var(--text)' },
+  '&': {
+    border: '1px solid var(--border)',
+    borderRadius: '6px',
+    background: 'var(--background)',
+    color: 'var(--text)',
+  },
   '&.cm-focused': { outline: '3px solid var(--accent)', outlineOffset: '1px' },
   '.cm-scroller': { fontFamily: 'ui-monospace, "Noto Sans Mono", monospace', fontSize: '0.9em', maxHeight: '65vh' },
   '.cm-content': { minHeight: '11em', caretColor: 'var(--text)' },

@@ -17,7 +17,7 @@ import type { CancelSignal } from '../../model/rpc.ts'
 
 /** How long a call blocks without a change. */
 export const WATCH_WAIT_MS: Millis = 60_000
-/** Changes retained. A watcher that falls further behind is told to expire its whole cache. */
+/** Changes retained. A watcher that falls further behind must expire its whole cache. */
 const HISTORY_MAX = 1_024
 /** Pause between two batches, for each watcher woken: a server answers at most 500 watches a second however busy ACLs are. */
 const PAUSE_MS_PER_WATCHER: Millis = 2

@@ -47,9 +47,9 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
-    asked: requests,
+    requests,
     store,
-    rights: resolveToken,
+    resolveToken,
     write: (secret: string) =>
       store.apply(++index, { type: 'ACLTokenSet', body: { ...options, Tokens: [token(secret)] } }),
     setManagementToken(Value: string) {
@@ -83,14 +83,14 @@ suite('server token resolver', () => {
   })
 
   test('without token replication, resolves through the primary and ignores leftover local tokens', async () => {
-    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second' })
+    const { requests, write, accessorOf } = setup({ datacenter: 'second' })
     write('a')
     await assert.rejects(accessorOf('a'), { code: 'acl-not-found' })
     assert.deepEqual(requests, ['a'])
   })
 
   test('in a secondary datacenter, applies restored policies to cached tokens', async () => {
-    const { store, rights: resolveToken } = setup({
+    const { store, resolveToken } = setup({
       datacenter: 'second',
       ofPrimary: { ...token('a'), Policies: [{ ID: 'p', Name: 'p' }] },
     })
@@ -106,7 +106,7 @@ suite('server token resolver', () => {
   })
 
   test('with token replication, resolves through the primary until the first token is replicated', async () => {
-    const { asked: requests, write, accessorOf } = setup({ datacenter: 'second', tokenReplication: true })
+    const { requests, write, accessorOf } = setup({ datacenter: 'second', tokenReplication: true })
     await assert.rejects(accessorOf('a'))
     assert.deepEqual(requests, ['a'])
     write('a')

@@ -19,8 +19,8 @@ function setup(needed = true) {
   }
   const caller = { call, peek: () => undefined } as unknown as Caller
   return {
-    rights: resolved,
-    asked: requests,
+    resolved,
+    requests,
     reads: revocableReads({ caller, resolveToken: () => resolved, needed: () => needed }),
   }
 }
@@ -30,7 +30,7 @@ const settle = () => new Promise<void>((done) => setImmediate(done))
 
 suite('blocking queries against servers that ignore token changes', () => {
   test('are repeated without blocking when the token is revoked', async () => {
-    const { rights: resolved, asked: requests, reads } = setup()
+    const { resolved, requests, reads } = setup()
     const response = reads.call('KVS.Get', BLOCKING)
     await settle()
     assert.equal(resolved.watched, true)
@@ -43,7 +43,7 @@ suite('blocking queries against servers that ignore token changes', () => {
   })
 
   test('stop and unsubscribe when the caller aborts', async () => {
-    const { rights: resolved, asked: requests, reads } = setup()
+    const { resolved, requests, reads } = setup()
     const controller = new AbortController()
     const response = reads.call('KVS.Get', BLOCKING, { signal: controller.signal })
     await settle()
@@ -54,7 +54,7 @@ suite('blocking queries against servers that ignore token changes', () => {
   })
 
   test('are passed through if the servers handle revocation or the query does not block', async () => {
-    const { rights: resolved, reads } = setup(false)
+    const { resolved, reads } = setup(false)
     void reads.call('KVS.Get', BLOCKING)
     await settle()
     assert.equal(resolved.watched, false)

@@ -30,7 +30,7 @@ export interface Publisher {
    * @param authorizer subscribers with the same permissions share a group
    * @param since the index of the token's last ACL change; the snapshot has at least this index, so that blocking
    *   queries return
-   * @param resubscribed the subscriber has an earlier view and is told to discard it
+   * @param resubscribed the subscriber has an earlier view and must discard it
    * @returns a function that unsubscribes
    */
   subscribe(

@@ -15,7 +15,11 @@ const RULE = [
     'bind-name',
     `Name of the service identity, node identity or role to bind. \${var} is replaced with an identity attribute from the auth method. Required.`,
   ),
-  stringFlag('bind-type', 'What to bind to the token: a "service" identity, a "node" identity or a "role".', '"service"'),
+  stringFlag(
+    'bind-type',
+    'What to bind to the token: a "service" identity, a "node" identity or a "role".',
+    '"service"',
+  ),
   stringFlag('description', 'Description of the binding rule.'),
   stringFlag(
     'selector',

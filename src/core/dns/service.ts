@@ -58,8 +58,8 @@ export function* queryLookup(task: Task, name: string, datacenter: string): Reso
   yield* answerInstances(task, reply.Nodes ?? [], ttl, where)
 }
 
-function clientIp({ clientIp: asker, subnet }: Query): string {
-  if (subnet === undefined || subnet.length === 0) return asker ?? ''
+function clientIp({ clientIp: sourceIp, subnet }: Query): string {
+  if (subnet === undefined || subnet.length === 0) return sourceIp ?? ''
   if (subnet.length !== 4) return formatIp(subnet)
   return formatIpv4(subnet.reduce((address, byte) => address * 256 + byte, 0))
 }

@@ -21,7 +21,7 @@ import { methods } from './index.ts'
 const SECRET = 'hidden'
 const GATEWAY = 'gate'
 /** Name of the ingress gateway. */
-const INGRESS = 'door'
+const INGRESS = 'ingress'
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 const UUID = '5e0ff3d2-0000-4111-8222-333344445555'
 

@@ -202,9 +202,9 @@ suite('executing prepared queries', () => {
       ['far', 9],
       ['near', 1],
       ['me', 2],
-      ['asker', 2],
+      ['client', 2],
     ] as const) {
-      if (name === 'asker') cluster.call('Catalog.Register', aRegistration({ Node: name, Address: '192.0.2.1' }))
+      if (name === 'client') cluster.call('Catalog.Register', aRegistration({ Node: name, Address: '192.0.2.1' }))
       else instance(cluster, name, {})
       const Coord = { Vec: [x], Error: 1, Adjustment: 0, Height: 0 }
       cluster.apply({ type: 'CoordinateBatchUpdate', body: [{ Node: name, Segment: '', Coord }] })

@@ -178,9 +178,9 @@ suite('small files', () => {
     await withDisk(folder, async (disk) => {
       await Promise.all(['a', 'b', 'c'].map((part) => disk.appendFile('serf/log', bytes(part))))
       assert.equal(text(await disk.readFile('serf/log')), 'abc')
-      await disk.writeFile('serf/log', bytes('anew'))
+      await disk.writeFile('serf/log', bytes('new'))
       await disk.appendFile('serf/log', bytes('!'))
-      assert.equal(text(await disk.readFile('serf/log')), 'anew!')
+      assert.equal(text(await disk.readFile('serf/log')), 'new!')
     })
     assert.equal(statSync(join(folder, 'serf', 'log')).mode & 0o777, 0o600)
   })

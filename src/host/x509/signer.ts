@@ -34,6 +34,7 @@ interface PendingTask {
   timer: NodeJS.Timeout
 }
 
+// IPC messages. Do not rename their fields: after an upgrade, the new binary may run as the child of an older process.
 type TaskRequest = { id: number; task: Task; wish: unknown }
 type TaskResponse = { id: number; made?: unknown; fault?: string }
 

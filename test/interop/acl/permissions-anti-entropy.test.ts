@@ -54,10 +54,10 @@ async function run(agent: AgentProcess): Promise<unknown[]> {
   }
   for (const each of REGISTERED) await send('PUT', '/v1/agent/service/register', each)
   // These use the request's token and have none in the body.
-  await send('PUT', '/v1/agent/service/register', { Name: 'mine', ID: 'by-the-asker' }, secretOf('mine'))
+  await send('PUT', '/v1/agent/service/register', { Name: 'mine', ID: 'by-the-caller' }, secretOf('mine'))
   await send('PUT', '/v1/agent/check/register', { Name: 'of the node', TTL: '1h' }, secretOf('node'))
   await send('PUT', '/v1/agent/check/register', { Name: 'not allowed', TTL: '1h' }, secretOf('mine'))
-  const expected = ['by-the-asker', 'consul', ...REGISTERED.map(({ ID }) => ID)].sort()
+  const expected = ['by-the-caller', 'consul', ...REGISTERED.map(({ ID }) => ID)].sort()
   const until = Date.now() + SETTLE_MS
   while ((await inCatalog(agent)).join() !== expected.join() && Date.now() < until) await delay(50)
   transcript.push(await inCatalog(agent))
@@ -68,7 +68,7 @@ async function run(agent: AgentProcess): Promise<unknown[]> {
   transcript.push(await inCatalog(agent))
   // Deregistration after the registering token was deleted.
   await send('DELETE', `/v1/acl/token/${accessorOf('mine')}`)
-  await send('PUT', '/v1/agent/service/deregister/by-the-asker')
+  await send('PUT', '/v1/agent/service/deregister/by-the-caller')
   await send('PUT', '/v1/agent/service/deregister/by-the-agent')
   while ((await inCatalog(agent)).includes('by-the-agent') && Date.now() < until) await delay(50)
   await delay(LATER_MS)

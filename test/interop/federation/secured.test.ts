@@ -274,7 +274,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       await use(UNKNOWN)
       // Wake the blocking query that still uses the previous token.
       await primary.must('PUT', '/v1/acl/policy', { Name: 'one' })
-      await all.until('it is told', async () => /ACL not found/.test((await status()).LastErrorMessage))
+      await all.until('the error is reported', async () => /ACL not found/.test((await status()).LastErrorMessage))
       assert.equal((await status()).Running, true)
       await use(MANAGEMENT)
       await primary.must('PUT', '/v1/acl/policy', { Name: 'two' })

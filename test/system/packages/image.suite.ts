@@ -137,7 +137,10 @@ export function image(packages: string): void {
         return start([`--network=ns:/run/netns/${space}`, ...variables], 'agent', `-node=at-${host.split('.')[3]}`)
       })
       await Promise.all(servers.map((server) => server.printed(/New leader elected/)))
-      assert.match(servers[0]!.output(), /CONSUL_BIND_INTERFACE: eth0 has 10\.\d+\.\d+\.1 \(the first of several addresses\)/)
+      assert.match(
+        servers[0]!.output(),
+        /CONSUL_BIND_INTERFACE: eth0 has 10\.\d+\.\d+\.1 \(the first of several addresses\)/,
+      )
       await servers[0]!.exec('consul', 'kv', 'put', 'colour', 'green')
       assert.equal(await servers[2]!.exec('consul', 'kv', 'get', 'colour'), 'green\n')
       await Promise.all(servers.map((server) => server.kill()))

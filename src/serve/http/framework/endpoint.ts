@@ -5,7 +5,7 @@
  * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those tables
  * until the OpenAPI document is requested.
  */
-import type { RequiredPermissions, Permission as Right } from '../../../core/acl/required-permissions.ts'
+import type { Permission as AclPermission, RequiredPermissions } from '../../../core/acl/required-permissions.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { HeaderName } from '../openapi/components/headers.ts'
 import type { ParameterName } from '../openapi/components/parameters.ts'
@@ -78,10 +78,10 @@ export type Permission = RequiredPermissions | { rpc: readonly Method[] }
 export const NO_PERMISSION: RequiredPermissions = {}
 
 /** The request is denied without those of the permissions that apply to it. */
-export const requires = (...refused: Right[]): RequiredPermissions => ({ refused })
+export const requires = (...refused: AclPermission[]): RequiredPermissions => ({ refused })
 
 /** Results that the permissions do not cover are omitted. */
-export const filteredBy = (...filtered: Right[]): RequiredPermissions => ({ filtered })
+export const filteredBy = (...filtered: AclPermission[]): RequiredPermissions => ({ filtered })
 
 /** Whatever the RPC methods that the handler calls require (core/acl/required-permissions.ts). */
 export const viaRpc = (...rpc: Method[]): Permission => ({ rpc })

@@ -99,13 +99,13 @@ suite('OpenAPI document', () => {
 
   test('responses match their schemas: no undocumented fields, no missing required fields', async () => {
     const described = makeOpenApiValidator(openApi(ROUTES))
-    const door = makeTestHttpApi()
+    const httpApi = makeTestHttpApi()
     const ids: Record<string, string> = {}
     const covered = new Set<string>()
     const errors = new Set<string>()
     for (const { method, url: template, body, headers, save } of GOLDEN_REQUESTS) {
       const url = withSavedIds(template, ids)!
-      const { status, text, headers: lines } = await door.request(method, url, { body, headers })
+      const { status, text, headers: lines } = await httpApi.request(method, url, { body, headers })
       if (save !== undefined) ids[save] = (JSON.parse(text) as { ID: string }).ID
       const pairs = lines.flatMap((name, i): [string, string][] => (i % 2 === 0 ? [[name, lines[i + 1]!]] : []))
       const error = described.responseError({ method, url, status, headers: pairs, body: text })

@@ -1,8 +1,8 @@
 /** Resolves the permission that an operation declares to ACL permissions, and describes them. */
 import {
+  type Permission as AclPermission,
   METHOD_PERMISSIONS,
   type RequiredPermissions,
-  type Permission as Right,
 } from '../../../core/acl/required-permissions.ts'
 import type { Permission } from '../framework/endpoint.ts'
 
@@ -10,8 +10,8 @@ export function resolvePermission(permission: Permission): RequiredPermissions {
   if (!('rpc' in permission)) return permission
   const needs: RequiredPermissions = {}
   for (const kind of ['refused', 'filtered', 'secrets'] as const) {
-    const rights = new Set(permission.rpc.flatMap((method) => METHOD_PERMISSIONS[method][kind] ?? []))
-    if (rights.size > 0) needs[kind] = [...rights]
+    const permissions = new Set(permission.rpc.flatMap((method) => METHOD_PERMISSIONS[method][kind] ?? []))
+    if (permissions.size > 0) needs[kind] = [...permissions]
   }
   return needs
 }
@@ -20,13 +20,13 @@ export function resolvePermission(permission: Permission): RequiredPermissions {
 export function describePermission(permission: Permission): string | undefined {
   const { refused, filtered, secrets } = resolvePermission(permission)
   const sentences = [
-    refused && `Requires ${formatRights(refused)}${refused.length > 1 ? ', whichever apply to the request' : ''}.`,
-    filtered && `Results are filtered by ${formatRights(filtered)}.`,
-    secrets && `Token secrets are redacted without ${formatRights(secrets)}.`,
+    refused && `Requires ${formatPermissions(refused)}${refused.length > 1 ? ', whichever apply to the request' : ''}.`,
+    filtered && `Results are filtered by ${formatPermissions(filtered)}.`,
+    secrets && `Token secrets are redacted without ${formatPermissions(secrets)}.`,
   ]
   return sentences.filter(Boolean).join(' ') || undefined
 }
 
-export function formatRights(rights: readonly Right[]): string {
-  return rights.map((right) => `\`${right}\``).join(', ')
+export function formatPermissions(permissions: readonly AclPermission[]): string {
+  return permissions.map((permission) => `\`${permission}\``).join(', ')
 }

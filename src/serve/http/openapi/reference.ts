@@ -1,6 +1,6 @@
 /** The endpoint reference in docs/http-api.md. `node scripts/http-reference.ts` writes it; a test fails if it is stale. */
 import { type BodyLimit, operationsOf, type Permission, type Route } from '../framework/endpoint.ts'
-import { formatRights, resolvePermission } from './permissions.ts'
+import { formatPermissions, resolvePermission } from './permissions.ts'
 
 /** A Markdown table with one row per operation, sorted by path. */
 export function endpointReference(routes: readonly Route[]): string {
@@ -19,9 +19,9 @@ export function endpointReference(routes: readonly Route[]): string {
 function formatPermission(permission: Permission): string {
   const { refused, filtered, secrets } = resolvePermission(permission)
   const parts = [
-    refused && formatRights(refused),
-    filtered && `filtered by ${formatRights(filtered)}`,
-    secrets && `secrets need ${formatRights(secrets)}`,
+    refused && formatPermissions(refused),
+    filtered && `filtered by ${formatPermissions(filtered)}`,
+    secrets && `secrets need ${formatPermissions(secrets)}`,
   ]
   return parts.filter(Boolean).join('; ') || 'none'
 }
