@@ -86,6 +86,8 @@ func execute(next request) error {
 func newClient(address string) (client *api.Client, closeIdle func()) {
 	config := api.DefaultConfig()
 	config.Address = address
+	// The default of 10 s is too short on a busy machine.
+	config.Transport.TLSHandshakeTimeout = scenarioTimeout
 	dial := config.Transport.DialContext
 	config.Transport.DialContext = func(ctx context.Context, network, to string) (net.Conn, error) {
 		conn, err := dial(ctx, network, to)
