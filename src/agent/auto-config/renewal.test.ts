@@ -24,7 +24,7 @@ async function setup() {
   let onTokenChange = () => {}
   const renewal = startCertificateRenewal({
     ...{ leaves, cache, host: { ...host, log: silentLog } },
-    config: { datacenter: 'dc1', nodeName: 'n', automatic: { client: { names: [] } } } as never,
+    config: { datacenter: 'dc1', nodeName: 'n', autoConfig: { client: { names: [] } } } as never,
     tokens: { forAgent: () => token, onChange: (run) => (onTokenChange = run as () => void) },
     bootstrap: {
       async renewed(certified) {
