@@ -104,7 +104,7 @@ export async function startAgentOn(
     const reloads = makeReloads(host.log, introduction?.reread ?? options.reread)
     const { onReload, onReread } = reloads
     onReread(hideSecrets)
-    // These run first, because they can still reject the reload.
+    // The encryption keys and TLS files are reloaded first, because a failure there can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
     if (introduction?.certificate === undefined) {
@@ -170,7 +170,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
   const ended = new Promise<void>((done, fail) => {
     finish = (failure) => (failure === undefined ? done() : fail(failure))
   })
-  // Avoids an unhandled rejection if nobody awaits it.
+  // Avoids an unhandled rejection if nobody awaits `ended`.
   ended.catch(() => {})
 
   function end(): Promise<void> {

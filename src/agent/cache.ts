@@ -59,7 +59,10 @@ interface Entry {
   rewinds: number
   /** The highest index before such a response. */
   rewoundFrom: number
-  /** The cache's expiry count when the reply was requested. */
+  /**
+   * Value of the cache-wide `expiries` counter when the reply was requested. If the counter has since risen, an entry
+   * without background refresh is refetched.
+   */
   expiries: number
   fetchedAt: Instant
   /** When refreshing started to fail; null while it succeeds. */
@@ -88,7 +91,7 @@ export function makeCache(
   caller: Pick<Caller, 'call'>,
   resolveToken: ResolveToken,
 ): AgentCache {
-  /** Entries are kept in LRU order, oldest first. */
+  /** Reports that the cache is full. `entries` below is kept in LRU order, oldest first. */
   const reportLimit = limitReporter(host)
   const entries = new Map<string, Entry>()
   const meters = cacheMeters(host.metrics, () => entries.size)
@@ -272,7 +275,8 @@ export function makeCache(
         if (!canServeCached || context.signal?.aborted) throw error
         return { reply: entry.reply as Reply<M>, hit: false, ageMs: 0 }
       }
-      // The result changed although its index did not rise: the state was replaced, or the token's permissions were.
+      // Stop blocking if the result changed without a higher index, because the servers' state was replaced or the
+      // token's permissions changed.
       if (entry.rewinds !== rewinds || entry.abort.signal.aborted) options = { ...options, MinQueryIndex: 0 }
       if (responded) continue
       // The caller's wait time has expired.

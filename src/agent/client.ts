@@ -35,7 +35,10 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const dispatch = disposables.adopt(clientDispatch({ config, host, pool, router, limit, onReload, log }), stop)
   const { snapshot } = dispatch
   const acl = { host, log: log.named('acl') }
-  /** Servers reset their feed of ACL changes when they restore a snapshot. */
+  /**
+   * Called when the feed of ACL changes is reset, which servers do when they restore a snapshot. Set below to expire
+   * the agent cache.
+   */
   let onReset = () => {}
   const watchChanges: WatchChanges = (onChanges) =>
     disposables.defer(

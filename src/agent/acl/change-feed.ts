@@ -19,7 +19,10 @@ import type { CancelSignal } from '../../model/rpc.ts'
 export const WATCH_WAIT_MS: Millis = 60_000
 /** Changes retained. A watcher that falls further behind must expire its whole cache. */
 const HISTORY_MAX = 1_024
-/** Pause between two batches, for each watcher woken: a server answers at most 500 watches a second however busy ACLs are. */
+/**
+ * The pause between two batches of changes grows by this much for each watcher woken, so a server answers at most 500
+ * watches a second however often ACLs change.
+ */
 const PAUSE_MS_PER_WATCHER: Millis = 2
 const PAUSE_MS_MAX: Millis = 5_000
 /** Watchers woken in one event loop tick. */

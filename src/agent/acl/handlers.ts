@@ -117,7 +117,10 @@ export function aclHandlers({
       return store.read((txn) => tokenWithCurrentLinks(txn, tokenBySecret(txn, Token.SecretID) ?? Token))
     },
 
-    /** A client agent may request policies that are no longer linked to the token. */
+    /**
+     * Denies policies that are not linked to the token; a client agent with an outdated copy of the token may request
+     * those.
+     */
     async 'ACL.PolicyResolve'({ Token = '', PolicyIDs }) {
       const { token } = await resolveToken(Token)
       const roles = (token?.Roles ?? []).flatMap(({ ID }) => store.read((txn) => txn.get('acl-roles', fold(ID))) ?? [])

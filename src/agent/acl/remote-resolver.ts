@@ -85,7 +85,7 @@ interface Resolution {
 /** One attempt to resolve a token. */
 interface Attempt {
   fromLeader: boolean
-  /** `generation` at its start. */
+  /** The number of change reports (`generation`) received before the attempt started. */
   generation: number
 }
 
@@ -93,7 +93,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   const { acl, datacenter, sourceDatacenter: Datacenter, compile, caller, host, log, hide, local } = deps
   const resolvedTokens = new Map<string, CachedToken>()
   const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, CACHE_SIZE_MAX)
-  /** By digest, like `roles`. */
+  /** This cache and `roles` are keyed by the digest of the ID. */
   const policies = new TtlCache<AclPolicy | undefined>(host, CACHE_SIZE_MAX)
   const roles = new TtlCache<AclRole | undefined>(host, CACHE_SIZE_MAX)
   /** Number of change reports received. */

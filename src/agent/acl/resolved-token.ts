@@ -79,7 +79,8 @@ export class RevocableToken implements ResolvedToken {
 }
 
 /**
- * Calls back when the wall clock reaches `expires`, also if that clock is set back meanwhile or the delay exceeds a timer's.
+ * Calls back when the wall clock reaches `expires`, even if that clock is set back meanwhile or the delay exceeds a
+ * timer's maximum.
  * @param expires infinite for a token that never expires
  */
 export function onExpiry(host: Pick<Host, 'now' | 'date' | 'wake'>, expires: WallMs, run: () => void): Cancel {

@@ -26,7 +26,10 @@ export interface ResolverDeps {
   tokens: AgentTokens
   caller: Pick<Caller, 'call'>
   log: Log
-  /** Called once if this agent caches tokens of other servers. */
+  /**
+   * Subscribes to the ACL changes that servers report. Called once, and only if this agent caches tokens that it
+   * resolves remotely.
+   */
   watchChanges?: WatchChanges | undefined
 }
 
@@ -61,12 +64,18 @@ export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret
   const hide = redactor(deps.log)
   const resolveLocal = stateResolver({ store, datacenter, compile, host, hide })
   const isPrimary = datacenter === primaryDatacenter
-  /** Without token replication, local copies of tokens are not deleted when the primary deletes them. */
+  /**
+   * A secondary datacenter without token replication ignores its local copies of tokens: they are not deleted when the
+   * primary deletes them.
+   */
   const storesTokens = isPrimary || acl.tokenReplication
   const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
   const resolveRemote = isPrimary ? undefined : remoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
-  /** Once a datacenter that stores the primary's tokens has any, its state is authoritative. */
+  /**
+   * The local state is authoritative once it holds any token, provided this is the primary datacenter or tokens are
+   * replicated.
+   */
   const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
   return withAgentTokens(deps, (secret) => {
     const resolved = storesTokens ? resolveLocal(secret) : undefined

@@ -38,7 +38,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
   const log = host.log.named('auto_config')
   const stopped = new AbortController()
   let current = deps.initial
-  /** Functions that cancel the pending waits. */
+  /** Functions that interrupt the pending sleeps and waits for a certificate. */
   const waits = new Set<() => void>()
   const cancelWaits = () => {
     for (const end of waits) end()

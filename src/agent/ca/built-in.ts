@@ -105,7 +105,7 @@ function newRow(ID: string): CaProviderState {
 
 /**
  * The ID of the provider's state row. Consul 1.8 omits the key type from the ID, and later versions migrate such a row.
- * So the short ID is used whenever it is free or holds a key of the configured type.
+ * So the legacy ID is used whenever its row is absent or holds a key of the configured type.
  */
 function rowId(settings: CaSettings, isPrimary: boolean, rowOf: (id: string) => CaProviderState | undefined): string {
   const { privateKey, certificate, keyType, keyBits } = settings

@@ -246,7 +246,8 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
 
     async signIntermediate(request) {
       const startedTerm = term
-      // Otherwise the secondary could get an intermediate from a root that is not trusted yet.
+      // Adopt a root rotated in the provider first, or the secondary could get an intermediate from a root that is not
+      // trusted yet.
       if (provider?.externalRoot) await serialize(() => syncRoot(startedTerm))
       if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
       return provider.signIntermediate(request)
@@ -256,7 +257,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       serialize(async () => {
         const startedTerm = term
         const before = rows.configuration() ?? initialConfiguration(connect.clusterId || uuid(host.random))
-        // A read-modify-write may send the state back unchanged.
+        // `State` is read-only, but a caller doing a read-modify-write may send it back unchanged.
         const isStateUnchanged = isEmpty(requested.State) || isDeepStrictEqual(requested.State, before.State)
         if (!isStateUnchanged) throw new ConsulError('refused', 'CA Provider State is read-only')
         if (isSameConfiguration(requested, before)) return syncRoot(startedTerm)

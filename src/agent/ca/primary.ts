@@ -154,7 +154,10 @@ async function crossSigned(
   throw new ConsulError('refused', `The current CA Provider does not support cross-signing. ${advice}`)
 }
 
-/** A rotation inside the provider has already happened, so it is adopted even if the previous root can no longer sign. */
+/**
+ * Best-effort cross-signing: a rotation inside the provider has already happened, so the new root is adopted even if
+ * the previous one can no longer sign.
+ */
 async function crossSignedIfPossible(provider: Provider, root: CaRoot, active: CaRoot, log: Log): Promise<string[]> {
   try {
     return provider.crossSign ? [await provider.crossSign(root.RootCert, active.RootCert)] : []

@@ -7,8 +7,8 @@ export interface Provider {
   /** Primary datacenter only: returns the root, creating it if necessary. */
   root(): Promise<CertificateInfo>
   /**
-   * Returns the current root of a provider in which it can be rotated without a configuration change. Never creates
-   * one.
+   * Returns the current root, for providers whose root can be rotated externally, without a configuration change. Never
+   * creates one.
    */
   externalRoot?(): Promise<CertificateInfo | undefined>
   /** The certificate (PEM) that signs leaf certificates; '' if there is none yet. */
