@@ -1,6 +1,6 @@
 /**
- * The interface that the HTTP and DNS handlers need from an agent: RPC through `call` and `peek`, and the agent's local
- * operations. Servers and client agents implement it identically.
+ * The interface that the HTTP and DNS handlers need from an agent: RPC (`call`, and `peek` for reads that can be served
+ * synchronously) and the agent's local operations. Servers and client agents implement it identically.
  */
 import type { Log } from '../base/log.ts'
 import type { Registry } from '../base/metrics.ts'
@@ -150,7 +150,7 @@ export type CachedMethod =
 /** A request for a leaf certificate. */
 export interface LeafRequest {
   service: string
-  /** A client agent's node name, instead of a service. */
+  /** Set instead of `service` to request an agent certificate: the client agent's node name. */
   agent?: string
   /** Additional DNS and IP subject alternative names. */
   names: { type: 'dns' | 'ip'; value: string }[]
@@ -199,7 +199,10 @@ export interface Backend extends Caller {
   leaf(request: LeafRequest, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
-  /** Like `authorize`, for long-lived responses. Absent if permissions never change. */
+  /**
+   * Like `authorize`, but also reports when the token changes, which long-lived responses need. Absent if permissions
+   * never change.
+   */
   resolveToken?(token: string): ResolvedToken | Promise<ResolvedToken>
   /** Absent if the agent has no tokens of its own. */
   tokens?: OwnTokens

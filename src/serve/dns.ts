@@ -1,7 +1,7 @@
 /**
  * The DNS handler: takes the bytes of a query and returns the bytes of the response. It rejects unsupported and
- * malformed messages, runs the resolver against the agent's backend, and turns any internal error into SERVFAIL. If
- * `peek` can serve all reads, it responds synchronously.
+ * malformed messages, runs the resolver against the agent's backend, and turns any internal error into SERVFAIL. It
+ * responds synchronously if the backend can serve all reads without waiting (`Backend.peek`).
  */
 
 import type { Limit, ReportLimit } from '../base/limits.ts'
@@ -46,7 +46,8 @@ export interface DnsOptions {
   /** Read on every query, so it can be replaced on reload. */
   zone: Zone
   /**
-   * If set, reads that `peek` cannot serve go through the agent cache with this maximum age; otherwise to the servers.
+   * If set, reads that cannot be served synchronously go through the agent cache with this maximum age; otherwise they
+   * go to the servers.
    */
   cache?: { MaxAge: Nanos } | undefined
   /** Forwards a query to the recursors; resolves to undefined if all fail. If absent, they are treated as down. */
@@ -57,7 +58,7 @@ export interface DnsOptions {
 type Resolution = Generator<DnsRequest, Answer, Answered>
 
 const OPCODE_QUERY = 0
-/** Handled like a query, as Consul does. */
+/** NOTIFY messages are handled like queries, as in Consul. */
 const OPCODE_NOTIFY = 4
 const OPCODE_MASK = 0x7800
 const TYPE_PTR = 12
@@ -142,7 +143,7 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
     }
   }
 
-  /** Runs the resolver, synchronously as long as `peek` has every reply. */
+  /** Runs the resolver and performs the RPCs it yields. Stays synchronous until an RPC has to wait for its reply. */
   function run(resolution: Resolution): Answer | Promise<Answer> {
     let step = resolution.next()
     while (step.done !== true) {

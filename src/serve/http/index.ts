@@ -42,7 +42,10 @@ export interface HttpOptions {
   enableScriptChecks?: boolean
   /** Path prefixes that are rejected (http_config.block_endpoints). */
   blockEndpoints?: readonly string[]
-  /** Whether that address may make write requests (http_config.allow_write_http_from). By default all may. */
+  /**
+   * Whether a client at this IP address may make write requests (http_config.allow_write_http_from). By default all
+   * may.
+   */
   mayWrite?(address: string): boolean
   /** False accepts paths with unprintable characters (disable_http_unprintable_char_filter). */
   printableOnly?: boolean
@@ -54,7 +57,10 @@ export interface HttpOptions {
   useCache?: boolean
   /** Whether eligible responses report the streaming backend, as a Consul server's do (use_streaming_backend). */
   streams?: boolean
-  /** Default maximum staleness of catalog and health reads (discovery_max_stale). By default they are not stale. */
+  /**
+   * Default maximum staleness of catalog and health reads (discovery_max_stale). If unset, they do not default to stale
+   * mode.
+   */
   discoveryMaxStale?: Nanos
   /** Whether the Prometheus metrics format is enabled (telemetry.prometheus_retention_time). */
   prometheus?: boolean
@@ -67,7 +73,10 @@ export interface HttpOptions {
   /** Settings of the UI's metrics proxy. */
   metrics?: MetricsProxyConfig
   relay?: Host['relay']
-  /** Handles the requests that an endpoint makes for its caller: this handler with what wraps it, such as the audit log. */
+  /**
+   * Handler for the internal requests that an endpoint makes on behalf of its caller. Pass this API handler wrapped in
+   * its middleware, such as the audit log.
+   */
   subRequests?: HttpHandler
 }
 
@@ -79,7 +88,9 @@ function configuredLimits(options: HttpOptions): ConfiguredLimits {
   return { kvValueBytesMax: kvMaxValueSize, txnBytesMax: Math.max(kvMaxValueSize, txnMaxReqLen) }
 }
 
-/** The body limit of the route that will handle a request; 0 where none will. */
+/**
+ * Returns a function that gives the maximum body size for a request: the limit of its route, or 0 if no route matches.
+ */
 export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: string) => number {
   const router = makeRouter(ROUTES)
   const configured = configuredLimits(options)
@@ -93,8 +104,8 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
 }
 
 /**
- * Routes a write by its literal path, or else by the cleaned one. Body limits and the handler must agree on this, or a
- * body is read under the limit of another endpoint.
+ * Routes a write by its literal path, or else by the normalized one (empty, `.` and `..` segments resolved). The body
+ * limit lookup and the handler must both route this way, or a body is read under the limit of another endpoint.
  */
 function routeOfWrite(router: Router, method: string, path: string): { route: Route; path: string } | undefined {
   const match = (candidate: string) => {
@@ -169,9 +180,9 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   }
 
   /**
-   * Handles a path with empty, `.` or `..` segments. Go's server redirects to the clean path, and clients follow with a
-   * GET, which silently loses a write. So a write uses the literal path after the route's pattern. A read tries the
-   * literal path too, and is redirected as in Consul if it finds nothing.
+   * Handles a path with empty, `.` or `..` segments. Go's server redirects to the normalized path, and clients follow
+   * with a GET, which silently loses a write. So a write is not redirected: the part of its path after the route prefix
+   * is taken literally. A read tries the literal path too, and is redirected as in Consul if it finds nothing.
    */
   function handleUncleanPath(
     request: HttpRequest,
@@ -180,7 +191,8 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     query: string,
   ): HttpResponse | Promise<HttpResponse> {
     const literalRoute = router.find(path)
-    // Prevent path traversal: a user-supplied name must not send an application, with its token, to another endpoint.
+    // Prevent path traversal: `..` in a user-supplied name must not send an application's request, with its token, to
+    // another endpoint.
     const escapes = literalRoute !== undefined && !`${clean}/`.startsWith(literalRoute.pattern)
     const redirectOrReject = () =>
       escapes ? plain(400, ESCAPES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
@@ -246,11 +258,14 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     return wantsEvents(exchange, route) ? eventStream(exchange, handler) : handler(exchange)
   }
 
-  /** The listener has dropped the body, and no endpoint may mistake it for an empty one. */
+  /**
+   * Rejects a request whose body the listener dropped as too large, so that no endpoint mistakes it for an empty body.
+   */
   function refuseOversizedBody(request: HttpRequest, { endpoint }: Route): void {
     const bytesMax = bodyLimit(request.method, endpoint, context)
     if (bytesMax === 0) return
-    // Handlers enforce configured limits themselves, with Consul's messages and after Consul's other checks.
+    // A string names a configurable limit. Handlers enforce those themselves, with Consul's messages and after Consul's
+    // other checks.
     if (typeof endpoint.bodyLimit !== 'string') throw bodyTooLarge(request, bytesMax)
   }
 
@@ -303,7 +318,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   }
 }
 
-/** Other methods share one label, so that clients cannot create arbitrary series. */
+/** HTTP methods with their own metric label. All others share one, so that clients cannot create arbitrary series. */
 const METHODS = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH'])
 
 /**

@@ -21,7 +21,10 @@ import { OPERATOR_ENDPOINTS, SNAPSHOT_ENDPOINTS, STATUS_ENDPOINTS } from './endp
 import { UI_ENDPOINTS } from './endpoints/ui/routes.ts'
 import { type Route, toRoute } from './framework/endpoint.ts'
 
-/** Routing does not depend on the order, but the seeded requests of the recorded interop tests do. */
+/**
+ * Routing does not depend on the order of this list, but the recorded interop tests do: they generate their requests
+ * from it with a fixed random seed.
+ */
 export const ROUTES: readonly Route[] = [
   ...ACL_ENDPOINTS,
   ...AGENT_ENDPOINTS,

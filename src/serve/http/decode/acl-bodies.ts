@@ -33,7 +33,7 @@ export function withDefaults<T extends object>(blank: T, decode: Decode<Partial<
   }
 }
 
-/** Null elements of these lists are skipped. */
+/** Decodes a list of policy or role links, skipping null elements. */
 const links = (type: string) => list(decoderOf(aclLink, { type }), `[]${type}`)
 const GRANTS = {
   Policies: links('structs.ACLTokenPolicyLink'),
@@ -71,8 +71,8 @@ const agentToken = struct<{ Token: string }>({ Token: text }, { type: 'api.Agent
 const bootstrap = struct<{ BootstrapSecret: string }>({ BootstrapSecret: text }, { type: 'api.BootstrapRequest' })
 
 /**
+ * Returns a function that reads and decodes a request body; it throws HttpError 400 or 413.
  * @param errorPrefix precedes the reason in error messages
- * @throws HttpError 400, 413
  */
 export function reader<T>(decode: Decode<T>, blank: T, errorPrefix: string): (exchange: Exchange) => Promise<T> {
   return async (exchange) => {

@@ -37,7 +37,7 @@ const ENTRIES = new Map(
 )
 
 /**
- * @param findings as for `readEntry`
+ * @param findings collects decode errors and unknown fields; see `readEntry`
  * @throws HttpError 400 for an invalid entry
  */
 export function decodeEntry(body: unknown, findings?: Findings): ConfigEntry {
@@ -47,7 +47,8 @@ export function decodeEntry(body: unknown, findings?: Findings): ConfigEntry {
 }
 
 /**
- * @param findings initially empty; pass the same object for every time slice of a resumable decode
+ * @param findings collects decode errors and unknown fields. Initially empty; pass the same object for every time slice
+ *   of a resumable decode
  * @returns the entry, or an error message
  */
 export function readEntry(body: unknown, findings: Findings = emptyFindings()): ConfigEntry | string {

@@ -77,7 +77,7 @@ export interface CheckDefinition {
   status: string
   serviceId: string
   run: CheckRun
-  /** No field is set. */
+  /** True if no field of the definition is set. */
   empty: boolean
 }
 

@@ -9,7 +9,7 @@ import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
 import type { Slices } from '../framework/slicer.ts'
 
-/** About two milliseconds of work. */
+/** Largest body that is decoded synchronously: about two milliseconds of work. */
 const SYNC_BYTES_MAX = 64 << 10
 /** Loop iterations per time slice when processing an already decoded value. */
 const SLICE_ITERATIONS = 2000
@@ -17,7 +17,7 @@ const SLICE_ITERATIONS = 2000
 /**
  * Reads and decodes the body.
  * @param makeError wraps a `JsonError` message in the endpoint's own error
- * @throws HttpError 413 if it has too many values to hold in memory, or the result of `makeError`
+ * @throws HttpError 413 if the body has too many values to hold in memory; the result of `makeError` if it is invalid
  */
 export async function readJson<T>(
   exchange: Exchange,

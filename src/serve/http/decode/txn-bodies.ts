@@ -1,6 +1,6 @@
 /**
- * Decodes the nodes, services and checks of transactions. Consul decodes them into its client's types and then copies only
- * some of their fields (agent/txn_endpoint.go).
+ * Decodes the nodes, services and checks of transactions. Consul decodes them into the types of its Go API client
+ * (`api.*`) and then copies only some of their fields (agent/txn_endpoint.go).
  */
 import { omit } from '../../../model/field-tables.ts'
 import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'

@@ -3,8 +3,9 @@
  * list. Config entries are decoded this way because they are written by hand. Field names are case-insensitive and may
  * have an alias; unknown fields with non-zero values are collected.
  *
- * Loops over large inputs are resumable (base/resumable.ts), so that a long entry is decoded in time slices. To be
- * reported only once, a finding must be recorded in a loop's initializer or steps, or by a decoder without a loop.
+ * Loops over large inputs are resumable (base/resumable.ts), so that a long entry is decoded in time slices. Code
+ * around a loop runs again in every slice, so to be reported only once, an error or unknown field must be recorded in a
+ * loop's initializer or steps, or by a decoder without a loop.
  */
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'

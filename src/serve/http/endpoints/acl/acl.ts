@@ -191,7 +191,7 @@ export const ownToken = requireAcls((exchange) =>
   readHandler(
     'token',
     'ACL.TokenRead',
-    // Knowing the secret is sufficient, so the request carries no token of its own.
+    // Knowing a token's secret is sufficient to read it, so the RPC carries no ACL token of its own.
     () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '' }),
     ({ Token }) => Token,
     aclTokenJson,
@@ -323,14 +323,17 @@ export const authMethodByName = itemHandler('auth method name', {
   PUT: writeAuthMethod,
   DELETE: deleteHandler('auth method', 'ACL.AuthMethodDelete', (AuthMethodName) => ({ AuthMethodName })),
 })
-/** Consul 1.8 servers omit these two fields. */
+/** Defaults `MaxTokenTTL` and `TokenLocality`, which Consul 1.8 servers omit. */
 export const authMethods = listHandler(
   'ACL.AuthMethodList',
   ({ AuthMethods }) => AuthMethods?.map((each) => ({ MaxTokenTTL: 0, TokenLocality: '', ...each })) ?? null,
   aclAuthMethodListedJson,
 )
 
-/** Authorizes locally, unless another datacenter is requested, where the token may be local. */
+/**
+ * Checks the permissions on this agent. A request for another datacenter is forwarded, because the token may be local
+ * to that datacenter.
+ */
 export const authorize = requireAcls(async (exchange) => {
   const Requests = await readAuthorizations(exchange)
   if (Requests !== null && Requests.length > AUTHORIZATIONS_MAX) {

@@ -14,7 +14,7 @@ import { type Exchange, jsonCompact } from '../../framework/exchange.ts'
 import { readOptions, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
 
-/** Indexes rows by lower-case ID, as the servers compare them. */
+/** Indexes rows by lower-case ID, because the servers compare IDs case-insensitively. */
 const byId = <Row extends { ID: string }>(rows: Row[] | null) =>
   new Map(rows?.map((row) => [row.ID.toLowerCase(), row]))
 

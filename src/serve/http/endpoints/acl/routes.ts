@@ -467,7 +467,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
     methods: {
       GET: {
         summary: "Read the request's own token",
-        // Knowing the secret is sufficient.
+        // Knowing a token's secret is sufficient to read it.
         permission: NO_PERMISSION,
         parameters: READ_PARAMS,
         response: 'AclToken',
