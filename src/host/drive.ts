@@ -21,9 +21,9 @@ export interface Driven<In> {
 const TICK: Tick = { kind: 'tick' }
 
 /**
- * A timer that is later than this indicates that the process stalled. Input received meanwhile is still unread, and
- * must reach the core before the tick does, or a leader would step down because of its own delay. In a healthy process
- * few timers are this late, and one more event loop tick does not hurt them.
+ * A timer that fires later than this indicates that the process stalled. Input received during the stall is still
+ * unread, and must reach the core before the timer's `tick` input does, or a leader would step down because of its own
+ * delay. So a late timer is deferred by one event loop tick, which is harmless, and rare in a healthy process.
  */
 const LATE_MS = 20
 
@@ -54,7 +54,8 @@ export function drive<In, Out>(
 
   function arm(at: Instant | null): void {
     if (at === armedFor || stopped) return
-    // An early timer only costs a tick, while a late one can cost an election. So re-arm only for an earlier time.
+    // A timer that fires early only costs a needless `tick` input, while a late one can cost an election. So re-arm
+    // only for an earlier time.
     if (at !== null && armedFor !== null && at > armedFor) return
     cancel?.()
     armedFor = at

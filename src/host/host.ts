@@ -239,7 +239,8 @@ export interface LostLog {
 export interface LogDisk {
   /**
    * @param from entries before this index are skipped without being read
-   * @returns `last` is the index of the last entry, even if it was skipped; 0 if the log never had an entry
+   * @returns the log, whose `last` is the index of the last entry, even if it was skipped; 0 if the log never had an
+   *   entry
    */
   load(from?: Index): Promise<LoadedLog>
   /**
@@ -251,9 +252,15 @@ export interface LogDisk {
     hardState: HardState | null
     compactTo: number | null
   }): Promise<void>
-  /** Describes why only the space needed for compaction is left on the disk; undefined if there is enough space. */
+  /**
+   * Returns a description of the shortage if the disk has only the space needed for compaction left; undefined if there
+   * is enough space.
+   */
   lowSpace?(): string | undefined
-  /** Releases the space reserved for a snapshot on a full disk, and suspends preallocation while `save` runs. */
+  /**
+   * Runs `save`, which writes a snapshot on a full disk, with the log's reserved disk space released and preallocation
+   * suspended.
+   */
   withReserve?(save: () => Promise<void>): Promise<void>
   close(): Promise<void>
 }
@@ -270,10 +277,10 @@ export interface SnapshotDisk {
   /** Opens the newest usable snapshot and verifies its checksum. */
   open(): Promise<StoredSnapshot | null>
   /**
-   * Saves atomically: after a crash the previous snapshots are intact. Retains the newest two.
+   * Saves a snapshot atomically: after a crash the previous snapshots are intact. Retains the newest two.
    * @param alone retain only this snapshot, even if others sort after it by name, and reject saves that started
-   *   earlier. After a crash, the snapshot in effect is either this one or whichever sorts last among this one and the
-   *   previous ones.
+   *   earlier. A crash during the save leaves in effect either this snapshot or the one that sorts last by name among
+   *   this one and the previous ones.
    */
   save(name: string, meta: Uint8Array, state: AsyncIterable<Uint8Array>, alone?: boolean): Promise<void>
   /**
@@ -282,8 +289,8 @@ export interface SnapshotDisk {
    */
   receive?(state: AsyncIterable<Uint8Array>): Promise<ReceivedState>
   /**
-   * Frees space by removing all other snapshots, provided this one is intact and the newest. A newer one could still be
-   * discarded.
+   * Frees space by removing all snapshots except the named one, provided it is intact and the newest. Does nothing if
+   * there is a newer snapshot, because that one could still be discarded.
    */
   removeFallback?(name: string): Promise<void>
 }
@@ -373,7 +380,7 @@ export interface Profiler {
    * Returns the profile in gzipped pprof format, or as text. Rejects if a profile of the same type is already running.
    */
   take(request: ProfileRequest): Promise<Uint8Array>
-  /** Active handles and requests, the closest equivalent of goroutines: counts by kind, in descending order. */
+  /** Counts Node's active handles and requests (the closest equivalent of goroutines) by kind, in descending order. */
   resources(): [kind: string, count: number][]
   /** The program and its arguments. */
   commandLine(): string[]

@@ -20,7 +20,10 @@ export interface Resources {
 
 export interface ResourceTracker {
   host: Host
-  /** @param metrics any interval of the agent's metrics; its gauges are read at call time */
+  /**
+   * @param metrics any aggregation interval of the agent's metrics; which one does not matter, because gauges are read
+   *   at call time
+   */
   report(metrics: Interval | undefined): Resources
 }
 

@@ -159,7 +159,10 @@ interface PathEntry {
   count: number
 }
 
-/** Terminates on any input, because every leaf must be non-empty and keys must strictly increase. */
+/**
+ * Yields the records of a B+tree in key order. Terminates even on a corrupt file, because every leaf must be non-empty
+ * and keys must strictly increase.
+ */
 function* walk(pages: Pages, root: Buffer): Generator<BoltRecord & { isBucket: boolean }> {
   const path: PathEntry[] = [enter(root, true)]
   let previousKey: Buffer | undefined

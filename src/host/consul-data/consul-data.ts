@@ -94,7 +94,7 @@ export async function openConsulData(path: string): Promise<ConsulData> {
     },
     snapshots: () => listSnapshots(join(path, 'raft', 'snapshots')),
     async openLog() {
-      // If both exist, Consul uses BoltDB.
+      // If both a BoltDB log and a WAL exist, Consul uses BoltDB.
       if (await exists(RAFT_DB)) return openRaftDb(join(path, RAFT_DB))
       return (await exists(RAFT_WAL)) ? openRaftWal(join(path, 'raft', 'wal')) : undefined
     },

@@ -126,7 +126,10 @@ function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
   return frames.slice(0, committed)
 }
 
-/** Index, term, type, data and extensions, with integers as varints. The append time that follows is ignored. */
+/**
+ * Decodes an entry: index, term, type, data and extensions, with integers as varints. The append time that follows is
+ * ignored.
+ */
 function decodeEntry(bytes: Buffer): Entry {
   let at = 0
   const number = (): number => {

@@ -61,7 +61,10 @@ export function diskError(what: string, error: unknown): DiskError {
   return new DiskError(kind, `${what}: ${reason}`, { cause: error })
 }
 
-/** Whether a failed read says nothing about the data, which must then not be treated as lost or corrupt. */
+/**
+ * Whether a read failed for lack of permissions, file descriptors or memory. The data may be intact, so it must not be
+ * treated as lost or corrupt.
+ */
 export function isEnvironmental(error: unknown): boolean {
   const { kind } = diskError('', error)
   return kind === 'exhausted' || kind === 'permission'

@@ -144,7 +144,7 @@ export async function makeFoldersDurably(path: string, mode: number): Promise<vo
   const existing = dirname(resolve(first))
   for (let created = resolve(path); created.length > existing.length; created = dirname(created)) {
     await syncFolder(dirname(created)).catch((error: unknown) => {
-      // A parent that may be written but not read cannot be opened.
+      // A parent directory with write but no read permission cannot be opened for fsync, so it is skipped.
       if (!hasCode(error, 'EACCES')) throw error
     })
   }

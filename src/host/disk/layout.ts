@@ -8,7 +8,10 @@ import { DiskError } from './error.ts'
 import { openFiles, writeFileDurably } from './files.ts'
 
 export const LAYOUT_FILE = 'proconsul.json'
-/** Incremented when older versions can no longer read the directory. The previous value in this file was 1. */
+/**
+ * The current layout version, incremented when older releases can no longer read the directory. `proconsul.json` holds
+ * either this or 1, never 2.
+ */
 export const LAYOUT = 3
 export const LAYOUT_FILES_ONLY = 1
 

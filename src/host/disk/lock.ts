@@ -88,7 +88,7 @@ async function sqlite(what: string): Promise<typeof import('node:sqlite')> {
   }
 }
 
-/** SQLite's open error has no cause, so try to create a file to get the system error. */
+/** SQLite's open error does not include the system error, so try to create a file to obtain it. */
 async function diagnose(folder: string, error: unknown): Promise<unknown> {
   const probe = join(folder, `proconsul.probe${UNFINISHED}`)
   try {

@@ -15,7 +15,7 @@ import { lockDirectory } from './lock.ts'
 import { openSnapshotDisk } from './snapshots.ts'
 
 const FOLDER_MODE = 0o755
-/** Ignored, because every new file system has it. */
+/** Ignored when checking that the directory is empty, because every new file system has it. */
 const LOST_AND_FOUND = 'lost+found'
 
 export interface Owner {
@@ -57,7 +57,10 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
   })
   let hasLog = false
 
-  /** Creates the directory and the marker file, by which a server detects a missing log. */
+  /**
+   * Creates the `raft` directory and the marker file that tells a server that a log should exist, so that it detects a
+   * missing one.
+   */
   async function prepareRaft(): Promise<void> {
     await makeFolders(raft, FOLDER_MODE)
     await writeFileDurably(join(raft, BEGUN), new Uint8Array())

@@ -14,7 +14,7 @@ import { syncFolder, UNFINISHED } from './files.ts'
 const NEW_LOG = `${FOLDER}${UNFINISHED}`
 /** Name of the old log while it is being replaced. It is restored if the replacement did not complete. */
 const REPLACED_LOG = 'log.old'
-/** The LMDB log of layout 1, along with its lock and marker files below. */
+/** The LMDB Raft log of data directory layout 1. `OLD_FILES` adds its lock and marker files. */
 const OLD_LOG = 'log.mdb'
 const OLD_FILES = [OLD_LOG, `${OLD_LOG}-lock`, `${OLD_LOG}.begun`]
 
@@ -68,7 +68,7 @@ export async function upgradeLog({ raft, sealing, upgradeLayout, log }: LogUpgra
     const before = await openRaftLog(raft, log, sealing.cipher)
     const { hardState, entries, last, lost } = await before.load().finally(() => before.close())
     if (lost !== undefined) {
-      // Leave the loss to be handled by the code that opens the log.
+      // The lost entries are handled later, when the server opens the log.
       log.warn('cannot change the encryption of the raft log while it has lost entries', { error: lost.reason })
       return false
     }

@@ -56,7 +56,10 @@ export async function openSnapshotDisk(
 ): Promise<OpenedSnapshots> {
   await removeUnfinished(folder)
   let receptions = 0
-  /** Unfinished folders that could not be removed, as happens without a free descriptor. The next snapshot tries again. */
+  /**
+   * Temporary snapshot directories that could not be removed, for example for lack of file descriptors. The next
+   * snapshot retries the removal.
+   */
   const leftovers = new Set<string>()
   /** Incremented by `keepAlone`, which invalidates the snapshots in progress. */
   let generation = 0
@@ -157,19 +160,19 @@ export async function openSnapshotDisk(
         throw diskError(`snapshot "${path}"`, error)
       }
     }
-    const vault = sealing.enabled ? sealing.cipher : undefined
+    const cipher = sealing.enabled ? sealing.cipher : undefined
     const id = newStreamId()
     const stateSum = await guarded(join(folder, tempName), async () => {
       await rm(unfinished, { recursive: true, force: true })
       await mkdir(unfinished, { mode: FOLDER_MODE })
-      return writeSummed(join(unfinished, STATE), vault === undefined ? state : sealStream(vault, id, state))
+      return writeSummed(join(unfinished, STATE), cipher === undefined ? state : sealStream(cipher, id, state))
     })
     let finalPath: string | undefined
     async function finalize(name: string, meta: Uint8Array): Promise<void> {
       const path = join(folder, name)
       finalPath = path
       await guarded(path, async () => {
-        const sealed = vault && Buffer.concat([MAGIC, vault.seal(meta, metaAad(id))])
+        const sealed = cipher && Buffer.concat([MAGIC, cipher.seal(meta, metaAad(id))])
         const metaSum = await writeSummed(join(unfinished, META), [sealed ?? meta])
         const sums = `${metaSum}  ${META}\n${stateSum}  ${STATE}\n`
         await writeSummed(join(unfinished, SUMS), [Buffer.from(sums)])
@@ -297,8 +300,8 @@ async function replace(finished: string, path: string): Promise<void> {
 }
 
 /**
- * Also removes any snapshot with a higher index than the newest: it is from a diverged history and must not become a
- * fallback.
+ * Removes the snapshots beyond `RETAINED`, and any with a higher index than the newest: such a snapshot is from a
+ * diverged history and must not become a fallback.
  */
 async function removeOld(folder: string): Promise<void> {
   const [newest, ...others] = await snapshotNames(folder)
@@ -322,7 +325,7 @@ async function removeFallbacks(folder: string, log: Log, onlyIfNewest?: string):
 }
 
 /**
- * Removes the newest last, so that a crash midway does not expose an older snapshot.
+ * Removes all snapshots except `name`, oldest first, so that a crash midway does not expose an older snapshot.
  * @throws if one cannot be removed
  */
 async function removeOthers(folder: string, name: string): Promise<void> {

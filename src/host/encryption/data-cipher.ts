@@ -23,7 +23,7 @@ const CONTENT_AT = NONCE_AT + NONCE_BYTES
 export const OVERHEAD = CONTENT_AT + TAG_BYTES
 
 const USES_MAX = 2 ** 32
-/** Maximum number of cached derived keys. Each earlier process used its own. */
+/** Maximum number of cached derived keys. Decryption needs one for each earlier agent process that wrote data. */
 const DERIVED_MAX = 1000
 
 export class DataCipher {
@@ -85,7 +85,7 @@ export class DataCipher {
     return plain
   }
 
-  /** Whether it was encrypted with the newest data key. */
+  /** Whether the ciphertext was encrypted with the newest data key. */
   isCurrent(sealed: Uint8Array): boolean {
     return Buffer.compare(sealed.subarray(0, 4), this.#head.subarray(0, 4)) === 0
   }

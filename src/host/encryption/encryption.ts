@@ -29,8 +29,9 @@ export interface Encryption {
   files: SealedFiles
   sealing: Sealing
   /**
-   * Call after converting the rest of the directory.
-   * @param all whether all of it was converted
+   * Call after converting the Raft log and snapshots. If encryption is disabled and everything is now plaintext,
+   * removes the data keys.
+   * @param all whether the log and all snapshots were converted
    */
   settled(all: boolean): Promise<void>
   /**
