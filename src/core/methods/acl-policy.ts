@@ -164,7 +164,7 @@ export const aclRoleMethods = {
 const policy = (txn: ReadTxn, id: string): AclPolicy | undefined => txn.get('acl-policies', fold(id))
 const role = (txn: ReadTxn, id: string): AclRole | undefined => txn.get('acl-roles', fold(id))
 
-/** Stripped because Consul servers reject rules that begin with a byte order mark. */
+/** A leading byte order mark is stripped from policy rules, because Consul servers reject rules that begin with one. */
 const BYTE_ORDER_MARK = /^\ufeff/
 
 /** @returns the policy's ID, newly generated if it has none */

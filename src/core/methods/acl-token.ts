@@ -161,7 +161,9 @@ const NOT_EXPANDED: ExpandedToken = {
   ...{ AgentACLDefaultPolicy: '', AgentACLDownPolicy: '', ResolvedByAgent: '' },
 }
 
-/** Includes policies that are scoped to other datacenters. */
+/**
+ * Returns a token's policies and roles for an expanded read, including policies that are scoped to other datacenters.
+ */
 function expanded(txn: ReadTxn, token: AclToken, server: TokenReadContext): ExpandedToken {
   const role = (id: string) => txn.get('acl-roles', fold(id))
   const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => roleWithCurrentLinks(txn, each))

@@ -18,7 +18,8 @@ import { effectiveEntry } from '../store/mesh/config-entry.ts'
 import { demand, refused } from './errors.ts'
 
 /**
- * A registration that leaves the node as it is needs no permission for the node. The caller has authorized the new service.
+ * Authorizes a registration. One that leaves the node unchanged needs no permission for the node. The caller has
+ * already authorized the new service.
  * @throws ConsulError
  */
 export function vetRegistration(txn: ReadTxn, authorizer: Authorizer, body: RegisterRequest): void {
@@ -71,12 +72,15 @@ export function vetDeregistration(txn: ReadTxn, authorizer: Authorizer, body: De
   }
 }
 
-/** Rules name local nodes and services only, so rows imported from a peer belong to the peering. */
+/** Requires `peering:write` for rows imported from a peer, because ACL rules can name only local nodes and services. */
 export function demandImported(authorizer: Authorizer, { PeerName }: Imported): void {
   if (PeerName) demand(authorizer, 'peering', 'write', '')
 }
 
-/** The spelling that rules are matched against: that of the stored node, if there is one. */
+/**
+ * Returns the node name that ACL rules are matched against: the stored node's capitalization if the node exists,
+ * otherwise `name`.
+ */
 export function storedNodeName(txn: ReadTxn, name: string): string {
   return txn.get('nodes', nodeKey(name))?.Node ?? name
 }
@@ -87,7 +91,10 @@ export function demandNode(txn: ReadTxn, authorizer: Authorizer, name: string): 
   demandStored(authorizer, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
 }
 
-/** A known ID under a new name is a rename, which deletes the node of the old name. */
+/**
+ * Authorizes a node write. An existing node ID with a new name is a rename, which deletes the old node and so needs
+ * write permission on the old name too.
+ */
 export function demandNodeSet(
   txn: ReadTxn,
   authorizer: Authorizer,
@@ -112,13 +119,18 @@ export function demandStoredCheck(txn: ReadTxn, authorizer: Authorizer, node: st
   demandStored(authorizer, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
 }
 
-/** A service that is not stored yet comes with the same request, and is authorized there. */
+/**
+ * Authorizes a check write. If the check's service is not stored yet, it is part of the same request and is authorized
+ * separately.
+ */
 export function demandCheckSet(txn: ReadTxn, authorizer: Authorizer, check: HealthCheck): void {
   const { Node, CheckID, ServiceID, ServiceName } = check
-  // The leader deregisters a node that has serfHealth and is no gossip member.
+  // Writing `serfHealth` needs node permission, because the leader deregisters a node that has this check but is not a
+  // gossip member.
   if (ServiceID === '' || fold(CheckID) === fold(SERF_HEALTH)) demandNode(txn, authorizer, Node)
   if (ServiceID !== '') demandStoredService(txn, authorizer, Node, ServiceID)
-  // A node check keeps the service name of the request, and is listed among that service's checks.
+  // A node check keeps the request's `ServiceName` and is listed among that service's checks, so it needs write
+  // permission on that service.
   else if (ServiceName !== '') demand(authorizer, 'service', 'write', ServiceName)
   demandStoredCheck(txn, authorizer, Node, CheckID)
 }
@@ -130,7 +142,10 @@ function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'wri
   return ['service', 'write', service?.Service ?? check.ServiceName]
 }
 
-/** Agents register a proxy with the central defaults merged in, so the overrides of those count as approved too. */
+/**
+ * Authorizes a proxy's Envoy overrides. Those already in the stored service, proxy-defaults or service-defaults count
+ * as approved, because agents register a proxy with these defaults merged in.
+ */
 export function demandProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node: string, service: NodeService): void {
   if (authorizer.all) return
   demandOverrides(authorizer, proxyOverrides(service.Proxy), () => [
@@ -140,7 +155,10 @@ export function demandProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node:
   ])
 }
 
-/** Only a sidecar's token is checked against its destination. */
+/**
+ * Returns the name of the service-defaults entry whose overrides count as approved. Only a sidecar uses its
+ * destination's entry, because only its token is checked against the destination.
+ */
 function defaultsName({ Kind, Service, Proxy: proxy }: NodeService): string {
   return Kind === 'connect-proxy' ? proxy.DestinationServiceName : Service
 }

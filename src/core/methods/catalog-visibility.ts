@@ -18,11 +18,11 @@ import { connectRows } from '../store/mesh/connect-reads.ts'
 import { storedNodeName } from './catalog-acl.ts'
 
 /**
- * Sets the flag for catalog reads that the state store has already filtered by content.
+ * Sets `ResultsFilteredByACLs` for catalog reads that the state store has already filtered by content.
  * @param candidates the rows before that filtering
  * @param mayRead checks the authorizer, which records a denial
- * @returns whether any row is hidden. The list must then be empty rather than nil, as it would be had a hidden row
- *   matched.
+ * @returns whether any row is hidden. The response's list must then be empty rather than nil, as it would be if a
+ *   hidden row had matched.
  */
 export function* flagHidden<Row>(
   authorizer: Authorizer,
@@ -47,7 +47,10 @@ export function instanceRows(txn: ReadTxn, name: string, connect: boolean | unde
   return connect ? connectRows(txn, name).rows : txn.by('services-by-name', serviceNamePrefix(name))
 }
 
-/** Services and checks store the node's name as their writer spelled it; rules match the node's own spelling. */
+/**
+ * Returns a predicate for read permission on a node. Service and check rows may capitalize the node name differently,
+ * so ACL rules are matched against the stored node's name.
+ */
 export function nodeReader(txn: ReadTxn, authorizer: Authorizer): (name: string) => boolean {
   if (readsAll(authorizer, 'node')) return () => true
   return (name) => authorizer.allowed('node', 'read', storedNodeName(txn, name))

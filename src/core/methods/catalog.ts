@@ -191,7 +191,10 @@ function nodeFilter(args: NodeSpecificRequest): ReturnType<typeof makeFilter> {
   return makeFilter(args.Filter, NODE_SERVICE_FIELDS)
 }
 
-/** Listing a service needs no permission for its nodes, so a filter sees a hidden node as one that has only a name. */
+/**
+ * Lists the services that match the node meta and the filter. Listing a service needs no permission for its nodes, so
+ * the fields of a node that the token may not read are blanked, except its name, before matching.
+ */
 function* selectedServices(
   txn: ReadTxn,
   authorizer: Authorizer,

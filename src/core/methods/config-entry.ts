@@ -181,8 +181,8 @@ const OPEN_KINDS = ['proxy-defaults', 'mesh', SAMENESS_GROUP]
 const MESH_KINDS = ['exported-services', 'http-route', 'tcp-route', 'inline-certificate', JWT_PROVIDER]
 
 /**
- * Global defaults are readable by anyone, and other entries follow their service or the mesh. Any service's proxy may
- * read JWT providers.
+ * Whether the token may read an entry. Global defaults are readable by anyone; other entries need read permission on
+ * their service, its intentions or the mesh. Any service's proxy may read JWT providers.
  */
 function mayRead(authorizer: Authorizer, kind: string, name: string): boolean {
   if (authorizer.all || OPEN_KINDS.includes(kind)) return true

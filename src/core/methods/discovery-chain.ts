@@ -9,10 +9,16 @@ import { refused } from './errors.ts'
 import { demandServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 
-/** Placeholder until the CA is initialized. The resulting names cannot be dialed, but the chain can be inspected. */
+/**
+ * Placeholder cluster ID until the CA is initialized. Target names derived from it cannot be dialed, but the chain can
+ * be inspected.
+ */
 const NO_CLUSTER_ID = '00000000-0000-0000-0000-000000000000'
 
-/** Used if the request names no datacenter. A server only executes requests for its own. */
+/**
+ * Used if the request names no datacenter. Otherwise the request's datacenter is the server's own, since a server
+ * executes no other requests.
+ */
 const DEFAULT_DATACENTER = 'dc1'
 
 export const discoveryChainMethods = {

@@ -104,7 +104,8 @@ export const intentionMethods = {
       for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, authorizer, 'read', Name)
       const found = matchingIntentions(txn, Match)
       if (authorizer.all) return found
-      // A wildcard match is covered by the check above. Other matches may differ in case and need their own check.
+      // An intention that matched by wildcard is covered by the permission check above. Any other may differ in case
+      // from the requested name and needs its own check.
       const end = (row: Intention) => (Match.Type === 'source' ? row.SourceName : row.DestinationName)
       const readable = (row: Intention) => end(row) === WILDCARD || mayReadIntention(untracked(authorizer), row)
       return { ...found, Matches: found.Matches.map((rows) => rows?.filter(readable) ?? null) }
@@ -128,9 +129,9 @@ export const intentionMethods = {
 } satisfies Partial<MethodTable>
 
 /**
- * Converts an intention for legacy replication. The Consul leader of a secondary datacenter replicates rows until it
- * learns that the primary has migrated to config entries. It omits `Legacy` in its request and replicates nothing if an
- * intention lacks an ID. L7 intentions become `deny`.
+ * Converts an intention for legacy replication. A Consul leader in a secondary datacenter replicates legacy rows until
+ * it learns that the primary has migrated to config entries. That leader omits `Legacy` in its request and replicates
+ * nothing if any intention lacks an ID, so missing IDs are derived from the names. L7 intentions become `deny`.
  */
 function toLegacyRow(row: Intention): Intention[] {
   if (row.SourcePeer !== '') return []

@@ -11,7 +11,10 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { serviceConfig } from './service-config.ts'
 
-/** Merge results by row. Rows are immutable, so a result is valid until a config entry changes. */
+/**
+ * Cache of merged services, keyed by the original row. Rows are immutable, so a result is valid until a config entry
+ * changes.
+ */
 const mergeCache = new WeakMap<object, { at: number; row: object }>()
 
 function cached<Row extends object>(txn: ReadTxn, row: Row, make: () => Row): Row {
