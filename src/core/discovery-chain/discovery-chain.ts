@@ -99,7 +99,9 @@ class Compiler {
   private readonly nodes: Graph = new Map()
   private readonly targets = new Map<string, DiscoveryTarget>()
   private readonly retained = new Set<string>()
-  /** The protocol override supports neither routing nor splitting, so routers and splitters are skipped. */
+  /**
+   * True if the protocol override supports neither routing nor splitting, so that routers and splitters are skipped.
+   */
   private readonly skipsRouting: boolean
   private advanced = false
   private protocol = ''

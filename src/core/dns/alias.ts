@@ -10,7 +10,7 @@ import { emptyAnswer, type Query, type Resolution, type Task } from './task.ts'
 /** Maximum addresses returned for a CNAME target to clients without EDNS. */
 const ALIAS_ADDRESSES_MAX = 5
 
-/** Resolves an external service's host name, and gives the records the service's TTL. */
+/** Resolves an external service's host name, and sets the TTL of the resulting records to the service's. */
 export function* aliasRecords(task: Task, target: string, ttl: number): Resolution<Resource[]> {
   const { question, ednsBytes } = task.query
   const records: Resource[] = []

@@ -28,7 +28,7 @@ export function parseIpv4(text: string): number {
 
 const HEX_GROUP = /^[0-9a-fA-F]{1,4}$/
 
-/** @returns 16 bytes, or undefined. No zones ("%eth0"). */
+/** @returns 16 bytes, or undefined if the text is invalid. Zone suffixes ("%eth0") are not accepted. */
 export function parseIpv6(text: string): Uint8Array | undefined {
   if (!text.includes(':')) return undefined
   const halves = text.split('::')

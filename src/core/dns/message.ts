@@ -87,7 +87,7 @@ export const typeNumber = (record: Resource): number =>
 
 /** EDNS client subnet (RFC 7871). */
 export interface ClientSubnet {
-  /** 1 for IPv4, 2 for IPv6; 0 with a netmask of 0. */
+  /** Address family: 1 for IPv4, 2 for IPv6. It can be 0 only if the netmask is 0. */
   family: number
   sourceNetmask: number
   scopeNetmask: number

@@ -63,7 +63,7 @@ export function labelsOf(name: string): string[] {
 }
 
 /**
- * Returns the offset of the lookup type label, such as that of `service.dc1.consul.` in `web.service.dc1.consul.`
+ * Returns the offset of the label that selects the lookup type, such as `service` in `web.service.dc1.consul.`
  * @param name lower case
  * @param domainAt offset of the domain, which is returned if there is no such label
  */
@@ -176,7 +176,10 @@ function localityOf(labels: string[]): string | undefined {
   return found.dc === '' ? peerLocality(found.peer) : undefined
 }
 
-/** A label of the wrong length gives a valid name without records; non-hex digits make it invalid. */
+/**
+ * Parses the hex-encoded IP of an `.addr` name. A label of the wrong length gives a valid name without records; non-hex
+ * digits make it invalid.
+ */
 function addressForm(hex: string): Form {
   const half = Math.floor(hex.length / 2)
   if (half !== 4 && half !== 16) return { kind: 'address', address: undefined }

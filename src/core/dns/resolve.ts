@@ -44,7 +44,8 @@ export function* resolve(query: Query, zone: Zone, env: ResolverEnv): Resolution
     return answer
   }
   answer.flags = FLAG.authoritative | (zone.hasRecursors ? FLAG.recursionAvailable : 0)
-  // Usually equal to the zone's domain. Reusing that string lets later steps use their cached results.
+  // The domain as spelled in the question, usually equal to `zone.domain`. If so, that string is reused, so that later
+  // steps hit their caches.
   const queriedDomain = scope.kind === 'domain' ? question.name.slice(scope.below.length) : zone.domain
   const domain = queriedDomain === zone.domain ? zone.domain : queriedDomain
   const task: Task = { zone, env, query, answer, domain, aliasDepth: ALIAS_DEPTH_MAX, lookUpName }
@@ -99,7 +100,8 @@ function* lookUpName(task: Task, below: string): Resolution<void> {
       yield* virtualLookup(task, form)
       break
     case 'branch':
-      // NXDOMAIN would also deny all names below it (RFC 8020).
+      // The name has no records but has names below it. Respond with NOERROR, since NXDOMAIN would deny those names too
+      // (RFC 8020).
       break
     case 'invalid':
       nameError(task)

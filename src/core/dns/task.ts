@@ -110,8 +110,8 @@ export function secondsOf(text: string): number {
 }
 
 /**
- * Builds the SOA record of the queried domain, owned by the lookup branch: a resolver that forwards only
- * `service.consul` here rejects records from above that zone.
+ * Builds the SOA record of the queried domain. Its owner name starts at the lookup type label, as in `service.consul.`,
+ * because a resolver that forwards only `service.consul` to this agent rejects records from above that zone.
  */
 export function soa({ zone, domain, env, query: { question } }: Task): SOARecord {
   const { refresh, retry, expire, minimum } = zone.soa

@@ -17,15 +17,18 @@ const UDP_BYTES_MAX = 65_467
 /** Minimum headroom left in UDP responses. */
 const UDP_BYTES_SPARE = 8
 /**
- * A message that exceeds the limit by more than this is trimmed by search instead of one answer at a time, which may
- * leave no answers.
+ * A message that exceeds the limit by more than this many bytes is trimmed by searching for the number of answers that
+ * fit, which may be 0. Otherwise answers are dropped one at a time.
  */
 const FAR_BYTES = 100
 
 /** Returns the encoded size, or Infinity if the message is too long to encode. */
 export type Measure = (message: Message, compress: boolean) => number
 
-/** `fewer`: answers were dropped, but the rest are equivalent. `cut`: the client must retry over TCP. */
+/**
+ * The outcome of trimming. `whole`: nothing to report. `fewer`: answers were dropped, but those that remain serve
+ * equally well. `cut`: the client must retry over TCP.
+ */
 export type Trimmed = 'whole' | 'fewer' | 'cut'
 
 interface Limits {
@@ -57,7 +60,8 @@ export function trimUdp(
     counted = false
     keep(message, most, index)
   }
-  // If measured uncompressed, the compressed message that is sent has room for the OPT record.
+  // Bytes to reserve for the OPT record. None if the message is measured uncompressed but sent compressed, since
+  // compression frees the space.
   const opt = counted === compress ? ednsBytes : 0
   shrink(message, bytesMax - Math.max(UDP_BYTES_SPARE, opt), bytesMax - opt, counted, index, measure)
   return cut(message, before, bytesMax - ednsBytes, compress, measure)
@@ -212,8 +216,8 @@ function mostWithin(total: number, limit: number, sizeOf: (count: number) => num
 }
 
 /**
- * Conservative check without encoding: may return false for a message that fits. Most responses pass the first bound,
- * which does not scan the names.
+ * Checks the size without encoding the message, so it may return false for one that fits. Most responses pass the
+ * first, cheaper estimate, which does not scan the names.
  */
 function fits(message: Message, limit: number): boolean {
   return bytesAtMost(message, limit, 3) <= limit || bytesAtMost(message, limit, 1) <= limit
@@ -221,7 +225,8 @@ function fits(message: Message, limit: number): boolean {
 
 /**
  * An upper bound on the encoded size. Stops counting once it exceeds `enough`.
- * @param perCharacter 3 to assume the worst case, or 1 to check each name for ASCII
+ * @param perCharacter bytes per character of a name: 3 assumes the worst case; 1 applies only to names that are checked
+ *   to be ASCII
  */
 function bytesAtMost(message: Message, enough: number, perCharacter: 1 | 3): number {
   const nameAtMost = perCharacter === 3 ? roughly : precisely
@@ -236,7 +241,7 @@ function bytesAtMost(message: Message, enough: number, perCharacter: 1 | 3): num
   return bytes
 }
 
-/** Includes the root label. A character takes at most three bytes. */
+/** Upper bound on a name's encoded size, including the root label. A character takes at most three bytes. */
 const roughly = (name: string): number => name.length * 3 + 1
 const precisely = (name: string): number => (isAscii(name) ? name.length : name.length * 3) + 1
 

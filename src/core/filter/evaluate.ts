@@ -1,7 +1,7 @@
 /**
- * Compiles a filter expression and a row's field table into a predicate. It checks the operators against the field
- * types, coerces literal values, and defines the result for missing values. Rules and error messages are those of
- * hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
+ * Compiles a filter expression into a predicate, given the filterable fields of the row type. It checks the operators
+ * against the field types, coerces literal values, and defines the result for missing values. Rules and error messages
+ * are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { compileGoRegexp } from '../../base/go-regexp.ts'
@@ -178,7 +178,7 @@ function isEmpty(value: unknown): boolean {
 
 function equals(match: Match, field: Field): Predicate {
   const wanted = coerced(match, field)
-  // Converting to bigint is exact: filterable numbers are ports and the like, never KV flags.
+  // Converting to bigint is exact: filterable numbers are small, such as ports. The 64-bit KV flags are not filterable.
   return typeof wanted === 'bigint' ? (value) => BigInt(value as number) === wanted : (value) => value === wanted
 }
 

@@ -15,7 +15,10 @@ export type Field =
   | { kind: 'int' }
   | { kind: 'bool' }
   | { kind: 'list'; of: Field }
-  /** Any string is a valid key. With `strictPatterns`, `matches` treats a missing key as "" instead of being true. */
+  /**
+   * A map, in which a selector may name any key. With `strictPatterns`, `matches` treats a missing key as "" instead of
+   * returning true.
+   */
   | { kind: 'map'; of: Field; strictPatterns?: true }
   | { kind: 'struct'; fields: Fields }
 
@@ -84,7 +87,7 @@ export const INTENTION_FIELDS: Fields = {
   Precedence: int,
 }
 
-/** Derives the filterable fields from a field table. */
+/** Derives the filterable fields from a struct's schema. */
 function fieldsFrom(field: StructField): Fields {
   if (field.kind !== 'struct') return {}
   const known = Object.entries(field.fields).map(([name, each]) => [name, fieldFrom(each)])

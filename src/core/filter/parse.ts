@@ -30,7 +30,9 @@ export class FilterSyntaxError extends Error {
   override name = 'FilterSyntaxError'
 }
 
-/** Maximum length of a filter, which parses in a few milliseconds. Real filters are a hundredth of it. */
+/**
+ * Maximum length of a filter. One this long parses in a few milliseconds; real filters are a hundredth of this length.
+ */
 const FILTER_CHARS_MAX = 64 << 10
 /** Maximum nesting of parentheses. */
 const DEPTH_MAX = 200
@@ -365,7 +367,7 @@ const QUOTES = ['`', '"']
 interface OperatorForm {
   rule: string
   operator: Operator
-  /** A space stands for required whitespace, a question mark for optional whitespace. */
+  /** The operator's tokens. A space stands for required whitespace, a question mark for optional whitespace. */
   words: readonly string[]
 }
 

@@ -20,7 +20,10 @@ export class Reader {
     this.#checkEncoding()
   }
 
-  /** Returns the error messages. @param found whether the whole input matched the grammar */
+  /**
+   * Returns the error messages.
+   * @param found whether the whole input matched the grammar
+   */
   errors(found: boolean): string[] {
     if (!found && this.#errors.size === 0) {
       this.addError(`no match found, expected: ${this.#expectedList()}`, this.#farthest)
@@ -101,7 +104,7 @@ export class Reader {
     this.#checkEncoding()
   }
 
-  /** A byte that is not valid UTF-8 (base/text.ts) is an error anywhere. */
+  /** Reports a byte that is not valid UTF-8, wherever it occurs. base/text.ts decodes such bytes as lone surrogates. */
   #checkEncoding(): void {
     const code = this.#runes[this.at]?.charCodeAt(0)
     if (code !== undefined && code >= 0xdc80 && code <= 0xdcff && this.#runes[this.at]!.length === 1) {
