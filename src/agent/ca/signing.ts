@@ -55,7 +55,8 @@ export function makeLeafSigner({
       return await sign(request, authorizer)
     } catch (error) {
       if (!(error instanceof ConsulError) || error.code !== 'refused') throw error
-      // A rotation deletes the previous provider's key, possibly while a request was about to use it.
+      // Retry if the provider was replaced meanwhile: a rotation deletes the previous provider's key, possibly just
+      // before this request used it.
       await reconfigured()
       if (provider() === before) throw error
       return sign(request, authorizer)

@@ -85,7 +85,7 @@ function errorsIn({ reason, body }: OutboundResponse): string {
     const { errors } = JSON.parse(Buffer.from(body).toString()) as { errors?: string[] }
     if (errors?.length) return `${reason}: ${errors.join('; ').slice(0, ERROR_CHARS_MAX).replace(/\s+/g, ' ').trim()}`
   } catch {
-    // The response of a proxy or load balancer.
+    // The body is not JSON, so it probably came from a proxy or load balancer.
   }
   return reason
 }

@@ -14,9 +14,9 @@ import type { VaultSettings } from './vault-settings.ts'
 
 export interface FilePolicy {
   allowedDirs: readonly string[]
-  /** From the agent's configuration file: its paths are trusted. */
+  /** The Vault settings in the agent's configuration file. Their paths are trusted. */
   local?: VaultSettings | undefined
-  /** From the replicated state: its paths keep working, with a warning. */
+  /** The Vault settings in the replicated state. Their paths keep working outside `allowedDirs`, with a warning. */
   stored?: VaultSettings | undefined
 }
 
@@ -54,7 +54,7 @@ export async function restrictedFiles(settings: VaultSettings, policy: FilePolic
       exempt.add(path)
     }
   }
-  // Checked again at each read: a file may have become a symlink since.
+  // Paths are checked again at each read: a file may have been replaced by a symlink in the meantime.
   return filesBy(async (path, configured) => {
     const real = exempt.has(configured) ? await fs.realpath(path) : await resolveWithin(allowedDirs, path)
     if (real === undefined) throw notAllowed(path)
@@ -73,7 +73,8 @@ function pathsOf({ tls, login }: VaultSettings): Record<string, string> {
 }
 
 /**
- * Whether both send their credentials to the same endpoint of the same server, and verify that server in the same way.
+ * Whether both configurations send their credentials to the same endpoint of the same server, and verify that server in
+ * the same way.
  */
 function hasSameDestination(one: VaultSettings, other: VaultSettings): boolean {
   const destination = ({ address, namespace, login, tls }: VaultSettings) => [
@@ -111,7 +112,7 @@ function filesBy(locate: (path: string, configured: string) => Promise<string>):
     const contents: string[] = []
     for (const name of await fs.readdir(await locate(directory, directory))) {
       const file = await locate(join(directory, name), directory)
-      // Kubernetes volumes keep their versions in subdirectories.
+      // Skip subdirectories, in which Kubernetes volumes keep versions of their files.
       if (!(await fs.stat(file)).isDirectory()) contents.push(await readRegularFile(file))
     }
     return contents

@@ -142,7 +142,8 @@ export async function openToken(deps: VaultTokenDeps, settings: VaultSettings): 
       () => false,
       (error: unknown) => hasStatus(error, 403),
     )
-    // A 403 that a policy caused does not count against the rate limit of logins.
+    // If the token is still valid, a policy caused the 403, and this attempt does not count against the rate limit on
+    // logins.
     if (!isRevoked) recovery = undefined
     else await replace().then(() => schedule())
   }

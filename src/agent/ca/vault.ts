@@ -54,7 +54,7 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
       await vault.write(mounts(intermediate), nameOf(intermediate), body)
     } else {
       await vault.write(mounts(intermediate), `${nameOf(intermediate)}/tune`, config).catch((error: unknown) => {
-        // An operator who denies this permission manages the mount's TTLs.
+        // Not fatal: an operator who denies the permission to tune the mount manages its TTLs by hand.
         log.debug('Failed to tune Intermediate PKI mount', { path: intermediate.path, error: messageOf(error) })
       })
     }
@@ -124,7 +124,10 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
     return factsOf(textOf(await vault.write(root, 'root/generate/internal', body), 'certificate'))
   }
 
-  /** The path under which a root signs. After a rotation inside Vault, the previous root is no longer the default issuer. */
+  /**
+   * The Vault path under which the given root certificate signs. After a rotation inside Vault, the previous root is no
+   * longer the default issuer.
+   */
   async function issuerPath(certificate: string): Promise<string> {
     const { id } = await signer.run('factsOf', certificate)
     const isWanted = async (pem: unknown) => !!pem && (await signer.run('factsOf', String(pem))).id === id
@@ -158,7 +161,8 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
     async crossSign(certificate, by) {
       const next = new X509Certificate(certificate)
       if (next.issuer !== next.subject) throw new ConsulError('refused', NOT_SELF_ISSUED)
-      // Vault sets the result's authority key ID to its own key ID, so OpenSSL treats it as self-signed.
+      // Vault sets the cross-signed certificate's authority key ID to that certificate's own key ID, so if the subjects
+      // are equal too, OpenSSL treats it as self-signed.
       if (next.subject === new X509Certificate(by).subject) log.warn(SAME_SUBJECT)
       const path = `${await issuerPath(by)}/sign-self-issued`
       const signed = await vault.write(root, path, { certificate: next.toString() })

@@ -20,7 +20,7 @@ export interface SubjectAltName {
 
 /** Settings of a client agent that gets its certificate from the servers. */
 export interface AutoConfigClient {
-  /** `auto_config` also provides configuration. */
+  /** The mechanism in use. `auto_config` provides configuration as well as a certificate. */
   by: 'auto_encrypt' | 'auto_config'
   names: SubjectAltName[]
   /** Server addresses, with optional ports. */

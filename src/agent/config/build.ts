@@ -244,7 +244,7 @@ function readRate(perSecond: number): number {
   return perSecond < 0 ? Number.POSITIVE_INFINITY : perSecond
 }
 
-/** An explicit 0 selects the default too. */
+/** Default of `http_config.max_header_bytes`, also used if it is set to 0. */
 const MAX_HEADER_BYTES = Number(KEYS.get('http_config.max_header_bytes')!.fallback)
 const REJOIN_AGE_MIN = 6 * 3600 * NANOS_PER_SECOND
 

@@ -13,7 +13,7 @@ const KEY_BITS: Record<string, readonly number[]> = { ec: [224, 256, 384, 521], 
 const AWS_KEY_BITS: Record<string, readonly number[]> = { ec: [256], rsa: [2048, 4096] }
 
 /**
- * @param provider as configured; nothing is validated if it is unset
+ * @param provider the configured provider name; nothing is validated if it is unset
  * @returns an error message, or undefined
  */
 export function validateCaConfig(provider: string, { caConfig }: Pick<ConnectConfig, 'caConfig'>): string | undefined {

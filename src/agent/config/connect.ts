@@ -36,7 +36,7 @@ function fileName(apiName: string): string {
 /** Errors are appended to `problems`. */
 export function buildConnect(settings: Settings, read: Reader, problems: string[]): ConnectConfig {
   const block = (settings.connect ?? {}) as Settings
-  // Both features depend on the mesh CA.
+  // Auto-encrypt and auto-config depend on the mesh CA, so either one enables Connect.
   const isNeeded = ['auto_encrypt.allow_tls', 'auto_config.enabled'].some((key) => settingAt(settings, key) === true)
   const caConfig = apiNames((block.ca_config ?? {}) as Settings)
   const clusterId = caConfig.cluster_id ?? ''

@@ -11,7 +11,7 @@ import type { Setting, Settings } from './settings.ts'
 import type { Leaf, Shape, StructShape } from './shapes.ts'
 import { unknownKeyText } from './unknown-keys.ts'
 
-/** Removed long ago; ignored with a warning, as in Consul. */
+/** Keys that Consul removed long ago; they are ignored with a warning, as in Consul. */
 const DEPRECATED_KEYS = new Set(['acl_enforce_version_8'])
 
 export interface Decoded {

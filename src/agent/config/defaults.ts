@@ -1,4 +1,6 @@
-/** The defaults that the keys declare, in the form of a configuration file. Source: agent/config/default.go. */
+/**
+ * The default values of all configuration keys, in the form of a configuration file. Source: agent/config/default.go.
+ */
 
 import { KEYS } from './keys.ts'
 import type { Settings } from './settings.ts'

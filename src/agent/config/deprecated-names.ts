@@ -35,7 +35,7 @@ const TLS_VERSIONS: Record<string, string> = {
 /** Deprecated keys that keep their own behaviour, with their recommended replacements. */
 const OUTDATED: Record<string, string> = { start_join: 'retry_join', start_join_wan: 'retry_join_wan' }
 
-/** Keys that have no effect any more, in Consul either. */
+/** Keys that no longer have any effect, here or in Consul. */
 const IGNORED = new Set(['tls_prefer_server_cipher_suites'])
 
 /** Returns a source's settings with every key under its current name, and a warning for each deprecated one. */
