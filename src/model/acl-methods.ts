@@ -22,7 +22,7 @@ export interface AclReadRequest extends QueryOptions, ToDatacenter {}
 interface AclWriteRequest extends WriteRequest, ToDatacenter {}
 
 export interface AclBootstrapRequest extends DCSpecificRequest {
-  /** "" to generate one. */
+  /** The secret ID for the bootstrap token; "" to generate one. */
   BootstrapSecret?: string
 }
 
@@ -35,7 +35,7 @@ export interface AclTokenSetRequest extends AclWriteRequest {
 export interface AclTokenGetRequest extends AclReadRequest {
   TokenID: string
   TokenIDType: 'accessor' | 'secret'
-  /** Also returns its roles and effective policies. */
+  /** Also returns the token's roles and effective policies. */
   Expanded?: boolean
 }
 
@@ -250,17 +250,19 @@ export interface AclMethods {
   'ACL.OIDCCallback': { args: AclOidcCallbackRequest; reply: AclToken }
   'ACL.Authorize': { args: AclAuthorizeRequest; reply: (AclAuthorization & { Allow: boolean })[] }
   'ACL.ReplicationStatus': { args: DCSpecificRequest; reply: AclReplicationStatus }
-  /** Proconsul's own. Blocks while `After` is the server's latest `Index`. */
+  /**
+   * A Proconsul extension. Returns the ACL changes since the feed position `After`, and blocks while there are none.
+   */
   'ACL.WatchChanges': { args: AclReadRequest & { After: number }; reply: AclChanges }
 }
 
 /** Tokens, policies and roles that were updated or deleted. */
 export interface AclChanges {
-  /** Position in one server's feed; not a Raft index. */
+  /** Position in the responding server's feed of ACL changes; not a Raft index. */
   Index: number
   /** The changes are not known individually: anything may have changed. */
   Reset: boolean
-  /** Digests of their IDs. */
+  /** Digests of the IDs of the changed tokens, policies and roles. */
   Changed: string[] | null
 }
 

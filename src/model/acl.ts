@@ -39,7 +39,10 @@ export function isAuthenticated(secret = ''): boolean {
 export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
 
 export const aclLink = plainStruct('ACLLink', { ID: always(string), Name: always(string) })
-/** A reference to a policy or role. The ID is authoritative, and the name is from when the link was created. */
+/**
+ * A reference to a policy or role. The ID is authoritative; `Name` is the name that the target had when the link was
+ * created.
+ */
 export interface AclLink extends Infer<typeof aclLink> {}
 
 export const aclServiceIdentity = plainStruct('ACLServiceIdentity', {
@@ -136,7 +139,7 @@ export interface AclAuthMethod extends Infer<typeof aclAuthMethod> {}
 export const aclAuthMethodListed = withJsonOrder(
   plainStruct('ACLAuthMethodListStub', {
     ...omit(aclAuthMethod.fields, 'Config'),
-    // Consul 1.8 does not list these.
+    // Consul 1.8 omits these two fields when it lists auth methods.
     MaxTokenTTL: sparse(duration),
     TokenLocality: sparse(string),
   }),

@@ -11,7 +11,7 @@ export interface AutoConfigRequest extends WriteRequest, ToDatacenter {
   Partition: string
   JWT: string
   ConsulToken: string
-  /** PEM; "" for no certificate. */
+  /** A certificate signing request in PEM; "" to request no certificate. */
   CSR: string
 }
 

@@ -121,5 +121,5 @@ export interface CatalogMethods {
   'Catalog.NodeServiceList': { args: NodeSpecificRequest; reply: IndexedNodeServiceList }
 }
 
-/** The empty reply, `{}` on the wire. */
+/** The empty response, `{}` on the wire. */
 export type Empty = Record<string, never>

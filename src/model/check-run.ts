@@ -45,14 +45,14 @@ export function checkType(run: HealthCheckDefinition): string {
 export interface ProbeCredentials {
   /** Trusted CA certificates; empty to use the system's. */
   ca: readonly string[]
-  /** "" for none. */
+  /** The client certificate; "" for none. */
   cert: string
   key: string
 }
 
 export interface ProbeTls {
   skipVerify: boolean
-  /** "" for the host of the target. */
+  /** The TLS server name; "" to use the host of the target. */
   serverName: string
   /** PEM CA certificates to trust instead of the system's. */
   ca?: string
@@ -84,6 +84,9 @@ export type Probe =
 export interface ProbeResult {
   status: CheckStatus
   output: string
-  /** The probe could not be run at all. The result applies immediately, regardless of the thresholds. */
+  /**
+   * The probe could not be run at all. The status applies immediately, regardless of thresholds such as
+   * `FailuresBeforeCritical`.
+   */
   final?: boolean
 }

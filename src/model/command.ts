@@ -114,7 +114,10 @@ export type Command =
 
 export type CommandType = Command['type']
 
-/** The result of applying a command, for its proposer. Each server computes its own; it is never sent. */
+/**
+ * The result of applying a command, returned to the caller that proposed it. Each server computes the result itself; it
+ * is not replicated.
+ */
 export type Result =
   | { kind: 'done' }
   | { kind: 'bool'; value: boolean }

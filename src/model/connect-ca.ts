@@ -24,7 +24,7 @@ export interface CaRoot extends RaftIndex {
   PrivateKeyBits: number
 }
 
-/** A singleton row. */
+/** The CA configuration. The store holds at most one such row. */
 export interface CaConfiguration extends RaftIndex {
   ClusterID: string
   Provider: string

@@ -88,10 +88,12 @@ export const discoveryChain = struct('CompiledDiscoveryChain', {
   Namespace: always(string),
   ...wireOmitEmpty({ Partition: always(string) }),
   Datacenter: always(string),
-  /** Distinguishes chains compiled with overrides; "" if none had an effect. */
+  /**
+   * A hash that distinguishes chains compiled with the request's `Override*` fields; "" if no override had an effect.
+   */
   CustomizationHash: string,
   ...wireOmitEmpty({
-    /** No router, splitter or resolver entry applied. */
+    /** True if no router, splitter or resolver config entry was used to compile the chain. */
     Default: boolean,
   }),
   Protocol: string,

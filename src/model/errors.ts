@@ -1,10 +1,13 @@
 /**
- * The operational errors that callers distinguish. Peers identify errors by their text, so this table is the only place
- * that maps a code to its exact wire text and HTTP status (docs/internals/rpc.md).
+ * The operational errors that callers distinguish. RPC transmits an error only as text, so this table is the single
+ * place that maps a code to its exact wire text and HTTP status (docs/internals/rpc.md).
  */
 export const ERRORS = {
   'no-leader': { text: 'No cluster leader', status: 500 },
-  /** The datacenter is known, but no server responds. Must precede the next entry, whose text it contains. */
+  /**
+   * The datacenter is known, but no server responds. Must precede the next entry, because this text contains that one
+   * and `errorFromText` takes the first match.
+   */
   'datacenter-unreachable': {
     text: 'Remote DC has no server currently reachable: No path to datacenter',
     status: 500,
@@ -18,8 +21,8 @@ export const ERRORS = {
   'not-ready-for-consistent-reads': { text: 'Not ready to serve consistent reads', status: 500 },
   'rate-limited': { text: 'RPC rate limit exceeded', status: 429 },
   /**
-   * A server's rate limit rejected the request before processing. Another server may accept it; for `retry-later`, only
-   * the leader can.
+   * A server's rate limit rejected the request before processing. After `retry-elsewhere` another server may accept it;
+   * after `retry-later` only the leader can.
    */
   'retry-elsewhere': { text: 'rate limit exceeded, try again later or against a different server', status: 429 },
   'retry-later': {
@@ -61,7 +64,8 @@ export const isShuttingDown = (error: unknown): boolean =>
 const KNOWN_TEXTS = (Object.entries(ERRORS) as [ErrorCode, { text: string }][]).filter(([, { text }]) => text !== '')
 
 /**
- * Converts a peer's error text to a `ConsulError` by substring match, as Consul does. The default code is `refused`.
+ * Converts the error text of an RPC response to a `ConsulError` by substring match, as Consul does. The default code is
+ * `refused`.
  */
 export function errorFromText(text: string, options?: ErrorOptions): ConsulError {
   const code = KNOWN_TEXTS.find(([, known]) => text.includes(known.text))?.[0] ?? 'refused'

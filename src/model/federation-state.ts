@@ -11,7 +11,7 @@ import type { GoTime } from './time.ts'
 export interface FederationState extends RaftIndex {
   Datacenter: string
   MeshGateways: CheckServiceNode[] | null
-  /** When its own datacenter last updated it. */
+  /** When the datacenter that this state describes last updated it. */
   UpdatedAt: GoTime
   /** Its ModifyIndex in the primary datacenter. */
   PrimaryModifyIndex: Index

@@ -14,8 +14,9 @@ type View<F, S> = {
 }
 
 /**
- * Another Go struct for the same data, with its own order and omissions. `choices` must mention every field of `base`, so
- * a new field does not compile until each view has decided on it. It may also add fields.
+ * Derives from `base` the field table of another Go struct for the same data, with its own field order and omissions.
+ * `choices` must mention every field of `base`, so a new field does not compile until each view keeps, drops or
+ * redefines it. `choices` may also add fields.
  */
 export function view<F extends FieldTable, const S extends Record<string, Choice>>(
   base: F,
@@ -45,9 +46,9 @@ export function prefixed<P extends string, F extends FieldTable>(
 export type Equal<T> = (a: T, b: T) => boolean
 
 /**
- * Compares every field of a table; `omit` those that do not count.
- * @param overrides comparisons of single fields
- * @param equal the comparison of all other fields
+ * Returns an equality function that compares every field of a table. To ignore fields, remove them with `omit` first.
+ * @param overrides custom comparisons, by field name
+ * @param equal the comparison for all other fields
  */
 export function equalityOf<F extends FieldTable>(
   fields: F,

@@ -64,13 +64,13 @@ export interface FieldOptions<T> {
   readonly skipJson?: boolean
   /** Not selectable in filters (`bexpr:"-"`). */
   readonly skipFilter?: boolean
-  /** A list whose nil decodes as empty. */
+  /** A list that is never null: msgpack nil decodes as an empty list. */
   readonly nonNull?: boolean
   /** A string with few distinct values, which the msgpack decoder interns. */
   readonly enumerated?: boolean
   /** The Go type of a scalar, where the kind does not imply it. Decoding errors name it. */
   readonly goType?: string
-  /** The value of a scalar that a definition leaves out, instead of zero. */
+  /** The value that a scalar takes, instead of zero, when a service or check definition omits it. */
   readonly default?: unknown
   /** The name in HCL, where it is not the snake case of the field name. */
   readonly alias?: string
@@ -91,7 +91,7 @@ export const duration = scalar<Nanos>('duration')
 export const bytes = scalar<Uint8Array | null>('bytes')
 export const time = scalar<GoTime>('time')
 export const untyped = scalar<unknown>('untyped')
-/** Values outside of `T` are preserved, not rejected. */
+/** A string field typed as `T`. Decoding preserves values outside of `T` instead of rejecting them. */
 export const enumeration = <T extends string>(): Field<T> => ({ kind: 'string', enumerated: true })
 
 export const list = <T>(of: Field<T>): Field<T[] | null> => ({ kind: 'list', of })
@@ -120,7 +120,7 @@ export interface WithOthers {
   others?: Readonly<Record<string, unknown>>
 }
 
-/** The same for protobuf: the raw bytes of the unknown fields, including their tags. */
+/** Unknown protobuf fields, preserved as raw bytes including their tags. */
 export interface WithUnknown {
   unknown?: Uint8Array
 }
@@ -141,17 +141,20 @@ export type Values<F> = Flatten<
 export type Struct<F extends FieldTable, T = Values<F>> = StructShape<F> & FieldOptions<T>
 export type AnyStruct = Struct<FieldTable, unknown>
 
-/** A struct whose type has `others`. */
+/** A struct whose TypeScript type includes `others`, the unknown msgpack fields (see `WithOthers`). */
 export function struct<F extends FieldTable>(name: string, fields: F): Struct<F, Values<F> & WithOthers> {
   return { kind: 'struct', name, fields }
 }
 
-/** A struct whose type hides `others`. Its msgpack codec preserves them all the same. */
+/** A struct whose TypeScript type omits `others`. Its msgpack codec still preserves unknown fields. */
 export function plainStruct<F extends FieldTable>(name: string, fields: F): Struct<F> {
   return { kind: 'struct', name, fields }
 }
 
-/** Moves `names` to the front in JSON, as a custom `MarshalJSON` does with the fields that it shadows. */
+/**
+ * Moves the fields in `names` to the front of the JSON output. This matches Go structs whose custom `MarshalJSON`
+ * redeclares those fields.
+ */
 export function withJsonOrder<S extends AnyStruct>(shape: S, names: readonly (keyof S['fields'] & string)[]): S {
   return { ...shape, jsonOrder: names }
 }
@@ -184,7 +187,7 @@ const ZEROS: Record<ScalarKind, unknown> = {
 const NO_ITEMS = Object.freeze([])
 const structZeros = new WeakMap<FieldTable, object>()
 
-/** The value of a field that is not set. That of a struct has no sparse fields, and is frozen and shared. */
+/** Returns the zero value of a field. A struct's zero value omits sparse fields, and is frozen and shared. */
 export function zeroOf<T>(field: Field<T>): T {
   switch (field.kind) {
     case 'struct':
@@ -203,7 +206,8 @@ function structZero(fields: FieldTable): object {
   let zero = structZeros.get(fields)
   if (zero === undefined) {
     const required = Object.entries(fields).filter(([, field]) => !field.sparse)
-    // JSON.parse stores all properties in the object itself, as a literal does. Copies inherit this smaller layout.
+    // Built with JSON.parse so that V8 stores all properties in-object, as it does for a literal. Copies inherit this
+    // smaller layout.
     const layout: object = JSON.parse(`{${required.map(([name]) => `"${name}":null`).join(',')}}`)
     zero = Object.freeze(
       Object.assign(layout, Object.fromEntries(required.map(([name, field]) => [name, zeroOf(field)]))),

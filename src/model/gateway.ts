@@ -19,7 +19,10 @@ export const gatewayService = struct('GatewayService', {
   SNI: string,
   /** Matched by the "*" in the gateway's config entry, rather than listed by name. */
   FromWildcard: boolean,
-  /** "service", or "destination" for one outside the mesh; "" if neither exists yet. */
+  /**
+   * "service", or "destination" for an endpoint outside the mesh; "" if no service or destination of that name exists
+   * yet.
+   */
   ...wireOmitEmpty({ ServiceKind: string }),
   CreateIndex: always(integer),
   ModifyIndex: always(integer),

@@ -46,7 +46,7 @@ export const BASE_CHECK_SETTINGS = {
   TTL: nanos,
 }
 
-/** The fields added since, which are sparse in the catalog. New ones go here. */
+/** The check settings added after Consul 1.8. Catalog rows omit them when empty. New settings go here. */
 export const ADDED_CHECK_SETTINGS = {
   /** "host:port" to send a datagram to. */
   UDP: string,
@@ -107,7 +107,7 @@ export const healthCheck = struct('HealthCheck', {
   Timeout: sparse(always(string)),
   /** The port on which a proxy exposes the check's target. */
   ExposedPort: sparse(always(integer)),
-  /** The peering that imported it. */
+  /** Name of the peer that the check was imported from. */
   PeerName: sparse(string),
   Definition: skipFilter(healthCheckDefinition),
   ...RAFT_INDEX_FIELDS,
@@ -119,7 +119,7 @@ export const NO_DEFINITION: HealthCheckDefinition = zeroOf(healthCheckDefinition
 /** The empty check. Frozen and shared. */
 export const NO_CHECK: HealthCheck = zeroOf(healthCheck)
 
-/** `api.HealthCheckDefinition`, which omits nothing. */
+/** `api.HealthCheckDefinition` of Consul's Go client, whose JSON includes empty fields. */
 const apiCheckDefinition = plainStruct(
   'HealthCheckDefinition',
   view(healthCheckDefinition.fields, {
@@ -181,7 +181,10 @@ export const SERF_HEALTH = 'serfHealth'
 export const NODE_MAINTENANCE = '_node_maintenance'
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:'
 
-/** The ID of the check at this position among those defined with a service: its own, or else a default. */
+/**
+ * Returns the ID of a check embedded in a service definition: `own` if set, otherwise `service:<serviceId>`, with a
+ * 1-based suffix if the service has several checks.
+ */
 export function serviceCheckId(serviceId: string, own: string, position: number, count: number): string {
   return own || `service:${serviceId}${count > 1 ? `:${position + 1}` : ''}`
 }

@@ -4,14 +4,20 @@ import { WILDCARD } from './config-entries/config-entry.ts'
 import type { Intention } from './intention.ts'
 import { joinErrors, META_VALUE_BYTES_MAX, metaErrors } from './meta-rules.ts'
 
-/** Precedence is 9 if both ends are exact. The destination's specificity outweighs the source's. */
+/**
+ * The highest precedence for a destination with a wildcard namespace, a wildcard name or an exact name. Each wildcard
+ * in the source subtracts 1.
+ */
 const DESTINATION_PRECEDENCE = [3, 6, 9]
 
 type Endpoints = Pick<Intention, 'SourceNS' | 'SourceName' | 'DestinationNS' | 'DestinationName'>
 
 export const NO_NAMESPACES = 'Namespaces is a Consul Enterprise feature'
 
-/** False for the wildcard too, which only writes by name accept. */
+/**
+ * Returns false for the wildcard namespace too. Only writes that identify an intention by source and destination accept
+ * the wildcard.
+ */
 export function isDefaultNamespace(namespace: string): boolean {
   return namespace === '' || namespace.toLowerCase() === 'default'
 }

@@ -20,7 +20,7 @@ import { ZERO_TIME } from './time.ts'
 export const intention = struct('Intention', {
   CreatedAt: time,
   UpdatedAt: time,
-  /** A UUID, or "" for a source without one in a service-intentions entry. */
+  /** A UUID, or "" if the intention comes from a service-intentions config entry that gives it no ID. */
   ID: string,
   Description: always(string),
   /** Always "default" or "*" outside Consul Enterprise, but stored as sent. */
@@ -46,7 +46,8 @@ export const intention = struct('Intention', {
 
 export type Intention = Infer<typeof intention> & {
   /**
-   * Derived from the destination's service-intentions entry, where it must be changed (core/store/mesh/intention.ts).
+   * Set if the intention is derived from the destination's service-intentions config entry. Changes must be made to
+   * that entry (core/store/mesh/intention.ts).
    */
   fromEntry?: true
 }
@@ -78,7 +79,10 @@ export const NO_INTENTION: Intention = Object.freeze({
 /** `upsert` identifies the intention by source and destination, and so does `delete` without an ID. */
 export type IntentionOp = 'create' | 'update' | 'upsert' | 'delete' | 'delete-all'
 
-/** A change to a service-intentions entry, which leaders since Consul 1.9 log instead of an intention. */
+/**
+ * A change to a service-intentions config entry. Since Consul 1.9, leaders write this to the Raft log instead of an
+ * intention.
+ */
 export interface IntentionMutation {
   ID: string
   Destination: { Name: string }
@@ -128,8 +132,8 @@ export interface IntentionQueryRequest extends QueryOptions, ToDatacenter {
 
 export interface IntentionListRequest extends DCSpecificRequest {
   /**
-   * Omits the intentions derived from config entries, which replicate as entries. Servers that predate those entries do
-   * not set it.
+   * Omits the intentions derived from config entries, because those are replicated as config entries. Servers older
+   * than service-intentions entries (Consul 1.9) do not set this flag.
    */
   Legacy?: boolean
 }
@@ -152,7 +156,7 @@ export interface IntentionMethods {
   'Intention.Check': { args: IntentionQueryRequest; reply: { Allowed: boolean } }
 }
 
-/** Formats an intention as in authorization reasons. */
+/** Formats an intention as it appears in the `Reason` of an authorization response. */
 export function describeIntention(row: Intention): string {
   const from = row.SourcePeer === '' ? '' : `peer(${row.SourcePeer})/`
   const id = row.ID === '' ? '' : `ID: ${row.ID}, `

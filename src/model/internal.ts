@@ -86,9 +86,12 @@ export type TopologySource =
   /** Config entries route to it, but it has no instances. */
   | 'routing-config'
 
-/** A service's upstreams and downstreams in the mesh. Decisions and sources are keyed by their names. */
+/**
+ * A service's upstreams and downstreams in the mesh. The `*Decisions` and `*Sources` maps are keyed by upstream or
+ * downstream service name.
+ */
 export interface ServiceTopology {
-  /** Instances of those services and of their proxies. */
+  /** Instances of the upstream services and of their proxies. */
   Upstreams: CheckServiceNode[] | null
   Downstreams: CheckServiceNode[] | null
   UpstreamDecisions: Record<string, IntentionDecision> | null

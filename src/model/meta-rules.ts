@@ -33,7 +33,7 @@ export function joinErrors(errors: string[]): string | undefined {
   return errors.length === 0 ? undefined : formatMultiError(errors)
 }
 
-/** The first item's error, prefixed with `path[index]`. */
+/** Returns the error of the first invalid item, prefixed with `path[index]`. */
 export function firstError<T>(
   items: readonly T[] | null,
   path: string,

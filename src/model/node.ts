@@ -14,7 +14,7 @@ export const locality = skipFilter(plainStruct('Locality', { Region: string, Zon
 /** The cloud region and zone in which a node or service runs. */
 export interface Locality extends Infer<typeof locality> {}
 
-/** `api.Locality`, which omits nothing. */
+/** `api.Locality` of Consul's Go client, whose JSON includes empty fields. */
 export const apiLocality = plainStruct(
   'Locality',
   view(locality.fields, { Region: always(string), Zone: always(string) }),
@@ -26,7 +26,7 @@ export const node = struct('Node', {
   Node: always(string),
   Address: always(string),
   Datacenter: always(string),
-  /** The peering that imported it. */
+  /** Name of the peer that the node was imported from. */
   PeerName: sparse(string),
   TaggedAddresses: always(map(string)),
   Meta: always(map(string)),

@@ -20,7 +20,7 @@ export interface RaftServer {
 
 export interface RaftConfigurationResponse {
   Servers: RaftServer[] | null
-  /** Always 0 in 1.8.7. */
+  /** The Raft index of the configuration. Always 0 in Consul 1.8.7. */
   Index: Index
 }
 
@@ -123,6 +123,6 @@ export interface OperatorMethods {
   'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
   'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
   'Operator.Usage': { args: UsageRequest; reply: Usage }
-  /** Proconsul's own. Consul servers use gRPC for this. */
+  /** A Proconsul extension. Consul servers use gRPC for this. */
   'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }
 }

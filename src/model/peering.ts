@@ -13,7 +13,7 @@ export interface ProtoTime {
   Nanos: number
 }
 
-/** Indexed by their wire values. */
+/** State names, indexed by their protobuf enum values. */
 export const PEERING_STATES = [
   ...['UNDEFINED', 'PENDING', 'ESTABLISHING', 'ACTIVE', 'FAILING', 'DELETING', 'TERMINATED'],
 ] as const

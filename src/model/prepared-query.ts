@@ -39,7 +39,7 @@ export interface ServiceQuery {
   SamenessGroup?: string
 }
 
-/** If `Type` is set, the query matches every name that starts with its own. */
+/** If `Type` is set, the query is a template that matches every requested name with the query's `Name` as a prefix. */
 export interface QueryTemplate {
   Type: string
   /** Go's syntax (RE2). */

@@ -74,12 +74,12 @@ export const upstream = plainStruct('Upstream', {
   LocalBindPort: always(integer),
   /** A Unix socket to listen on, instead of address and port. */
   LocalBindSocketPath: sparse(string),
-  /** Octal. */
+  /** File mode of the Unix socket, in octal. */
   LocalBindSocketMode: sparse(string),
   Config: always(map(untyped)),
   MeshGateway: meshGatewayConfig,
   IngressHosts: skipJson(list(string)),
-  /** It comes from a config entry, not from the registration. */
+  /** The upstream comes from a config entry, not from the registration. */
   CentrallyConfigured: sparse(skipFilter(boolean)),
 })
 export interface Upstream extends Infer<typeof upstream> {}
@@ -120,7 +120,7 @@ export interface ConnectProxyConfig extends Infer<typeof connectProxyConfig> {}
 /** The proxy configuration of a service that is not a proxy. Frozen and shared. */
 export const NO_PROXY: ConnectProxyConfig = zeroOf(connectProxyConfig)
 
-/** `api.Upstream`. */
+/** `api.Upstream`: an upstream as Consul's Go client encodes it. */
 export const apiUpstream = plainStruct(
   'Upstream',
   view(upstream.fields, {
@@ -141,7 +141,7 @@ export const apiUpstream = plainStruct(
   }),
 )
 
-/** `api.AgentServiceConnectProxyConfig`. */
+/** `api.AgentServiceConnectProxyConfig`: a proxy configuration as Consul's Go client encodes it. */
 export const apiProxyConfig = plainStruct(
   'AgentServiceConnectProxyConfig',
   view(connectProxyConfig.fields, {

@@ -58,7 +58,8 @@ export interface Imported {
 }
 
 /**
- * The longest wait of a blocking query whose index belongs to a state that a restore has replaced. The restored indexes are
- * lower, so it might wait for its whole timeout; without any pause, a client that never lowers its index would spin.
+ * Maximum wait of a blocking query whose index predates a snapshot restore. The restored indexes are lower, so the
+ * query could otherwise block for its whole timeout. Returning at once would make a client that never lowers its index
+ * busy-loop.
  */
 export const OUTDATED_INDEX_WAIT_MS = 250

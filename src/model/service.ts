@@ -60,7 +60,7 @@ export const nodeService = struct('NodeService', {
   Proxy: connectProxyConfig,
   Connect: serviceConnect,
   LocallyRegisteredAsSidecar: skipJson(boolean),
-  /** The peering that imported it. */
+  /** Name of the peer that the service was imported from. */
   PeerName: sparse(always(string)),
   ...RAFT_INDEX_FIELDS,
 })
