@@ -62,7 +62,10 @@ async function readEvents(exchange: Exchange, signal: AbortSignal): Promise<Http
   }
 }
 
-/** Never 0, which would make a blocking client poll in a tight loop. */
+/**
+ * Derives the blocking query index from an event's ID. It is 1 if there is no event, because 0 would make a blocking
+ * client poll in a tight loop.
+ */
 function indexOf(event: UserEvent | undefined): bigint {
   if (event === undefined) return 1n
   const hex = event.ID.replaceAll('-', '')

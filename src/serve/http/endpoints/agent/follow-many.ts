@@ -3,9 +3,9 @@
  * events. Browsers open only six connections per host, and a page watches more than that.
  *
  * Each read is a separate request, with the caller's token unless its URL has one, and is authorized and audited as
- * such. Reads that can block are followed by sse.ts and reported at most twice a second; the others are polled every
- * second and reported when their response changes. Each event names its read, so that one failure does not end the
- * rest; a failed read is retried with backoff. The event's ID holds the position of every read, from which a
+ * such. Reads that support blocking queries are watched by sse.ts and reported at most twice a second; the others are
+ * polled every second and reported when their response changes. Each event names its read, so that one failure does not
+ * end the rest; a failed read is retried with backoff. The event's ID holds the position of every read, from which a
  * reconnecting client resumes.
  */
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
@@ -34,7 +34,7 @@ const KEEPALIVE_MS = 30_000
 
 interface Read {
   url: string
-  /** The position to resume from; "" initially. */
+  /** The ID of this read's last event, from which it resumes; "" initially. */
   mark: string
   /** Set while the read keeps failing with the same error. */
   failure?: { error: string; backoffMs: number; retryAt: number } | undefined
@@ -65,7 +65,7 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
   const emit = (at: number, kind: string, body: string): void => {
     const id = reads.map(({ mark }) => mark).join(',')
     const data = `{"Url":${JSON.stringify(reads[at]!.url)},"Kind":"${kind}","Body":${body}}`
-    // Disconnect a client that lags this far. It gets the current state when it reconnects.
+    // The send buffer is full: disconnect the slow client. It gets the current state when it reconnects.
     if (!stream.push(`id: ${id}\ndata: ${data}\n\n`)) stream.end()
   }
   for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => emit(at, kind, body))
@@ -88,7 +88,10 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
   return { status: 200, headers, body: stream.body, live: true }
 }
 
-/** Checks the path as the router sees it, so that escapes cannot nest one stream in another. */
+/**
+ * Whether the URL is a non-streaming `/v1/` endpoint. Checks the decoded, normalized path, as the router does, so that
+ * percent-encoding or `..` cannot nest one stream in another.
+ */
 function isFollowable(url: string, streaming: readonly Route[]): boolean {
   const decoded = decodePath(url.split('?', 1)[0]!, false)
   if (!url.startsWith('/v1/') || !('path' in decoded)) return false
@@ -113,7 +116,7 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
     const maxMs = status >= 400 && status < 500 && status !== 429 ? REFUSED_BACKOFF_MS_MAX : OUTAGE_BACKOFF_MS_MAX
     const backoffMs = read.failure?.error === error ? Math.min(2 * read.failure.backoffMs, maxMs) : PAUSE_MS
     read.failure = { error, backoffMs, retryAt: backend.now() + backoffMs }
-    // The next success is reported even if the data is unchanged.
+    // Reset the position, so that the next success is reported even if the data is unchanged.
     read.mark = ''
     emitIfChanged('failure', JSON.stringify(error))
   }
@@ -144,7 +147,8 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
       stream.signal.removeEventListener('abort', abort)
       abort()
     }
-    // A local change ends a polling interval early, but not a backoff.
+    // Wait before the next attempt. A change to the agent's services or checks ends a polling interval early, but not a
+    // backoff.
     do await self.nextChange(PAUSE_MS, stream.signal)
     while (backend.now() < (read.failure?.retryAt ?? 0) && !stream.signal.aborted && !stopping.aborted)
     if (stopping.aborted) return stream.end()
@@ -177,7 +181,8 @@ async function forwardEvents({ body = '' }: HttpResponse, read: Read, emit: Emit
       }
       const content = data.join('\n')
       if (kind === 'failure') {
-        // An event has no status. If this is a 4xx error, the next attempt will get its status.
+        // A failure event carries no HTTP status, so assume 500. If it is really a 4xx error, the retry will return
+        // that status.
         fail(500, content)
         continue
       }

@@ -20,7 +20,7 @@ const NOT_FOUND = 404
 
 interface ServiceHealth {
   code: number
-  /** "" if a check has an unknown status. */
+  /** The aggregated status; "" if a check has an unknown status. */
   status: string
   json: string
 }

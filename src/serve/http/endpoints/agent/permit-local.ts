@@ -1,7 +1,8 @@
 /**
- * Authorization of writes to the agent's own services and checks. The agent compares IDs exactly, but the catalog ignores
- * case, and anti-entropy deletes there with the agent's token. So a write needs permission for every local entry that
- * shares a catalog row with it, and for the IDs that the leader and maintenance mode use.
+ * Authorization of writes to the agent's own services and checks. The agent compares IDs exactly, but the catalog
+ * ignores case, and anti-entropy deletes catalog entries with the agent's token, not the caller's. So a write needs
+ * permission for every local entry whose ID differs only in case, and for the IDs that the leader and maintenance mode
+ * reserve.
  */
 
 import { fold } from '../../../../base/text.ts'

@@ -10,7 +10,7 @@ const QUANTILES = [0.5, 0.9, 0.99]
 
 /** Number of series written per event loop tick. */
 const SERIES_PER_TICK = 250
-/** A summary costs as much as this many other series. */
+/** Formatting a summary counts as this many series towards `SERIES_PER_TICK`. */
 const SAMPLE_COST = 25
 
 /** @param list sorted by name */

@@ -443,7 +443,8 @@ export const EVENT_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/event/fire/{name}',
     handler: fireEvent,
-    // Not parsed. Up to this size the handler returns Consul's error, which names the much lower gossip limit.
+    // The body is an opaque payload. Up to this size, an oversized one gets Consul's error from the handler, which
+    // names the much lower gossip limit.
     bodyLimit: OBJECT_BODY,
     methods: {
       PUT: {

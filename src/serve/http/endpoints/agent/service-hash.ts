@@ -7,7 +7,7 @@ import { omit } from '../../../../model/field-tables.ts'
 import { plainStruct } from '../../../../model/fields.ts'
 import { apiService } from '../../../../model/service.ts'
 
-/** Without the fields tagged `hash:"ignore"`. */
+/** Consul's `AgentService` struct without the fields tagged `hash:"ignore"`. */
 const agentService = plainStruct(
   apiService.name,
   omit(apiService.fields, 'Namespace', 'Partition', 'Datacenter', 'Locality'),

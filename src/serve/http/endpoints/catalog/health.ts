@@ -110,7 +110,10 @@ interface CachedBody {
 /** Bodies with more instances are not cached, but encoded incrementally as the client reads them. */
 const CACHED_INSTANCES_MAX = 1000
 
-/** The last encoded body, keyed by its first instance. A service is read far more often than it changes. */
+/**
+ * The last encoded response body of a service, keyed by the first instance in it. A service is read far more often than
+ * it changes.
+ */
 const bodyCache = new WeakMap<CheckServiceNode, CachedBody>()
 
 function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array {

@@ -55,7 +55,7 @@ export function queries(exchange: Exchange): HttpResponse | Promise<HttpResponse
 /** Routes `/v1/query/…`. The allowed methods depend on the subpath. */
 export function query(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const { method, rest } = exchange
-  // A path that consists only of the verb names a query called like the verb.
+  // `/v1/query/execute`, with no ID before the suffix, executes a query named "execute". The same goes for "explain".
   const isExecute = `/${rest}`.endsWith(EXECUTE)
   const isAction = isExecute || `/${rest}`.endsWith(EXPLAIN)
   const allowed = isAction ? ['GET'] : ['GET', 'PUT', 'DELETE']
