@@ -1,6 +1,6 @@
 /**
- * Sends a request to an operator-configured server and buffers the response, for example a key set, a token or a token
- * review.
+ * Sends a request to an operator-configured server and buffers the response, for example a JWKS, an OIDC token or a
+ * Kubernetes TokenReview.
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { OutboundRequest, OutboundResponse } from '../host.ts'
@@ -11,7 +11,7 @@ import { EXPOSED_HEADERS, ResponseReader } from './response-reader.ts'
 import { roundTrip } from './round-trip.ts'
 import { type HttpUrl, parseUrl, resolveUrl, urlText } from './url.ts'
 
-/** Maximum response size. Legitimate responses, such as key sets, have a few kilobytes. */
+/** Maximum response size. Legitimate responses, such as a JWKS, have a few kilobytes. */
 const BODY_BYTES_MAX = 4 << 20
 const REDIRECTS_MAX = 10
 const REDIRECTS = new Set([301, 302, 303, 307, 308])

@@ -14,7 +14,7 @@ export const DEFAULT_PORTS: Record<string, number> = { http: 80, https: 443, soc
 
 let processSelector: ProxySelector | undefined
 
-/** Selects by the environment of this process, which is read once. */
+/** Selects the proxy from this process's environment variables, which are read once. */
 export const proxyFor: ProxySelector = (url) => {
   processSelector ??= makeProxySelector(process.env)
   return processSelector(url)
@@ -50,7 +50,7 @@ function parseProxy(text: string): HttpUrl | undefined {
       const url = parseUrl(address)
       if (url.scheme in DEFAULT_PORTS) return url
     } catch {
-      // Ignored silently, as in Go: the request is sent directly.
+      // An invalid proxy address is ignored silently, as in Go: the request is sent directly.
     }
   }
   return undefined

@@ -38,7 +38,7 @@ export async function relayRequest(request: RelayRequest): Promise<HttpResponse>
       status: response.statusCode ?? 502,
       headers: endToEndHeaders(response.rawHeaders),
       body: streamBody(response, opened.socket, request),
-      // The upstream has already compressed the body, if at all.
+      // `live` keeps our server from compressing the body, which is passed through with the upstream's encoding.
       live: true,
     }
   } catch (error) {

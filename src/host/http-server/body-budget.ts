@@ -16,7 +16,7 @@ export interface Holder {
 
 export class BodyBudget {
   readonly #bytesMax: number
-  /** Bytes per holder, in the order in which their bodies became large. */
+  /** Body bytes per holder (an HTTP/1 connection or HTTP/2 stream), in the order in which their bodies became large. */
   readonly #held = new Map<Holder, number>()
   readonly #onFull: () => void
   #total = 0

@@ -32,7 +32,7 @@ export interface ServerConnection {
   closeWhenIdle(): void
   destroy(): void
   /**
-   * Rejects the current request if it has timed out.
+   * Rejects the current request if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
    * @param headerSweeps timeout for the headers, in sweeps
    * @param requestSweeps timeout for the entire request, in sweeps
    */
@@ -86,7 +86,7 @@ export class HttpConnection implements ServerConnection {
   readonly #unread = new ReadBuffer()
   /** Number of unread bytes already searched for the end of the headers. */
   #scanned = 0
-  /** The sweep count when the current request began; 0 between requests. */
+  /** The value of `listener.sweeps`, the coarse timeout clock, when the current request began; 0 between requests. */
   #since = 0
   #request: Request | undefined
   #incoming: Incoming | undefined

@@ -31,7 +31,7 @@ const TCP_KEEPALIVE_DELAY_MS: Millis = 15_000
 const CLOSE_GRACE_MS: Millis = 1_000
 /** Maximum size of the request line and headers, as in Go. KV keys are part of the request line. */
 const HEAD_BYTES_MAX = 1 << 20
-/** Slack that Go allows on top of the limit. */
+/** Extra bytes that Go's server allows on top of the header size limit. */
 const HEAD_BYTES_SLACK = 4096
 
 /**

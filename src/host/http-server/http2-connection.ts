@@ -86,7 +86,10 @@ class Exchange implements HttpRequest {
   body: Uint8Array = new Uint8Array(0)
   tooLarge = false
   chunks: BodyStream | undefined
-  /** The sweep count at the start of the request, or at the last chunk of a streamed body; 0 once it is complete. */
+  /**
+   * The value of `listener.sweeps`, the coarse timeout clock, at the start of the request or at the last chunk of a
+   * streamed body; 0 once the request is fully received.
+   */
   receivingSince: number
   readonly #listener: ListenerState
   readonly #stream: ServerHttp2Stream
@@ -238,7 +241,7 @@ function add(head: OutgoingHttpHeaders, name: string, value: string): void {
   head[name] = before === undefined ? value : [before, value].flat().map(String)
 }
 
-/** As fast as the client takes it. */
+/** Writes the chunks with backpressure, one per event loop tick, then ends the stream. */
 async function sendChunks(stream: ServerHttp2Stream, chunks: BodyChunks): Promise<void> {
   for await (const chunk of chunks) {
     if (stream.destroyed) return

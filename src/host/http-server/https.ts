@@ -26,7 +26,7 @@ export function serveHttps(
   // `close` follows every error.
   socket.on('error', () => {})
   const pending: ServerConnection = {
-    // No request is in flight yet.
+    // No request is in flight during the TLS handshake, so the connection counts as idle.
     closeWhenIdle: () => void socket.destroy(),
     destroy: () => void socket.destroy(),
     expire() {},

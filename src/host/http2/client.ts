@@ -28,8 +28,8 @@ const SESSION_MEGABYTES_MAX = 256
 const STREAM_WINDOW_BYTES = 1 << 20
 const SESSION_WINDOW_BYTES = 8 << 20
 /**
- * Pings detect a dead server while calls are open. grpc-go closes a connection with "too_many_pings" if they come within
- * 15 s of each other, or while no call is open; TCP keepalive covers an idle connection.
+ * Ping interval, to detect a dead server while calls are open. grpc-go closes a connection with "too_many_pings" if
+ * pings come within 15 s of each other, or while no call is open; TCP keepalive covers an idle connection.
  */
 const PING_MS = 30_000
 const PONG_MS = 10_000
@@ -65,7 +65,8 @@ export function openHttp2(conn: Conn, prefix: Uint8Array): Http2Peer {
   let pongTimer: NodeJS.Timeout | undefined
   const pingTimer = setInterval(() => {
     if (calls === 0 || session.destroyed) return
-    // Destroying only the session would wait for its GOAWAY to be written.
+    // Destroy the connection if the ping is not acknowledged. Destroying only the session would wait for its GOAWAY to
+    // be written.
     pongTimer = setTimeout(() => conn.destroy(), PONG_MS)
     session.ping(() => clearTimeout(pongTimer))
   }, PING_MS)

@@ -16,7 +16,8 @@ const STREAM_LIMIT: Limit = {
   message: 'gRPC connection is at its stream limit: further calls wait or are refused; spread watches over more agents',
 }
 /**
- * Rate limit on stream resets per connection: a burst of several times all open calls, then a steady rate per second.
+ * Rate limit on stream resets per connection. The burst lets a client cancel all its calls several times over; the rate
+ * is per second.
  */
 const RESETS = { streamResetBurst: 10 * CALLS_MAX, streamResetRate: CALLS_MAX }
 /** Timeout for the peer's first SETTINGS frame. */

@@ -1,4 +1,4 @@
-/** What every HTTP/2 session of the agent needs beyond Node's defaults. */
+/** Session options and socket shutdown that the agent's HTTP/2 sessions need beyond Node's defaults. */
 import type { Duplex } from 'node:stream'
 import type { Millis } from '../../base/units.ts'
 
@@ -6,8 +6,9 @@ import type { Millis } from '../../base/units.ts'
 const LINGER_MS: Millis = 500
 
 /**
- * nghttp2 closes a connection after a burst of 1,000 resets, but a reset is how clients cancel a watch or a subscription.
- * Servers that use this must bound the work of reset streams themselves (CVE-2023-44487).
+ * Disables nghttp2's limit, which closes a connection after a burst of 1,000 stream resets: a reset is how clients
+ * cancel a watch or a subscription. Servers that use this must bound the work of reset streams themselves
+ * (CVE-2023-44487).
  */
 export const NO_RESET_LIMIT = { streamResetBurst: 2 ** 31 - 1, streamResetRate: 2 ** 31 - 1 }
 

@@ -13,7 +13,7 @@ export interface Run {
   segment: number
   from: Index
   to: Index
-  /** The last valid batch of that segment. */
+  /** Sequence number of the last valid write batch in that segment. */
   batch: number
 }
 
@@ -34,8 +34,8 @@ export interface Body extends Change {
 export const NO_CHANGE: Body = { manifest: null, truncateFrom: null, entries: [], hardState: null, compactTo: null }
 
 /**
- * Little-endian: a u32 bit mask of the fields present, then those fields in this order. Indexes and terms are f64
- * integers below 2^53.
+ * Presence bit of each field. An encoded body is little-endian: a u32 mask of these bits, then the present fields in
+ * this order. Indexes and terms are f64 integers below 2^53.
  */
 const FIELD_BITS = { manifest: 1, truncateFrom: 2, entries: 4, hardState: 8, compactTo: 16 }
 /** f64 term, u32 data length, u8 type, u24 extensions length plus 1 (0 for no extensions). */
