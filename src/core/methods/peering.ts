@@ -50,7 +50,8 @@ export const peeringMethods = {
         Seconds: Math.floor(env.now / MS_PER_SECOND),
         Nanos: Math.floor((env.now % MS_PER_SECOND) * NANOS_PER_MS),
       }
-      // Keep only the fields that tell whether this cluster is the dialer.
+      // Besides the peering's identity, keep only the server addresses, which show whether this cluster is the dialing
+      // side.
       const { ID, Partition, ManualServerAddresses, PeerServerAddresses } = before
       const Peering = {
         ...{ ID, Name, Partition, State: DELETING, DeletedAt, ManualServerAddresses, PeerServerAddresses },

@@ -294,8 +294,8 @@ function nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryEx
 function candidates({ Failover }: ServiceQuery, others: readonly string[]): QueryFailoverTarget[] {
   const within = (Datacenter: string) => ({ Peer: '', Datacenter })
   const nearest = others.slice(0, Math.max(0, Failover.NearestN))
-  const requireQuery = Failover.Datacenters?.length ? Failover.Datacenters.map(within) : (Failover.Targets ?? [])
-  const listed = requireQuery.filter(({ Peer, Datacenter }) => {
+  const configured = Failover.Datacenters?.length ? Failover.Datacenters.map(within) : (Failover.Targets ?? [])
+  const listed = configured.filter(({ Peer, Datacenter }) => {
     return Datacenter === '' ? Peer !== '' : others.includes(Datacenter) && !nearest.includes(Datacenter)
   })
   return [...nearest.map(within), ...listed]

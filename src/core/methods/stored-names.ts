@@ -11,7 +11,11 @@ import { intentionsTo, storedIntentions } from '../store/mesh/service-intentions
 
 const SERVICE_KINDS = ['service-defaults', ...CHAIN_KINDS, 'ingress-gateway', 'terminating-gateway']
 
-/** For reads whose response is derived from the config entries of a service. @throws ConsulError permission-denied */
+/**
+ * Requires read permission on a service, under the requested name and under the names in its stored config entries. For
+ * reads derived from those entries.
+ * @throws ConsulError permission-denied
+ */
 export function demandServiceRead(txn: ReadTxn, authorizer: Authorizer, name: string): void {
   if (authorizer.all) return
   demand(authorizer, 'service', 'read', name)
@@ -21,7 +25,10 @@ export function demandServiceRead(txn: ReadTxn, authorizer: Authorizer, name: st
   }
 }
 
-/** For the intentions whose destination is this service. @throws ConsulError permission-denied */
+/**
+ * Requires access to the intentions of a destination service, under the requested name and the stored one.
+ * @throws ConsulError permission-denied
+ */
 export function demandIntentions(
   txn: ReadTxn,
   authorizer: Authorizer,

@@ -35,7 +35,10 @@ export interface Env {
   validateKeyPair?(certificate: string, key: string): string | undefined
   /** Checks that the auth method is usable (keys parse, providers respond), and returns the error message if not. */
   validateAuthMethod?(method: AclAuthMethod): Promise<string | undefined>
-  /** Envoy overrides need no `mesh:write` (core/acl/envoy-overrides.ts). */
+  /**
+   * If true, Envoy overrides (escape hatches and extensions) can be set without `mesh:write`
+   * (core/acl/envoy-overrides.ts).
+   */
   envoyOverridesUnrestricted?: boolean
   /** Logs a warning about input that is accepted anyway. */
   warn?(text: string): void
@@ -66,8 +69,8 @@ export function sliced<M extends Method>(
 export type Write<M extends Method> = {
   kind: 'write'
   /**
-   * The command depends on the state that `propose` reads. Such writes run one at a time, so that none reads state that
-   * another is about to change.
+   * Set if the command depends on the state that `propose` reads. Such writes run one at a time, so that none reads
+   * state that another is about to change.
    */
   serialized?: true
   /**
@@ -88,7 +91,7 @@ export type Write<M extends Method> = {
   /** Prefix for the error message when applying the command fails. */
   errorPrefix?: string
   /**
-   * Builds the reply after a successful apply. The dispatcher throws failed results.
+   * Builds the reply after a successful apply. For a failed apply, the dispatcher throws instead of calling this.
    * @param state the state after the command, or a later one
    */
   reply(result: Result, command: Command, index: Index, authorizer: Authorizer, state: Pick<Store, 'read'>): Reply<M>
@@ -120,7 +123,7 @@ export type RemoteQuery<M extends Method, R extends Method> = Generator<
 /** A non-blocking query: it runs once, and its reply has no index. */
 export type Once<M extends Method> = {
   kind: 'once'
-  /** Skips token resolution. The method resolves the token that applies itself, through `context.authorize`. */
+  /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
   /** Throws `ConsulError` to reject the request. A returned generator runs after the transaction has ended. */
   run(

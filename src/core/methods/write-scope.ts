@@ -1,7 +1,8 @@
 /**
- * Computes which stored rows a command's authorization depends on, and which of them get a new owner. The leader uses
- * both to keep a write from being authorized against a row that an earlier, unapplied command is about to replace
- * (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a check's status, change no key.
+ * Computes which stored rows a command's authorization depends on, and which of them get a new owner (the name that ACL
+ * rules are matched against). The leader uses both to keep a write from being authorized against a row that an earlier,
+ * unapplied command is about to replace (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a
+ * check's status, do not count as changes.
  */
 import type { Node, NodeService } from '../../model/catalog.ts'
 import type { Command } from '../../model/command.ts'
@@ -14,7 +15,7 @@ import { checkKey, fold, nodeKey, queryKey, serviceKey } from '../store/engine/t
 
 /** Rows are identified by opaque keys. */
 export interface WriteScope {
-  /** Includes all of `changes`. */
+  /** The rows that the authorization depends on. Includes all of `changes`, the rows that get a new owner. */
   depends: string[]
   changes: string[]
 }
@@ -56,7 +57,7 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
       scope.add(INTENTIONS, true)
       break
     case 'ConfigEntry':
-      // The method table serializes the writes of config entries, but not against transactions.
+      // Config entry writes are serialized with each other, but not with transactions, which can also write intentions.
       if (command.body.Entry.Kind === 'service-intentions') scope.add(INTENTIONS, true)
       break
   }

@@ -15,7 +15,7 @@ interface ConfigurationEntry {
 
 /** The latest committed configuration and all later ones in the log. */
 export class Configurations {
-  /** Never empty; the first is the committed one. */
+  /** Never empty; the first element is the committed configuration. */
   private entries: ConfigurationEntry[]
   /** Voters of the latest configuration. */
   voters: Server[] = []

@@ -205,7 +205,8 @@ function isUpToDate(raft: RaftState, { candidate, lastTerm, lastIndex }: VoteReq
 }
 
 /**
- * A server whose log ends before its floor must wait for a leader to catch it up: it could not even vote for itself.
+ * A server whose log ends before its vote floor (`HardState.floor`, set when it lost entries) must wait for a leader to
+ * catch it up: it could not even vote for itself.
  */
 export function mayCampaign(raft: RaftState): boolean {
   return (

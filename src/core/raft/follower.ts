@@ -94,9 +94,10 @@ export function onAppend(raft: RaftState, id: number, request: AppendRequest): v
 }
 
 /**
- * A server that lost the end of its log does not know what it acknowledged in its last term, but that term's leader
- * does: it keeps sending from beyond the last acknowledged entry until it is rejected, and the rejection is held until
- * the new floor is durable. Heartbeats carry no log position. A leader of a later term clears the floor by committing
+ * Fills in the unknown index of the vote floor (`HardState.floor`). A server that lost the end of its log does not know
+ * what it acknowledged in its last term, but that term's leader does: it keeps sending from beyond the last
+ * acknowledged entry until we reject an append, and we hold that rejection until the new floor is durable. Heartbeats
+ * are ignored, since they carry no log position. A leader of a later term clears the floor by committing
  * (`RaftState.advance`).
  */
 function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: AppendRequest): void {
@@ -111,8 +112,8 @@ function resolveFloor(raft: RaftState, { term, prevIndex, entries, commit }: App
  * Rejects an append that conflicts with state we consider committed. This happens if we restored a user-supplied
  * snapshot as leader, no other server received it, and the cluster continued with the old state. Acknowledging would
  * count us as a replica of entries we do not have, even in the compacted part of the log. Only a snapshot from the
- * leader repairs this, and `lastIndex: 0` requests one. That snapshot may end before our log, so the floor keeps
- * restricting our votes.
+ * leader repairs this, and `lastIndex: 0` requests one. That snapshot may end before our log does, so our log's end is
+ * saved as the vote floor (`HardState.floor`) and keeps restricting our votes.
  */
 function rejectDiverged(raft: RaftState, id: number, index: Index, leader: string): void {
   raft.emitLog('error', 'local state has diverged from the leader, waiting for a snapshot', { index, leader })

@@ -47,7 +47,10 @@ function writableLeader(raft: RaftState, ticket: number): LeaderState | null {
   return null
 }
 
-/** Only one round is in flight at a time. Requests that arrive meanwhile share the next round. */
+/**
+ * Starts a round of heartbeats that confirms our leadership for the waiting verify requests. Only one round is in
+ * flight at a time; requests that arrive meanwhile share the next.
+ */
 export function beginVerifyRound(raft: RaftState, leaderState: LeaderState): void {
   leaderState.round++
   leaderState.verifyNow = leaderState.verifyNext
@@ -177,7 +180,8 @@ export function onStateReplaced(raft: RaftState, ticket: number, ok: boolean): v
   raft.clusterCommitIndex = meta.index
   raft.appliedIndex = meta.index
   raft.emitLog('info', 'restored user snapshot', { index: meta.index })
-  // The old state can still win, so serve no reads from the new one until a quorum has it.
+  // Until a quorum has the snapshot, a server with the old state can still win an election, so serve no reads from the
+  // restored state before then.
   leaderState.startIndex = raft.append('noop', NO_DATA, null)
   leaderState.awaitingApply.push({ ticket, index: leaderState.startIndex })
   settleApplied(raft, leaderState)

@@ -152,7 +152,8 @@ function onPeerRejected(
     raft.emitLog('warn', 'installSnapshot rejected to', { peer: name })
     return
   }
-  // A follower with an empty log would set noRetryBackoff. This one has diverged and is requesting a snapshot.
+  // `lastIndex: 0` without `noRetryBackoff` means that the follower has diverged and is requesting a snapshot. A
+  // follower with an empty log would set the flag.
   if (body.lastIndex === 0 && !body.noRetryBackoff && sent.prevIndex > 0) {
     peer.diverged = true
     peer.restartAt(sent.prevIndex + 1)

@@ -165,7 +165,10 @@ export type RaftInput =
   | { kind: 'request'; id: number; body: RaftRequest }
   /** A peer's response to the `send` effect with the same ID. */
   | { kind: 'reply'; id: number; body: RaftReply }
-  /** That `send` will get no response. `unknownType` means that the peer is alive but does not support the message. */
+  /**
+   * The `send` effect with this ID will get no response. `unknownType` means that the peer is alive but does not
+   * support the message.
+   */
   | { kind: 'lost'; id: number; unknownType?: boolean }
   /** The `persist` effect with this number, and all earlier ones, are durable. */
   | { kind: 'persisted'; write: number }
@@ -190,15 +193,15 @@ export type RaftInput =
   /** The result of a `replace` effect. */
   | { kind: 'replaced'; ticket: number; ok: boolean }
   /** The driver has stored a snapshot of the state at `meta.index`; the log may be shortened. */
-  /** `trailingLogs` overrides the option of the same name. */
+  /** `trailingLogs`, if set, overrides `RaftOptions.trailingLogs`. */
   | { kind: 'snapshot-taken'; meta: SnapshotMeta; trailingLogs?: number }
   /** The result of a `restore` effect. */
   | { kind: 'restored'; id: number; ok: boolean }
   /** All entries up to `index` have been applied. */
   | { kind: 'applied'; index: Index }
   /**
-   * The state machine cannot, or may be unable to, apply the log. We keep replicating and voting but do not campaign,
-   * because a leader needs a current state.
+   * While `on`, the state machine cannot, or may be unable to, apply the log. We keep replicating and voting but do not
+   * campaign, because a leader needs a current state.
    */
   | { kind: 'abstain'; on: boolean }
   /** Writes the initial configuration of a new cluster as entry 1. Fails if the server has any state. */

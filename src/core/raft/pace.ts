@@ -1,8 +1,8 @@
 /**
  * Throttles catch-up replication to a follower that is far behind while the leader is busy. Entries go out in bursts,
  * each followed by a pause as long as the burst took. Catch-up then uses at most half of the time of either server, and
- * slower servers or disks get longer pauses. Pauses are shortened so that the follower always gains on the leader by at
- * least half of what it is sent. An idle leader does not pause.
+ * slower servers or disks get longer pauses. Pauses are shortened so that entries are sent at least twice as fast as
+ * the leader appends new ones. An idle leader does not pause.
  *
  * This class only decides when the next append may go; replication.ts builds it.
  */

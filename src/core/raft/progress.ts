@@ -13,7 +13,10 @@ import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
-/** Enough to fill a high-latency link, while limiting the memory that a slow follower can tie up. */
+/**
+ * Maximum number of appends in flight per follower: enough to fill a high-latency link, while limiting the memory that
+ * a slow follower can tie up.
+ */
 export const INFLIGHT_APPENDS_MAX = 32
 /** A follower that lags by this many appends is throttled (pace.ts). */
 const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
@@ -38,20 +41,20 @@ export class Progress {
   inflightHeartbeats = 0
   /** When the follower last responded. */
   contactAt: Instant
-  /** Send time of the newest request that it responded to. Used for the lease. */
+  /** Send time of the newest request that the follower responded to. Used for the leader lease. */
   ackedSentAt: Instant = Number.NEGATIVE_INFINITY
-  /** The newest verify round in which it responded. */
+  /** The newest round of leadership verification in which the follower responded. */
   round = 0
   heartbeatAt: Instant
   /** When to send an empty append to propagate the commit index. */
   idleAt: Instant
   /** End of the backoff after failures. */
   retryAt: Instant = 0
-  /** Index of the configuration that removed it. Replication stops after that entry. */
+  /** Index of the configuration entry that removed the follower. Replication stops after that entry. */
   removedAtIndex: Index | null = null
-  /** Its state has diverged from ours, so it needs a snapshot. */
+  /** The follower's state has diverged from ours, so it needs a snapshot. */
   diverged = false
-  /** A failure has been logged, and it has not responded since. */
+  /** A failure has been logged, and the follower has not responded since. */
   unreachable = false
   private readonly pace = new Pace(INFLIGHT_APPENDS_MAX)
   /** The lag, in entries, at which throttling starts. */
@@ -68,7 +71,7 @@ export class Progress {
     this.idleAt = now
   }
 
-  /** The last index to replicate to it. */
+  /** The last index to replicate to the follower. */
   target(lastIndex: Index): Index {
     return this.removedAtIndex === null ? lastIndex : Math.min(this.removedAtIndex, lastIndex)
   }
