@@ -110,9 +110,9 @@ function positionIn(text: string, at = text.length): string {
 const ODD_BYTE = /(?<![\uD800-\uDBFF])[\uDC00-\uDFFF]|[\uD800-\uDBFF](?![\uDC00-\uDFFF])/
 
 /**
- * A JSON file in a legacy encoding loses its non-ASCII characters, silently so in Consul. (Such an HCL file is
- * rejected.)
- * @returns a warning
+ * Warns about a JSON file that is not UTF-8: it loses its non-ASCII characters, which Consul does not report. (Such an
+ * HCL file is rejected.)
+ * @returns the warning, if any
  */
 export function encodingWarning({ name, format, text }: SourceText): string | undefined {
   if (format !== 'json' || text.isWellFormed()) return undefined
@@ -131,7 +131,9 @@ export function duplicateKeyWarning({ name, format, text }: SourceText): string 
   return `${name}: At ${position.line}:${position.column}: duplicate key ${duplicate}, only the last is used; for several, use the list ${duplicate}s`
 }
 
-/** Parses the text as HCL, which keeps both duplicates. */
+/**
+ * The position of the key's second occurrence. Parses the JSON text as HCL, because that parser keeps both duplicates.
+ */
 function positionOfSecond(text: string, key: string): ReturnType<typeof positionOf> {
   try {
     const blocks = parseHcl(text)[key]

@@ -48,8 +48,9 @@ const SCALAR_ORDER: readonly Shape[] = ['string', 'bool', 'int', 'float']
 export const CONFIG_SHAPE: StructShape = buildShape()
 
 /**
- * The order of fields breaks ties between spelling suggestions, and seeds the recorded interop cases. Within a block it is
- * the declaration order. The top level, which spans all files, is sorted by type and name.
+ * Builds the shape from the key declarations. Field order matters: it breaks ties between spelling suggestions, and the
+ * recorded interop test cases are generated from it. Within a block it is the declaration order. The top level, which
+ * spans all files in `keys/`, is sorted by type and name.
  */
 function buildShape(): StructShape {
   const root = struct({})

@@ -44,7 +44,7 @@ function positionAt(text: string, at: number): string {
 interface Frame {
   list: boolean
   path: string
-  /** Undefined outside of any list. */
+  /** Index in the outermost list or repeated block; undefined outside of any. */
   index: number | undefined
   item: number
   /** Number of occurrences of each name in this block. */
@@ -73,7 +73,7 @@ function keysOf(text: string): KeyPosition[] {
       if (frames.length > 1) frames.pop()
       pending = undefined
     } else if (token === '{' || token === '[') {
-      // The outermost brace of a JSON file.
+      // Skip the outermost brace of a JSON file.
       if (pending === undefined && !top.list) continue
       const { path, index } = pending ?? { path: top.path, index: top.index ?? top.item }
       frames.push(frame(token === '[', path, index))

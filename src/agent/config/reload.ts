@@ -8,7 +8,10 @@ import { ConsulError } from '../../model/errors.ts'
 import { KEYS, type ReloadableField } from './keys.ts'
 import type { RuntimeConfig } from './runtime.ts'
 
-/** The fields that a key declares with `reload`. A handler that reads any other field does not compile. */
+/**
+ * The reloadable fields: those named by the `reload` option of a key declaration. A handler that reads any other field
+ * does not compile.
+ */
 export type ReloadableConfig = Pick<RuntimeConfig, ReloadableField>
 
 type Handler<Config> = (reloaded: Config) => void | Promise<void>

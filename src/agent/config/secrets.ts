@@ -44,7 +44,7 @@ export function redactValue(value: unknown, name = ''): unknown {
 /** Names that are definitely secrets. `isSecret` is broader and has false positives. */
 const DEFINITE_SECRET =
   /(?:^|[._-])token$|^encrypt$|secret|password|passwd|credential|authorization|cookie|(?:api|access|private)_?key/i
-/** The block whose values are all tokens, whatever their names. */
+/** The name of the block (`acl.tokens`) whose values are all tokens, whatever their names. */
 const TOKENS = 'tokens'
 
 /** Collects all secrets in a configuration, so that they can be redacted from logs. */

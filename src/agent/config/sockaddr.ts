@@ -195,7 +195,7 @@ function selector(what: string, value: string): (one: Interface) => boolean {
   }
 }
 
-/** Only interfaces that are up are listed. */
+/** Tests for interface flags. `up` is always true, because the interface list contains only interfaces that are up. */
 const FLAGS: Record<string, (one: Interface) => boolean> = {
   up: () => true,
   loopback: ({ internal }) => internal,

@@ -60,7 +60,8 @@ export function gatherSettings({ args, settings: own, given: from, introToken }:
     keys.push(flag.key)
     if ('replacedBy' in flag)
       warnings.push(`The flag '-${flag.name}' is deprecated. Use the '-${flag.replacedBy}' flag instead.`)
-    // Only top-level list flags are merged before the files; Consul does not split off lists nested in structs.
+    // Top-level list flags are merged before the files. List flags for nested keys are merged after them, with the
+    // other flags, as in Consul.
     if (Array.isArray(value) && !flag.key.includes('.')) lists = mergeSettings(lists, settingOf(flag.key, value))
     else plain = mergeSettings(plain, settingOf(flag.key, value))
   }

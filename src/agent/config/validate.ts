@@ -133,7 +133,7 @@ function checkNumbers({ config, problems }: Validation): void {
   }
 }
 
-/** Sources: agent/structs/structs.go (validateMetadata). */
+/** Limits of node metadata. Source: agent/structs/structs.go (validateMetadata). */
 const META_PAIRS_MAX = 64
 const META_KEY_BYTES_MAX = 128
 const META_VALUE_BYTES_MAX = 512
