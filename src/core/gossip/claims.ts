@@ -163,7 +163,7 @@ export class Claims {
     const { config } = this.#list.options
     const size = this.#list.nodes.size
     const wanted = config.suspicionMult - 2
-    // A small pool cannot supply that many confirmations.
+    // Expect no confirmations of the suspicion if the pool has too few other nodes to supply the number wanted.
     const expected = size - 2 < wanted ? 0 : wanted
     const minMs = suspicionMinMs(config.suspicionMult, size, config.probeIntervalMs)
     const maxMs = minMs * config.suspicionMaxTimeoutMult

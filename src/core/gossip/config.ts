@@ -79,7 +79,10 @@ export interface SerfConfig {
   queryBytesMax: number
   queryResponseBytesMax: number
   queryTimeoutMult: number
-  /** On a name conflict, query the pool and shut down if in the minority. Servers only log conflicts. */
+  /**
+   * On a name conflict, query the pool and shut down if most members know another node under this name. Servers only
+   * log conflicts.
+   */
   resolveConflicts: boolean
 }
 

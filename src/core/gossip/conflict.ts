@@ -1,6 +1,6 @@
 /**
- * Handles node name conflicts. It logs them and, if the name is this node's, queries the pool for the rightful owner.
- * The node in the minority shuts down. Source: docs/internals/serf.md.
+ * Handles node name conflicts. It logs them and, if the name is this node's, asks the members which address they know
+ * for the name. This node shuts down unless a majority gives its address. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { GossipCodec } from './messages.ts'

@@ -1,6 +1,6 @@
 /**
- * Joins other nodes: at given addresses, at those known before a restart, and periodically at a failed member's. The
- * state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
+ * Joins other nodes: at given addresses, at those known before a restart, and periodically at the address of a failed
+ * member. The state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -46,7 +46,7 @@ export class Joiner {
     return this.#ignoreOldEvents > 0
   }
 
-  /** @param done receives the number of nodes joined, and the errors if there were none */
+  /** @param done receives the number of nodes joined and, if that is 0, the errors */
   join(
     { addresses, unresolved = [], ignoreOldEvents }: JoinRequest,
     done: (joined: number, error: string) => void,

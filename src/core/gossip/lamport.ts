@@ -1,4 +1,4 @@
-/** Half of the largest exact integer. No pool counts this far. */
+/** Bound on plausible Lamport times: half of the largest exact integer. No real pool counts this far. */
 const PLAUSIBLE_MAX = 2 ** 52
 const STEP_MAX = 2 ** 20
 
@@ -16,8 +16,8 @@ export class LamportClock {
   }
 
   /**
-   * Rejects times that counting cannot reach. They would saturate the clock, and their messages could never be
-   * superseded. A clock that was already pushed that far still accepts small steps.
+   * False for a time too large to have been reached by counting. It would saturate the clock, and its message could
+   * never be superseded. A clock that is already at the bound still accepts small steps beyond it.
    */
   isPlausible(time: number): boolean {
     return time < PLAUSIBLE_MAX || time < this.#time + STEP_MAX

@@ -1,7 +1,7 @@
 /**
- * A tag that only Proconsul servers set and Consul agents ignore. The Raft log entries that such a server can read
- * depend on its own version, not on the Consul version in its `build` tag. The value is raised whenever new kinds of
- * entry are added.
+ * The Serf tag with which a Proconsul server advertises the Raft log entries that it can read; Consul agents ignore it.
+ * The `build` tag cannot show this, since it holds a Consul version, not Proconsul's own. The tag's value, `LOG_LEVEL`,
+ * is raised whenever new kinds of entry are added.
  */
 export const LOG_TAG = 'proconsul'
 export const LOG_LEVEL = 1

@@ -15,7 +15,7 @@ export interface Delegate {
   /** This node's encoded tags. */
   meta(): Uint8Array
   user(body: Uint8Array, from: GossipAddress): void
-  /** Returns the messages to piggyback, without their user type byte. */
+  /** Returns the Serf messages to piggyback, without the type byte that marks them as memberlist user messages. */
   broadcasts(cost: number, budget: number): Uint8Array[]
   localState(join: boolean): Uint8Array
   mergeState(state: Uint8Array, join: boolean): void
@@ -64,7 +64,10 @@ export interface MemberlistContext {
   send(to: GossipAddress, message: PacketMessage): void
   /** Sends exactly these messages to a known node. */
   sendTo(node: Node, messages: readonly PacketMessage[]): void
-  /** Queues a broadcast. @param done called when the retransmit limit is reached or the message is replaced */
+  /**
+   * Queues a broadcast.
+   * @param done called when the retransmit limit is reached or the message is replaced
+   */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void
   suspectNode(node: Node): void
   /** Starts probing and push/pull once another node is known. */

@@ -131,8 +131,8 @@ export class Memberlist implements MemberlistContext {
   }
 
   /**
-   * Broadcasts that this node leaves. @param done called when the broadcast has finished, or at once if there are no
-   * other nodes
+   * Broadcasts that this node leaves.
+   * @param done called when the broadcast has finished, or at once if there are no other nodes
    */
   leave(done: () => void): void {
     this.#leaving = true
@@ -273,7 +273,10 @@ export class Memberlist implements MemberlistContext {
     return parts
   }
 
-  /** Queues a broadcast. @param done called when the retransmit limit is reached or the message is replaced */
+  /**
+   * Queues a broadcast.
+   * @param done called when the retransmit limit is reached or the message is replaced
+   */
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void {
     this.#queue.queue({ subject: message.Node, bytes: this.options.codec.encode(message), done })
     this.scheduleGossip()

@@ -128,7 +128,7 @@ export interface SerfPushPull {
   StatusLTimes: Record<string, number>
   LeftMembers: string[]
   EventLTime: number
-  /** The whole ring, with null for slots without events. */
+  /** The whole ring buffer of recent user events, with null for slots without events. */
   Events: (UserEvents | null)[]
   QueryLTime: number
 }

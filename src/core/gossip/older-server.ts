@@ -9,14 +9,18 @@ import type { SerfMember } from './roster.ts'
 /** First Consul version that understands every entry and operation that Proconsul writes. */
 const COMPATIBLE_SINCE = [1, 16] as const
 
-/** Returns the name of a server that cannot read all entries, including a failed one. */
+/**
+ * Returns the name of a server, possibly a failed one, that is too old to read every Raft log entry that Proconsul
+ * writes.
+ */
 export function olderServer(members: readonly SerfMember[]): string | undefined {
   return members.find(({ tags, status }) => status !== 'left' && isServer(tags) && !readsAll(tags))?.name
 }
 
 /**
  * Like `olderServer`, but includes servers that left: gossip retains them for a day, and the operator may bring them
- * back. Not if there are Consul servers of 1.16 or later, whose leaders do not wait for them either.
+ * back. Servers that left are ignored if the pool has Consul servers of 1.16 or later, since those ignore them too when
+ * they lead.
  */
 export function recentOlderServer(members: readonly SerfMember[]): string | undefined {
   const candidates = hasNewerServer(members) ? [] : members
@@ -55,7 +59,10 @@ export function laterVersion({ tags }: Pick<SerfMember, 'tags'>): string | undef
   return isLater ? `Consul ${build.split(':')[0]}` : undefined
 }
 
-/** Returns the name of a Consul server that would crash on entries that Proconsul does not know either. */
+/**
+ * Returns the name of a Consul server no newer than `KNOWN_CONSUL`. It would crash on log entries that Proconsul does
+ * not know either.
+ */
 export function serverCrashingOnUnknown(members: readonly SerfMember[]): string | undefined {
   return members.find((member) => hasConsulServer([member]) && laterVersion(member) === undefined)?.name
 }

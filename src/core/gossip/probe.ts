@@ -160,7 +160,7 @@ export class Prober {
         awareness.add(-1)
         return
       }
-      // Another node has declared it dead or left meanwhile.
+      // Another node has meanwhile reported the probed node as dead or left.
       if (node.state === 'dead' || node.state === 'left') return
       awareness.add(nacksExpected > 0 ? Math.max(0, nacksExpected - nacks) : 1)
       this.#list.log('info', `memberlist: Suspect ${node.name} has failed, no acks received`)

@@ -38,9 +38,9 @@ export class PushPullExchanger {
       else if (reply.type !== 'pushPull') done(`received invalid message: ${reply.type}`)
       else {
         const mergeError = this.merge({ ...reply, Join: join })
-        // If the merge made this node refute its own death, the peer has just ignored its state. The refutation goes by
-        // gossip, which the peer may miss, so exchange once more. Memberlist gets the same effect only for the next
-        // node that it joins.
+        // If the merge made this node refute its own death, the peer considers it dead and has ignored the alive state
+        // just sent. The refutation goes by gossip, which the peer may miss, so exchange once more. HashiCorp's
+        // memberlist has no second exchange: only the next node that it joins gets the refutation directly.
         if (join && mergeError === '' && this.#claims.incarnation > incarnation && !this.#list.leaving) {
           this.exchange(to, false, () => {})
         }

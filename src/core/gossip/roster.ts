@@ -26,7 +26,7 @@ export interface SerfMember {
 interface Entry extends SerfMember {
   statusTime: number
   goneSince: Instant
-  /** Left, but with a later join intent that memberlist has not confirmed yet. */
+  /** True if the member left but has since sent a join intent, and memberlist has not reported it alive yet. */
   returning: boolean
 }
 
@@ -88,14 +88,14 @@ export class Roster {
     return count
   }
 
-  /** Returns each member's status time and the members that left, for push/pull. */
+  /** Returns the Lamport time of each member's last intent, and the members that left, for push/pull. */
   times(): { StatusLTimes: Record<string, number>; LeftMembers: string[] } {
     const StatusLTimes: Record<string, number> = {}
     const LeftMembers: string[] = []
     for (const { name, status, statusTime, returning } of this.#members.values()) {
       StatusLTimes[name] = statusTime
-      // Omit a returning member: with its join's status time, the leave would appear newer and override the join on
-      // other nodes.
+      // Do not list a returning member as left: its status time is now that of its join intent, so other nodes would
+      // take the leave as newer and override the join.
       if (status === 'left' && !returning) LeftMembers.push(name)
     }
     return { StatusLTimes, LeftMembers }
@@ -170,7 +170,8 @@ export class Roster {
     const entry = this.#members.get(Node)
     if (entry === undefined) return this.#bufferIntent(Node, 'leave', LTime)
     if (Node === this.#options.self && this.#options.isAlive()) {
-      // Also refute at equal times: each member keeps whichever intent it received first, so some may have this one.
+      // Refute even if the Lamport times are equal: each member keeps whichever intent it received first, so some may
+      // have kept this leave.
       if (LTime >= entry.statusTime) this.#options.refute()
       return false
     }
@@ -193,7 +194,7 @@ export class Roster {
     return true
   }
 
-  /** Picks a random failed member with probability failed/alive, otherwise returns undefined. */
+  /** With probability (failed members / alive members), returns a random failed member; otherwise undefined. */
   pickFailed(float: number, index: (bound: number) => number): SerfMember | undefined {
     const failed = this.all().filter(({ status }) => status === 'failed')
     const up = Math.max(1, this.size - failed.length - this.count('left'))

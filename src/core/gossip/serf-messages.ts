@@ -109,6 +109,6 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   clocks(): Clocks
   /** Length of a broadcast queue. */
   queued(kind: BroadcastKind | 'broadcast'): number
-  /** 0 is healthy; see awareness.ts. */
+  /** Lifeguard's local health score; 0 is healthy. See awareness.ts. */
   healthScore(): number
 }
