@@ -26,7 +26,10 @@ export interface PortRange {
   max: number
 }
 
-/** The ID of a service's sidecar. It is fixed, so that the sidecar can be deregistered together with the service. */
+/**
+ * The ID of a service's sidecar. It is derived from the service ID, so that the sidecar can be deregistered together
+ * with the service.
+ */
 export function sidecarId(serviceId: string): string {
   return `${serviceId}-sidecar-proxy`
 }

@@ -23,7 +23,10 @@ export interface UnknownRecord {
   /** Zero-based position among the unknown records, in the order they were read. */
   Place: number
   Type: number
-  /** The record preceded all node records, as records that others depend on do. */
+  /**
+   * The record came before all node records in the snapshot, which is the position of records that other records depend
+   * on.
+   */
   Leads: boolean
   /** The msgpack-encoded value. */
   Data: Uint8Array

@@ -13,7 +13,10 @@ export interface ServiceVirtualIp extends RaftIndex {
   ManualIPs: string[] | null
 }
 
-/** Either the counter (the number assigned last) or a released number. There is at most one row of each. */
+/**
+ * State of the virtual IP allocator: either the counter (the last number assigned) or a released number available for
+ * reuse. There is at most one row of each kind.
+ */
 export interface FreeVirtualIp {
   IP: Uint8Array | null
   IsCounter: boolean

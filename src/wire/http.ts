@@ -20,7 +20,7 @@ const LF = 10
 const CR = 13
 
 export interface RequestHead extends RequestLine {
-  /** Alternating names, as received, and values. */
+  /** A flat list of alternating header names and values. Names keep the case in which they were received. */
   headers: string[]
   /** Body length in bytes; -1 for chunked encoding. */
   length: number

@@ -15,7 +15,7 @@ import type {
   UpstreamServiceConfig,
 } from './config-entry.ts'
 
-/** The fields of the response that are used. */
+/** The fields of the `ConfigEntry.ResolveServiceConfig` response that are merged into a service. */
 export type CentralDefaults = Pick<
   ServiceConfigResponse,
   | 'ProxyConfig'
@@ -35,7 +35,10 @@ export type CentralConfigRequest = Pick<
   'Name' | 'Datacenter' | 'Token' | 'MeshGateway' | 'Mode' | 'UpstreamServiceNames' | 'UpstreamIDs'
 >
 
-/** Extracts the used fields and sorts the upstreams, which Consul servers return in random order. */
+/**
+ * Extracts the `CentralDefaults` fields from a response and sorts the upstreams, which Consul servers return in random
+ * order.
+ */
 export function usedDefaults(response: CentralDefaults): CentralDefaults {
   const { ProxyConfig, UpstreamConfigs, UpstreamIDConfigs, MeshGateway, Expose } = response
   const { Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions } = response
@@ -113,8 +116,8 @@ export function mergedService(service: NodeService, defaults: CentralDefaults | 
       own.Upstreams,
       centralUpstreams(defaults),
       MeshGateway.Mode,
-      // Add no upstreams to gateways: the catalog rejects gateways that have any, including those that Consul 1.16
-      // agents produce this way.
+      // Adds centrally configured upstreams to sidecars only, because the catalog rejects a gateway that has upstreams.
+      // Consul 1.16 agents do add them to gateways, and those registrations are rejected.
       Mode === TRANSPARENT && isSidecar(service),
     ),
     ...omitEmpty({
@@ -135,7 +138,10 @@ function mergedExpose(own: ExposeConfig, defaults: ExposeConfig): ExposeConfig {
   }
 }
 
-/** The central configuration of each upstream, from either response format. */
+/**
+ * The central configuration of each upstream, from `UpstreamConfigs` (Consul 1.9 and later) or `UpstreamIDConfigs`
+ * (1.8).
+ */
 function centralUpstreams({ UpstreamConfigs, UpstreamIDConfigs }: CentralDefaults): Map<string, UpstreamServiceConfig> {
   const configs = Array.isArray(UpstreamConfigs)
     ? UpstreamConfigs
@@ -208,7 +214,7 @@ function fillEmpty<T extends object>(own: T | undefined, defaults: T): T {
   return { ...defaults, ...omitEmpty(own ?? {}) }
 }
 
-/** Merges maps recursively. For lists and scalars, the first non-empty value wins. */
+/** Merges maps recursively. For lists and scalars, the value in `own` wins unless it is empty. */
 function mergedMap(own: UntypedMap | null, defaults: UntypedMap | null): UntypedMap | null {
   if (defaults === null) return own
   const merged: UntypedMap = { ...own }

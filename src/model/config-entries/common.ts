@@ -24,12 +24,13 @@ export const headOf = <K extends string>(_kind: K) => ({
 })
 
 export const META = { Meta: map(string) }
-/** Content hash used to compare replicas; 0 if it was not computed. */
+/** Content hash, used to compare an entry with its replicated copy; 0 if it was not computed. */
 export const HASH = wireOmitEmpty({ Hash: uint64 })
 export const INDEXES = { CreateIndex: always(integer), ModifyIndex: always(integer) }
 export const TAIL = { ...META, ...HASH, ...INDEXES }
 
-// The field tables of service registrations, with `others` added to their types.
+// These structs reuse the field tables of service registrations, with `others` (unknown msgpack fields) added to their
+// types.
 export const meshGateway = struct(proxy.meshGatewayConfig.name, proxy.meshGatewayConfig.fields)
 export const expose = struct(proxy.exposeConfig.name, {
   ...proxy.exposeConfig.fields,

@@ -102,7 +102,10 @@ export function isConfigKind(kind: string): kind is ConfigKind {
   return Object.hasOwn(ENTRY_FIELDS, kind)
 }
 
-/** A Consul Enterprise kind. No such entries exist here, but reads return an empty result as for other kinds. */
+/**
+ * A Consul Enterprise kind. Proconsul stores no such entries, but reading this kind returns an empty result rather than
+ * an error.
+ */
 export const SAMENESS_GROUP = 'sameness-group'
 
 export function isKnown(entry: ConfigEntry): entry is KnownEntry {

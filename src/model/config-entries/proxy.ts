@@ -87,7 +87,7 @@ export const accessLogs = struct(accessLogsConfig.name, accessLogsConfig.fields)
 export const proxyDefaults = struct('ProxyConfigEntry', {
   ...headOf('proxy-defaults'),
   Config: always(map(untyped)),
-  /** The protocol from `Config`, parsed once. */
+  /** The protocol from `Config`, stored separately so that it is parsed only once. */
   ...wireOmitEmpty({ Protocol: skipJson(string) }),
   ...PROXY,
   ...wireOmitEmpty({

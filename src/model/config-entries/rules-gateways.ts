@@ -78,7 +78,10 @@ function ingressServiceError(service: IngressService, protocol: string, where: s
   return check === undefined ? undefined : `PassiveHealthCheck.${check} ${where}`
 }
 
-/** Validates SDS settings: what one level omits must be set at a level above it. */
+/**
+ * Validates the SDS (Envoy secret discovery service) settings of gateway, listener and service. A setting that a
+ * service or listener omits must be set by the enclosing listener or gateway.
+ */
 function sdsError(
   { SDS: gateway }: IngressGateway['TLS'],
   { TLS }: IngressListener,

@@ -117,7 +117,8 @@ function remoteKeysError({
   JWKSCluster: cluster,
 }: NonNullable<KeySet['Remote']>): string | undefined {
   if (URI === '') return 'Remote.URI is required'
-  // Go accepts placeholders such as <org> in a host name, and examples use them.
+  // Go's URL parser accepts placeholders such as <org> in a host name, and example configurations use them, so angle
+  // brackets are ignored.
   if (!URI.startsWith('/') && !URL.canParse(URI.replace(/[<>]/g, ''))) return `Remote.URI is invalid: ${URI}`
   const backoff = RetryPolicy?.RetryPolicyBackOff ?? null
   if (backoff !== null && backoff.MaxInterval !== 0 && backoff.BaseInterval > backoff.MaxInterval) {

@@ -109,7 +109,7 @@ function mutualTlsError(mode: string): string | undefined {
     : `Invalid MutualTLSMode "${mode}": must be "strict" or "permissive"`
 }
 
-/** Maximum length of the directory, because Unix socket paths are limited in length. */
+/** Maximum length of `envoy_hcp_metrics_bind_socket_dir`, because Unix socket paths are limited in length. */
 const SOCKET_FOLDER_MAX = 70
 
 export function proxyDefaultsError(entry: ProxyDefaults): string | undefined {

@@ -112,7 +112,10 @@ function subsetError(name: string): string | undefined {
   )
 }
 
-/** Rejects Consul Enterprise fields. A namespace is ignored instead, as it was before partitions existed. */
+/**
+ * Rejects the Consul Enterprise fields `Partition` and `SamenessGroup`. `Namespace` is ignored rather than rejected, as
+ * in Consul versions that predate partitions.
+ */
 function enterpriseError(destination: { Partition?: string; SamenessGroup?: string }): string | undefined {
   for (const name of ['Partition', 'SamenessGroup'] as const) {
     if ((destination[name] ?? '') !== '') return `Setting ${name} requires Consul Enterprise`
