@@ -13,9 +13,9 @@ import type { UnreadableEntry } from './raft/apply.ts'
 import type { Replica } from './raft/replica.ts'
 import { PROCONSUL_VERSION } from './version.ts'
 
-/** Interval at which the error is repeated, so that it stays near the end of the log. */
+/** Interval at which the error about a stall is logged again, so that it stays near the end of the log. */
 const REMIND_MS: Millis = 60_000
-/** Suffix of the version in `consul members`. */
+/** Appended to a stalled server's version in `consul members`. */
 export const STALLED = 'stalled'
 
 export interface LaterVersionsDeps {

@@ -127,9 +127,9 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer }: LeafC
   }
 
   /**
-   * Returns when the entry is due for renewal.
-   * @param isAwaited the caller is blocking and already has a certificate, so renewal after a root rotation can be
-   *   spread out
+   * Returns the time at which the entry is due for renewal.
+   * @param isAwaited whether the caller is blocking and already has a certificate, so that renewal after a root
+   *   rotation can be spread out
    */
   function dueAt(entry: Entry, { Roots }: IndexedCaRoots, isAwaited: boolean): WallMs {
     const isCurrent = Roots?.some(({ Active, SigningKeyID }) => Active && SigningKeyID === entry.signerId)

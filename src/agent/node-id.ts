@@ -36,7 +36,7 @@ function newNodeId(random: boolean, host: Pick<Host, 'random' | 'machineId' | 'l
     host.log.debug("Couldn't get a unique ID from the host")
     return uuid(host.random)
   }
-  // Hash it, because similar machines have similar IDs.
+  // Hash the machine ID, because similar machines have similar IDs.
   const id = formatUuid(createHash('sha512').update(machine).digest().subarray(0, 16))
   host.log.debug('Using unique ID from host as node ID', { id })
   return id

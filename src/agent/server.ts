@@ -37,7 +37,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const log = host.log.named('server')
   const port = disposables.adopt(await bindPort(deps, log), close)
   const withPort = { ...deps.config, ports: { ...deps.config.ports, server: port.address.port } }
-  /** Raft dials its peers before the gossip pools exist. */
+  /** A placeholder until the gossip pools are open: Raft dials its peers before then. */
   let wanMembers = (): SerfMember[] => []
   const peers = peersHost({ host, tls, datacenter: withPort.datacenter, members: () => wanMembers() })
   const opened = await openRaft({ ...deps, host: peers, config: withPort, log })
@@ -82,7 +82,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       token: internalToken,
     }),
   )
-  // Remote callers are admitted last, so that they are shut out before the components that serve them stop.
+  // The RPC port opens last (below), so that at shutdown remote callers are shut out before the components that serve
+  // them stop.
   disposables.defer(watchLaterVersions({ host, pools, replica: raft.replica, log }))
   const subscriptions = serveSubscriptions({ ...common, host: peers, ...raft, ...calls })
   if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {

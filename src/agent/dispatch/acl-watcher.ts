@@ -15,7 +15,7 @@ import type { Pool } from '../rpc/pool.ts'
 import type { Router } from './router.ts'
 
 const TIMEOUT_MS: Millis = WATCH_WAIT_MS + 15_000
-/** A server whose call failed is skipped for this long, or until gossip reports a change of it. */
+/** A server whose call failed is skipped for this long, or until the next gossip event for that server. */
 const RETRY_MS: Millis = 1_000
 /** How long to skip a server that lacks the method or has ACLs disabled. */
 const UNSUPPORTED_MS: Millis = 300_000
@@ -38,7 +38,9 @@ export function watchAclChanges(deps: ChangeWatcherDeps, onChanges: (changes: Ac
   const skippedUntil = new Map<string, Instant>()
   let resume = (): void => {}
 
-  /** The order is the router's, so the watch follows the server that resolves this agent's tokens. */
+  /**
+   * Servers are tried in the router's order, so the watch goes to the same server that resolves this agent's tokens.
+   */
   const chooseServer = (): ServerInfo | undefined =>
     router
       .of(Datacenter)

@@ -13,11 +13,11 @@ export interface KeyOptions<Field extends string, Value = DefaultValue> {
   /** Markdown for a default that is computed, or that the consumer of the key applies. */
   defaultText?: string
   /**
-   * Makes the key reloadable: the field of `RuntimeConfig` that it is built into. Reload handlers receive only the fields
-   * that are named here (reload.ts). Absent: a change requires a restart.
+   * Makes the key reloadable, and names the field of `RuntimeConfig` that is built from it. Reload handlers receive
+   * only the fields named this way (reload.ts). If absent, a change requires a restart.
    */
   reload?: Field
-  /** Why the key has no effect. Absent: it has one. */
+  /** Why the key has no effect; absent for keys that take effect. */
   inactive?: Inactive
 }
 
@@ -50,7 +50,7 @@ export const MISSING = {
 export interface ConfigKey<Field extends string = string> extends KeyOptions<Field> {
   /** Dotted path. Blocks are implied by the keys in them. */
   name: string
-  /** As the reference shows it. */
+  /** The type name shown in the key reference (docs/configuration.md). */
   type: string
   shape: Shape
   /** One line of Markdown. */

@@ -3,7 +3,10 @@ import { boolean, type ConfigKey, duration, type KeyOptions, MISSING, string, st
 
 const CONNECTIONS = { defaults: 'all connections', internal_rpc: 'RPC and Raft', https: 'HTTPS', grpc: 'gRPC' }
 
-/** Every block decodes the same fields, although some are valid in only one (../tls.ts). */
+/**
+ * The keys of one block under `tls`. Every block accepts the same fields when decoded, although validation (../tls.ts)
+ * allows some only in certain blocks.
+ */
 function blockKeys(block: keyof typeof CONNECTIONS): ConfigKey<'tls'>[] {
   const scope = CONNECTIONS[block]
   const key = (field: string) => `tls.${block}.${field}`
