@@ -74,7 +74,7 @@ export interface RaftStatus {
   committedConfigurationIndex: Index
   /** Last contact with the leader, or null if there was none. On the leader, the current time. */
   lastContact: Instant | null
-  /** The result of `leaseHolds`. */
+  /** Whether this server holds the leader lease (`Raft.leaseHolds`). */
   leaseValid: boolean
   /** How many times this server stepped down because it lost contact with a quorum. */
   leasesLost: number
@@ -303,7 +303,8 @@ function persistFailed(raft: RaftState, write: number, reason: string): void {
 
 function snapshotTaken(raft: RaftState, meta: SnapshotMeta, trailingLogs: number): void {
   if (raft.role === 'shutdown') return
-  // A leader's snapshot may have been installed meanwhile, possibly replacing a diverged state.
+  // Ignore an outdated snapshot: one from the leader may have been installed meanwhile, possibly replacing a diverged
+  // state.
   if (raft.snapshot !== null && (meta.index <= raft.snapshot.index || meta.term < raft.snapshot.term)) return
   assert(meta.index <= raft.appliedIndex, 'snapshot beyond the applied index')
   raft.snapshot = meta
@@ -345,8 +346,9 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
 }
 
 /**
- * The sender gives up its lease only for the term in which it sent the request. A leader of a later term would keep
- * serving lease reads during our election, so a request from an earlier term is ignored.
+ * Starts an election for a leadership transfer, unless the request is from an earlier term. The sender gives up its
+ * lease only for the term in which it sent the request, and a leader of a later term would keep serving lease reads
+ * during our election.
  */
 function onTimeoutNow(raft: RaftState, { term }: TimeoutNowRequest): void {
   if (raft.role !== 'follower' || !mayCampaign(raft)) return

@@ -45,11 +45,11 @@ export type Sent =
 export interface SentReplication {
   kind: 'append' | 'install'
   peer: ServerId
-  /** The verify round when it was sent. */
+  /** The round of leadership verification in which the request was sent. */
   round: number
   /** When it was sent. */
   at: Instant
-  /** The peer's replication epoch when it was sent. */
+  /** The peer's `Progress.epoch` when the request was sent, to recognize responses to abandoned requests. */
   epoch: number
   /** The request covers the entries in (prevIndex, upTo]. */
   prevIndex: Index
@@ -77,7 +77,9 @@ export class RaftState {
 
   now: Instant
   effects: RaftEffect[] = []
-  /** The startup lines are logged on the first input, so that they reflect a bootstrap. */
+  /**
+   * Whether the startup log lines have been emitted. They wait for the first input, so that they reflect a bootstrap.
+   */
   opened = false
 
   role: Role = 'follower'
@@ -96,7 +98,7 @@ export class RaftState {
   /** The highest index known to be committed in the cluster. `commitIndex` follows it as our writes become durable. */
   clusterCommitIndex: Index
   appliedIndex: Index
-  /** See catch-up.ts. */
+  /** The commit index first reported by a leader, which we must apply to count as caught up (catch-up.ts). */
   catchUpTo: Index | null = null
   caughtUp = false
   /** Our state machine has stopped applying the log, so we neither campaign nor count as caught up. */
@@ -112,7 +114,10 @@ export class RaftState {
   replacing: number | null = null
 
   lastContact: Instant | null = null
-  /** Until then a leader's lease relies on our not voting for another server: see `LeaderState.leaseHolds`. */
+  /**
+   * We vote for no other server before this time, because a leader's lease relies on that: see
+   * `LeaderState.leaseHolds`.
+   */
   noVoteUntil: Instant
   electionDeadline: Instant
   electionTimeoutMs: Millis = 0
@@ -137,7 +142,7 @@ export class RaftState {
     this.codec = options.codec
     this.now = options.now
     this.electionDeadline = options.now
-    // We may have acknowledged a leader just before the restart, and its lease is still valid.
+    // We may have acknowledged a leader just before the restart. Its lease would still be valid, so delay voting.
     const hasRunBefore = options.saved.hardState.term > 0
     this.noVoteUntil = hasRunBefore
       ? options.now + options.timing.leaderLeaseTimeoutMs * RESTART_VOTE_DELAY_LEASES
@@ -208,7 +213,8 @@ export class RaftState {
     this.effects.push({ kind: 'commit', entries })
     this.configurations.commitTo(to)
     if (this.floor !== null && entries.at(-1)!.term > this.floor.term) {
-      // A committed entry of a later term is permanent and a stricter bound than the floor.
+      // Clear the vote floor: a committed entry of a later term is permanent, and restricts our votes more than the
+      // floor does.
       this.floor = null
       this.saveHardState()
     }

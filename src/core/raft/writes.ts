@@ -34,7 +34,9 @@ export class Writes {
   private completed = 0
   private inflight: { effect: Persist; lastIndex: Index; replacing: boolean } | null = null
 
-  /** The content of the next write. Entries from `nextIndex` on have not been issued. */
+  /**
+   * This and the next three fields are the content of the next write. Entries from `nextIndex` on have not been issued.
+   */
   private nextIndex: Index
   private truncateFrom: Index | null = null
   private hardState: HardState | null = null

@@ -209,7 +209,7 @@ function runNode(context: TxnContext, { Verb, Node }: TxnNodeOp): TxnResult[] {
       return resultOf('Node', findNode(read, Node))
     case 'cas':
       requireThat(isUnchanged(existing, Node.ModifyIndex), `failed to set node ${name}, index is stale`)
-      // The error is ignored, as in `runCheck`.
+      // Consul ignores the error of an invalid node here, and all servers must apply the entry identically.
       ensureNode(writer(context), index, Node)
       return resultOf('Node', findNode(read, Node))
     case 'delete':

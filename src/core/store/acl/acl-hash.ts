@@ -34,7 +34,8 @@ export function roleHash(role: AclRole): Uint8Array {
   return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
 }
 
-// A new field must be hashed above as Consul hashes it, or be excluded on purpose; then list it here.
+// Compile-time check that no field is overlooked. A new field must be hashed above as Consul hashes it, or be excluded
+// on purpose; either way, list it below.
 type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
 type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
 true satisfies Covers<

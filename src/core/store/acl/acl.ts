@@ -36,7 +36,7 @@ const POLICIES_INDEX_KEY = 'acl-policies'
 const ROLES_INDEX_KEY = 'acl-roles'
 const BINDING_RULES_INDEX_KEY = 'acl-binding-rules'
 const AUTH_METHODS_INDEX_KEY = 'acl-auth-methods'
-/** Holds the index of the ACL bootstrap. Bootstrapping is allowed while it is 0. */
+/** Key of the table index that records the ACL bootstrap. Bootstrapping is allowed while that index is 0. */
 export const BOOTSTRAP_INDEX_KEY = 'acl-token-bootstrap'
 
 const DONE: Result = { kind: 'done' }
@@ -98,7 +98,7 @@ function bootstrap(txn: WriteTxn, index: Index, token: AclToken, reset: Index, o
   return DONE
 }
 
-/** Applies a command of the legacy (pre-1.4) ACL system, which legacy tokens are still written with. */
+/** Applies a command of the legacy (pre-1.4) ACL system. Legacy tokens are still written with these commands. */
 export function applyLegacyAcl(txn: WriteTxn, index: Index, { Op, ACL }: LegacyAclRequest): Result {
   switch (Op) {
     case 'set':

@@ -258,7 +258,10 @@ export function orNull<T>(list: T[]): T[] | null {
 
 const NO_TAGS: string[] = []
 const NO_META: Record<string, string> = {}
-/** `joined` copies these by name. It lists the required fields in a literal, which is faster and checked by its type. */
+/**
+ * The optional service fields, which `joined` copies in a loop. It lists the required fields in an object literal,
+ * which is faster and type-checked.
+ */
 const SPARSE_COLUMNS = Object.entries(SERVICE_NODE_COLUMNS)
   .filter(([, field]) => field.sparse)
   .map(([name]) => ({ from: name as keyof NodeService, to: `Service${name}` }))

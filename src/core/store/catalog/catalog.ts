@@ -134,9 +134,9 @@ export function nodeById(txn: ReadTxn, id: string): Node | undefined {
 }
 
 /**
- * Returns an error message if another node holds the name. A different ID may take the name over only if the holder's
- * Serf health check is missing or critical.
- * @param allowWithoutId lets a holder that has no ID be given one
+ * Returns an error message if another node has the name. A node with a different ID may take the name over only if the
+ * existing node's Serf health check is missing or critical.
+ * @param allowWithoutId lets an existing node without an ID be given one
  */
 function nameConflict(txn: WriteTxn, wanted: Node, allowWithoutId: boolean): string | undefined {
   const holder = txn.get('nodes', nodeKey(wanted.Node))
