@@ -69,7 +69,10 @@ function logFile(fd: number): LogFile {
   }
 }
 
-/** write(2) may store only a part, as when the disk fills up: only the next call then reports the error. */
+/**
+ * Loops because write(2) may write only part of the buffer, as when the disk fills up; only the next call then reports
+ * the error.
+ */
 function writeFully(fd: number, bytes: Uint8Array, at: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const next = (from: number): void =>

@@ -56,7 +56,7 @@ export interface RecordHeader {
   more: boolean
   /** The log's last index and term after the batch. */
   end: LogEnd
-  /** The server's term after the batch. */
+  /** The server's current Raft term after the batch. */
   term: number
 }
 
@@ -148,7 +148,7 @@ export function readRecord(file: Buffer, at: number, segment: Segment): FoundRec
   }
 }
 
-/** Whether the part of any sector within [from, to) still holds the fill pattern. */
+/** Whether [from, to) was only partly written: its overlap with some sector still holds the fill pattern. */
 export function hasGap(file: Buffer, from: number, to: number, { pattern }: Segment): boolean {
   const unwritten = Buffer.alloc(SECTOR_BYTES, pattern)
   for (let at = from; at < to; ) {
@@ -164,7 +164,7 @@ export function writtenUntil(file: Buffer, from: number, { pattern }: Segment): 
   const unwritten = Buffer.alloc(1 << 16, pattern)
   let end = file.length
   while (end > from) {
-    // Both ends are aligned with the pattern.
+    // `start` and `end` are aligned with the 8-byte fill pattern, so the range can be compared directly.
     const start = Math.max(from, end - unwritten.length)
     if (!file.subarray(start, end).equals(unwritten.subarray(0, end - start))) break
     end = start

@@ -27,7 +27,7 @@ import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
 import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
-/** Large enough for seconds of load, small enough that a short log uses little space. */
+/** Segment size: large enough for seconds of load, small enough that a short log uses little space. */
 const SEGMENT_BYTES = 2 << 20
 /** A batch takes no more changes once it reaches this size, which bounds the latency of its first writers. */
 const BATCH_BYTES = 1 << 20
@@ -57,7 +57,7 @@ interface Current {
   file: LogFile
   /** Offset of the next batch. */
   at: number
-  /** The last valid batch; 0 for none. */
+  /** Number of the segment's last valid batch; 0 for none. */
   batch: number
   /** The batches that reach into the page where the next batch starts. */
   recent: { end: number; entries: Entry[] }[]
@@ -108,7 +108,7 @@ class SegmentedLog implements LogDisk {
   private state: WalState
   private batch: number
   private current: Current | undefined
-  /** The last valid batch when the log was opened. */
+  /** Number of the last valid batch when the log was opened. */
   private readonly lastBatchAtOpen: number
   /** Numbers of the segments on disk. */
   private readonly numbers: Set<number>
@@ -116,7 +116,7 @@ class SegmentedLog implements LogDisk {
   private spare: Segment | undefined
   /** The background task that preallocates the next segment. */
   private spareTask: Promise<void> | undefined
-  /** Its attempt in progress. */
+  /** The current preallocation attempt of `spareTask`. */
   private allocation: Promise<void> | undefined
   private wakeSpareTask: (() => void) | undefined
   /** Why the next segment could not be allocated. */
@@ -144,7 +144,7 @@ class SegmentedLog implements LogDisk {
   /** Resumes the recovered log, or creates a new one. */
   async start(): Promise<void> {
     const { current, lost } = this.recovered!
-    // Leave the files untouched until the caller decides how to handle the loss.
+    // Entries were lost: leave the files untouched until the caller decides how to handle that.
     if (lost !== undefined) return
     if (current !== undefined) await this.resume(current)
     else await this.commit([NO_CHANGE])
@@ -236,7 +236,7 @@ class SegmentedLog implements LogDisk {
     let bodies = changes.flatMap(splitIntoRecords)
     let { state, current } = this
     const appends = changes.some(({ entries }) => entries.length > 0)
-    // When space is low, keep some for hard state changes.
+    // When no further segment can be allocated, keep the end of this one free for hard state (term and vote) changes.
     const reservedBytes = this.allocationError !== undefined && appends ? this.segmentBytes / 32 : 0
     if (
       current === undefined ||
@@ -353,7 +353,8 @@ class SegmentedLog implements LogDisk {
 
   /**
    * @param bytes size of the segment's first batch
-   * @param keepsHeadroom false for votes, compaction and the retry of a failed write, which may use the headroom
+   * @param keepsHeadroom whether a new segment must leave enough free disk space for a snapshot; false for votes,
+   *   compaction and the retry of a failed write, which may use that space
    */
   private async nextSegment(bytes: number, keepsHeadroom: boolean): Promise<Current> {
     const needed = SEGMENT_HEADER_BYTES + bytes
@@ -369,7 +370,8 @@ class SegmentedLog implements LogDisk {
       const file = await this.files.open(segmentName(segment.number))
       return { segment, file, at: SEGMENT_HEADER_BYTES, batch: 0, recent: [], retired: undefined }
     } catch (error) {
-      // Out of descriptors, the segment serves the next attempt: retries must not fill the disk with unused ones.
+      // If file descriptors ran out, keep the segment as the spare for the next attempt, so that retries do not fill
+      // the disk with unused segments.
       if (this.spare === undefined && diskError('', error).kind === 'exhausted') this.spare = segment
       else this.remove(segment.number)
       throw error

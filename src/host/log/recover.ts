@@ -54,7 +54,7 @@ export async function recover(files: LogFiles, seal: RecordCipher | undefined): 
     batch: 0,
     lost: undefined,
   }
-  /** The newest batch that left a trace, readable or not. */
+  /** Position of the newest batch found on disk, even if it is unreadable. */
   let reached: Position | undefined
   for (const number of numbers) {
     const file = await files.read(segmentName(number))
@@ -74,7 +74,7 @@ export async function recover(files: LogFiles, seal: RecordCipher | undefined): 
       reached ??= { segment: number, batch: damage.known?.batch ?? Number.POSITIVE_INFINITY }
     }
     if (batches.length === 0) {
-      // The log must continue above every segment that is damaged or missing.
+      // An empty segment can be the spare only if its number is above that of every damaged or missing segment.
       const isAbove = recovered.lost === undefined && number > (tail?.segment ?? 0)
       if (isAbove && end === dirtyUntil) recovered.spare ??= segment
       continue
@@ -91,7 +91,7 @@ export async function recover(files: LogFiles, seal: RecordCipher | undefined): 
     recovered.lost = { reason: `raft log "${files.path}/${segmentName(tail.segment)}": ${what}`, known: undefined }
   }
   if (recovered.lost !== undefined) {
-    // Where the log ended is unknown, but no entry of it was of a later term.
+    // If the log's last index is unknown, the last known term still bounds the terms of its entries.
     const term = Math.max(tail.term, recovered.state.hardState.term)
     recovered.lost.known ??= { end: { index: UNKNOWN_INDEX, term }, term }
   }
@@ -176,7 +176,8 @@ function scanOrThrow(files: LogFiles, file: Uint8Array, segment: Segment, option
   try {
     return scanSegment(file, segment, options)
   } catch (error) {
-    // Not corruption that replication could repair: rewritten entries would be just as unreadable.
+    // An intact record cannot be decrypted or decoded. This is not reported as corruption, because entries replicated
+    // again would be just as unreadable.
     const why = `raft log "${files.path}/${segmentName(segment.number)}": ${messageOf(error)}`
     throw new DiskError('permission', why, { cause: error })
   }

@@ -12,7 +12,8 @@ const HEADROOM_SHARE = 1 / 4
 const HEADROOM_BYTES_MAX = 256 << 20
 
 /**
- * @param segments how many the log has
+ * Checks that another segment may be allocated.
+ * @param segments number of segments that the log has
  * @throws DiskError if one more would leave too little free space for a snapshot
  */
 export async function checkHeadroom(files: LogFiles, segments: number, segmentBytes: number): Promise<void> {

@@ -46,7 +46,10 @@ export interface Scan {
 }
 
 export interface ScanOptions {
-  /** The last valid batch. Later ones failed and were rewritten in another segment. */
+  /**
+   * Stop after the batch with this number, the segment's last valid one. Later ones failed and were rewritten in
+   * another segment.
+   */
   until?: number
   seal?: RecordCipher | undefined
 }
@@ -106,7 +109,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
   }
 }
 
-/** @throws Error if it cannot be decrypted. Its checksum matched, so that is not damage. */
+/** @throws Error if the record cannot be decrypted. Its checksum matched, so that does not count as disk corruption. */
 function bodyOf(found: FoundRecord, segment: Segment, seal: RecordCipher | undefined): Body {
   const body = found.body!
   if (!segment.sealed) return decodeBody(body)

@@ -23,7 +23,7 @@ const LAG_MS = 5000
 export interface Tail {
   segment: number
   batch: number
-  /** The server has acknowledged nothing, and cast no vote, in a later term. */
+  /** Upper bound on the terms in which the server has acknowledged entries or voted. */
   term: Term
 }
 

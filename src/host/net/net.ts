@@ -62,7 +62,7 @@ export async function listenUdp(
       await closed
     },
   }
-  // An ICMP error for an earlier packet, or ENOMEM: neither affects later packets.
+  // Ignore socket errors: they are ICMP errors for earlier packets, or ENOMEM, and neither affects later packets.
   socket.on('error', () => {})
   socket.on('message', (bytes, from) => receive(bytes, { host: from.address, port: from.port }, udp))
   return udp

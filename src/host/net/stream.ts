@@ -129,7 +129,7 @@ export function makeConn(socket: Socket): Conn {
         return
       }
       socket.on('data', data)
-      // Node emits a FIN without data even while nobody reads.
+      // Node emits `end` for a FIN without data even while nobody reads, so the event may already have fired.
       if (socket.readableEnded) queueMicrotask(end)
       else socket.on('end', end)
       if (newHandler.drain !== undefined) socket.on('drain', drain)

@@ -29,10 +29,11 @@ const PAGE_SIZES = new Set([4096, 8192, 16384, 32768, 65536])
 const NO_PAGE = 2 ** 64
 
 /**
- * u32 data length (in a branch, the low bits of a page number), u16 flags (in a branch, its high bits), u16 key length.
+ * A node header: u32 data length (in a branch, the low bits of a page number), u16 flags (in a branch, the page
+ * number's high bits), u16 key length.
  */
 const NODE_HEADER_BYTES = 8
-/** The data is in overflow pages, referenced by u64 first page, u64 transaction ID and u64 page count. */
+/** Node flag: the data is in overflow pages, referenced by u64 first page, u64 transaction ID and u64 page count. */
 const NODE_BIGDATA = 1
 const OVERFLOW_REF_BYTES = 24
 
@@ -141,7 +142,7 @@ function* walk(pages: Pages, header: Header, from: number): Generator<{ key: num
   const { depth, records, root } = header
   if (root === NO_PAGE && records === 0) return
   const path: PathEntry[] = [enter(pages, root, depth === 1)]
-  // Every transaction writes the state record, and therefore the root page.
+  // Every transaction writes the hard state record (key 0), so the root page must carry the newest transaction ID.
   if (readUint64(path[0]!.page, TXN_AT) !== header.txn)
     throw new LmdbError('the meta page does not match the root page')
   let previousKey = -1
