@@ -151,7 +151,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
           countLookup?.(args, found)
           return freshness.withMeta<M>(found)
         }
-        // The token was changed or deleted. If deleted, this throws.
+        // The token was changed or deleted, so resolve it again. If it was deleted, that throws.
         const before = requestToken
         requestToken = await resolveRequestToken(args, definition)
         // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
@@ -233,7 +233,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   function timed<T>(meter: Instrument | undefined, run: () => Promise<T>): Promise<T> {
     if (meter === undefined) return run()
     const start = host.now()
-    // `finally` would take three more microtask ticks.
+    // Uses `then` with two handlers, because `finally` would take three more microtask ticks.
     return run().then(
       (value) => {
         meter.add(host.now() - start)

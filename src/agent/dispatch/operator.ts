@@ -34,7 +34,10 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
   const { datacenter, store, replica, members, health, authorize, log } = deps
   const servers = () => replica.status().configuration.servers
 
-  /** Raft refuses to remove the last voter. A removed server that is still alive may be added again. */
+  /**
+   * Removes a server from the Raft configuration. Raft refuses to remove the last voter, and a removed server that is
+   * still alive may be added again.
+   */
   async function remove(server: Server | undefined, description: string, logFields: Record<string, string>) {
     if (server === undefined) throw new ConsulError('refused', `${description} was not found in the Raft configuration`)
     try {

@@ -1,7 +1,8 @@
 /**
- * Tracks commands that are proposed but not yet applied. Writes are authorized against the applied state, so a write whose
- * rows such a command is about to give to another owner must wait for it and be authorized again. All other writes stay
- * pipelined. Only the leader's decision to propose is affected: every server applies the log as Consul does.
+ * Tracks commands that are proposed but not yet applied. Writes are authorized against the applied state. If a pending
+ * command is about to change the owner of rows that a write touches, the write must wait for that command and be
+ * authorized again. All other writes stay pipelined. Only the leader's decision to propose is affected: every server
+ * applies the log as Consul does.
  */
 import { writeScope } from '../../core/methods/write-scope.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -16,7 +17,7 @@ export interface PendingWrites {
 }
 
 export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Replica, 'propose'>): PendingWrites {
-  /** By key of `WriteScope.changes`. No set is empty. */
+  /** The pending commands, by the keys that they change (`WriteScope.changes`). No set is empty. */
   const pending = new Map<string, Set<Promise<void>>>()
   const scopeOf = (command: Command) => store.read((txn) => writeScope(txn, command))
 
@@ -36,7 +37,8 @@ export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Rep
       const scope = scopeOf(command)
       const outcome = replica.propose(command)
       if (scope === undefined) return outcome
-      // While a conflicting command is pending, the applied state cannot predict what this one will change.
+      // While a conflicting command is pending, the applied state cannot predict what this one will change, so hold
+      // every key that it depends on.
       const keys = scope.depends.some((key) => pending.has(key)) ? scope.depends : scope.changes
       if (keys.length > 0) hold(keys, outcome)
       return outcome

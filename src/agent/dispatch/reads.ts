@@ -21,7 +21,7 @@ import type { ResolvedToken } from '../acl/resolved-token.ts'
 const SLICE_MS = 4
 /**
  * Maximum number of woken queries rerun per event loop tick. Their responses are sent in the same tick, outside the
- * time slice. The limit is low enough that their garbage dies in the young generation.
+ * time slice. The limit is low enough that their allocations are collected in V8's young generation.
  */
 const RERUNS_MAX = 128
 
@@ -60,7 +60,7 @@ interface TracedResult<F> {
 
 export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Store): Reads {
   let stopped = false
-  /** Loading a snapshot at startup is not a restore: no index goes backwards. */
+  /** Remembered so that the snapshot loaded at startup is not treated as a restore: no index goes backwards then. */
   const replacedAtStart = store.replaced
   const blocked = new Set<() => void>()
   /** Woken queries that have not been rerun yet. */
@@ -183,7 +183,8 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
      */
     run(shares = false): void {
       if (this.#finished || this.#slicing) return
-      // A restored state may have lower indexes, which might never reach the awaited one.
+      // After a restore, return the next result unconditionally: the restored state may have lower indexes, which might
+      // never reach the awaited one.
       if (store.replaced !== this.#replaced) this.#last = true
       try {
         const { value, watchSet } = shares ? this.#share() : this.#trace()
@@ -209,7 +210,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
         !samePermissions(shared.authorizer, authorizer) ||
         !sameQuery(shared.args, args)
       ) {
-        shared = { definition: definition, args, authorizer: authorizer, seen: this.#trace() }
+        shared = { definition, args, authorizer, seen: this.#trace() }
       }
       return shared.seen as TracedResult<FoundOf<M>>
     }

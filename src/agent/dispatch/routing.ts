@@ -93,7 +93,7 @@ const ROUTING_RULES: { readonly [M in Method]?: RoutingRule } = {
 
 /**
  * The datacenter that serves a request. Federation state requests use `TargetDatacenter`, since their `Datacenter`
- * names the subject (model/federation-state.ts).
+ * names the datacenter that the state describes (model/federation-state.ts).
  */
 export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { TargetDatacenter?: string }) {
   return TargetDatacenter ?? Datacenter

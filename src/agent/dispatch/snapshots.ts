@@ -102,7 +102,10 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
     return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive() }
   }
 
-  /** The reason to reject the restore, if some server could not load it. Unknown fields alone are harmless. */
+  /**
+   * Returns the reason to reject the restore if some server could not load the snapshot. Unknown fields alone are
+   * harmless.
+   */
   function incompatibility(unknown: readonly UnknownPart[]): string | undefined {
     const unsupported = unknown.filter((part) => !isField(part))
     const server = unsupported.length === 0 ? undefined : deps.incompatibleServer()

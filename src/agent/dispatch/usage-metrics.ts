@@ -84,7 +84,7 @@ export function measureUsage(deps: UsageDeps): () => void {
   const arm = () => {
     if (stopped) return
     cancel = host.wake(host.now() + COUNT_MS, () => {
-      // Failures are ignored: without a leader, nothing has changed.
+      // Failures are ignored and the previous counts kept: without a leader, the catalog cannot have changed.
       Promise.allSettled([fetchHealth(), count()]).then(arm)
     })
   }

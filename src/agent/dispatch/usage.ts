@@ -10,7 +10,7 @@ export function isGlobalUsage(args: UsageRequest): boolean {
   return args.Global === true
 }
 
-/** @param localDatacenter the call fails if this datacenter fails */
+/** @param localDatacenter this server's datacenter; unlike a remote one, its failure fails the whole call */
 export async function globalUsage(
   args: UsageRequest,
   localDatacenter: string,

@@ -97,7 +97,7 @@ export async function openPool(deps: PoolDeps): Promise<GossipPool> {
     address: { host: deps.advertise, port },
     tags: deps.tags,
     memberlist: deps.memberlist,
-    // Losing a conflict would stop the server's gossip, so servers only log conflicts.
+    // Losing a node name conflict would stop the server's gossip, so servers only log conflicts.
     serf: {
       ...SERF,
       resolveConflicts: deps.role === 'client',
@@ -114,7 +114,8 @@ export async function openPool(deps: PoolDeps): Promise<GossipPool> {
     metrics,
     gossiped: (startedAt) => meters.gossip.add(host.now() - startedAt),
   })
-  // Run timers after pending packets, so that a busy process does not suspect others because of its own delay.
+  // Run timers after pending packets, so that a busy process does not mark other members as suspect because of its own
+  // delay.
   const driven = drive(serf, { ...host, wake: (at, run) => host.wake(at, () => host.soon(run)) }, perform)
   driven.flush()
   let cancelQueues: Cancel = () => {}
@@ -134,7 +135,8 @@ export async function openPool(deps: PoolDeps): Promise<GossipPool> {
   }
 
   function perform(effect: SerfEffect): void {
-    // Skip sends, which are frequent. Any clock change is soon followed by another effect.
+    // Record the Lamport clocks in the Serf snapshot on every effect except sends, which are frequent. Any clock change
+    // is soon followed by another effect.
     if (effect.kind !== 'send') deps.snapshot?.onClocks(serf.clocks())
     switch (effect.kind) {
       case 'send': {
