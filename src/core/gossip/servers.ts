@@ -31,7 +31,7 @@ export interface ServerInfo {
 export type ServersInput =
   | Tick
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
-  /** The pool size, including client agents. Larger pools rebalance less often. */
+  /** The pool size, including client agents. In larger pools the server list is reshuffled less often. */
   | { kind: 'cluster-size'; nodes: number }
   /** A ping's outcome. */
   | { kind: 'pinged'; server: ServerInfo; alive: boolean }
@@ -51,7 +51,7 @@ export interface Servers extends Core<ServersInput, ServersEffect> {
   datacenters(): string[]
 }
 
-/** Minimum time between rebalances. Jitter adds up to half of it. */
+/** Minimum time between rebalances (reshuffles of a server list). Jitter adds up to half of it. */
 const REUSE_MS: Millis = 120_000
 const REUSE_JITTER = 1 / 2
 /** Target rate of new connections per server, from all agents together. */

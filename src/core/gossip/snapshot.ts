@@ -51,7 +51,7 @@ export class SnapshotLog {
     return Array.from(this.#alive, ([name, address]) => ({ name, address }))
   }
 
-  /** File size above which it should be rewritten with `serialize`. */
+  /** Size above which the file should be compacted, by rewriting it with `serialize`. */
   get bytesMax(): number {
     return Math.max(SIZE_MIN, this.#alive.size * BYTES_PER_NODE)
   }

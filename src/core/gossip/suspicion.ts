@@ -1,6 +1,7 @@
 /**
- * The time that a suspect has to refute (Lifeguard's LHA-Suspicion). It starts long and shrinks logarithmically with
- * each independent confirmation. Source: the Lifeguard paper; docs/internals/memberlist.md.
+ * How long a suspected node has to refute the suspicion (Lifeguard's LHA-Suspicion). The timeout starts long and
+ * shrinks logarithmically with each independent confirmation. Source: the Lifeguard paper;
+ * docs/internals/memberlist.md.
  */
 import type { Instant, Millis } from '../../base/units.ts'
 

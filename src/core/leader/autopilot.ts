@@ -102,7 +102,7 @@ export function planJoin(
       }
     }
   }
-  // `server` comes last, so that it wins if two claim an address.
+  // `server` comes last, so that it wins if two servers claim the same address.
   const present = [...all.filter(({ id, alive }) => alive && id !== server.id), server]
   const addresses = new Map(present.map(({ id, address }) => [id, address]))
   const owners = new Map(present.map(({ id, address }) => [address, id]))
@@ -132,7 +132,7 @@ export interface Health {
   healthy: boolean
   /** When `healthy` last changed. */
   since: Instant
-  /** The same as wall-clock time, for the API; null if the server did not respond. */
+  /** `since` as wall-clock time, for the API; null if the server did not respond. */
   stableSince: WallMs | null
 }
 
@@ -183,7 +183,10 @@ export interface Cleanup {
   error?: string
 }
 
-/** Selects the dead servers to remove. Voters are removed only if they are a minority and `MinQuorum` remain. */
+/**
+ * Selects the dead servers to remove. Dead voters are removed only if they are a minority of the voters and at least
+ * `MinQuorum` voters remain.
+ */
 export function cleanup(
   servers: readonly ServerIdentity[],
   failed: ReadonlySet<string>,

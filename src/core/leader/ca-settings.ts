@@ -31,7 +31,10 @@ const LEAF_MS_MIN = HOUR_MS
 const LEAF_MS_MAX = 365 * DAY_MS
 /** Intermediates are checked hourly and renewed after half of their TTL. */
 const INTERMEDIATE_MS_MIN = 3 * HOUR_MS
-/** An intermediate must outlast several leaf certificates, since proxies receive it with their next one. */
+/**
+ * An intermediate's TTL must span this many leaf TTLs, since a proxy receives a new intermediate only with its next
+ * leaf certificate.
+ */
 const LEAVES_PER_INTERMEDIATE = 3
 const PER_SECOND_MAX = 50
 

@@ -35,8 +35,8 @@ export function initialConfiguration(
 }
 
 /**
- * Returns the provider state to store with a configuration. The built-in provider has none, except the `test_state`
- * that clients' tests set.
+ * Returns the provider state to store with a configuration. The built-in provider has none, except for the `test_state`
+ * setting, which the test suites of Consul API clients use.
  */
 export function stateOf(wanted: CaConfiguration, before: CaConfiguration): CaConfiguration['State'] {
   const given = wanted.Provider === 'consul' ? wanted.Config?.test_state : undefined
@@ -67,7 +67,7 @@ export function rootOf(info: RootInfo, provider: string, clusterId: string): CaR
   return {
     ID: info.id,
     Name: `${provider[0]!.toUpperCase()}${provider.slice(1)} CA Primary Cert`,
-    // The field is a uint64 in Consul, too.
+    // Truncate the serial number to 64 bits: the field is a uint64 in Consul, too.
     SerialNumber: BigInt.asUintN(64, BigInt(info.serial)),
     SigningKeyID: info.keyId,
     ExternalTrustDomain: clusterId,

@@ -1,14 +1,18 @@
 /**
  * Batches network coordinate updates on the leader, so that a large cluster needs few log entries. Agents send their
- * coordinates about every 15 s. The latest update per node wins, and those beyond a round's capacity are dropped, since
- * more will follow. A pure core. Source: Consul's agent/consul/coordinate_endpoint.go.
+ * coordinates about every 15 s. The leader writes them once per round (update period). The latest update per node wins,
+ * and those beyond a round's capacity are dropped, since more will follow. A pure core. Source: Consul's
+ * agent/consul/coordinate_endpoint.go.
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
 import type { NodeCoordinate } from '../../model/coordinate.ts'
 
-/** Consul's `CoordinateUpdatePeriod`, `...BatchSize` and `...MaxBatches`. */
+/**
+ * Consul's `CoordinateUpdatePeriod`. The batch limits below are its `CoordinateUpdateBatchSize` and
+ * `CoordinateUpdateMaxBatches`.
+ */
 export const COORDINATE_ROUND_MS: Millis = 5_000
 /** The shorter period of dev mode. */
 export const COORDINATE_ROUND_DEV_MS: Millis = 100

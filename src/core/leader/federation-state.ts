@@ -45,7 +45,10 @@ export function federationReplication(
   ]
 }
 
-/** Also compares the timestamp, since a rebuilt primary may reuse indexes. */
+/**
+ * Whether the local copy is up to date. Compares the timestamp as well as the primary's index, since a rebuilt primary
+ * may reuse indexes.
+ */
 function isCopy(copy: FederationState | undefined, { ModifyIndex, UpdatedAt }: FederationState): boolean {
   if (copy?.PrimaryModifyIndex !== ModifyIndex) return false
   return copy.UpdatedAt.seconds === UpdatedAt.seconds && copy.UpdatedAt.nanos === UpdatedAt.nanos

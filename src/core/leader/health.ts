@@ -82,13 +82,13 @@ export function assess({ servers, leader, criteria, before, now, date }: HealthI
   }
 }
 
-/** The clock has millisecond precision. */
+/** Converts wall-clock milliseconds to the timestamp type of the reply. */
 function timeOf(ms: WallMs): ServerHealth['StableSince'] {
   const seconds = Math.floor(ms / 1000)
   return { seconds, nanos: Math.floor(ms - seconds * 1000) * 1e6, offsetMin: null, offsetSec: 0 }
 }
 
-/** The tag has the form `version:revision`. */
+/** Returns the version from the member's `build` tag, which has the form `version:revision`. */
 function versionOf(member: PoolMember | undefined): string {
   return member?.tags.build?.split(':')[0] ?? ''
 }

@@ -49,11 +49,12 @@ export interface Reconciliation {
 }
 
 /**
- * Gossip tells names apart by case and the catalog does not, so several members can map to one node. One of them decides:
- * a live member before any other, and among equals the one that the node is named after.
+ * Reconciles one catalog node. Member names are case-sensitive in gossip but not in the catalog, so several members can
+ * map to one node. One of them determines the node's state: a live member is preferred, and then the one whose spelling
+ * the node has.
  * @param members all members with this name, in any case and state
- * @param joined the name of a member that has just joined. With the node's ID it is the node's agent restarted under another
- * spelling, and takes precedence although gossip may not have noticed yet that the old one is dead.
+ * @param joined the name of a member that has just joined. If it has the node's ID, it is the node's agent restarted
+ *   under another spelling. It then takes precedence, even if gossip still lists the old spelling as alive.
  */
 export function reconcileNode(
   txn: ReadTxn,
@@ -130,7 +131,8 @@ function alive(
     node === undefined || current
       ? {
           type: 'Register',
-          // The agent registers its own node with addresses and metadata, possibly after this read.
+          // Do not overwrite the node: its agent registers it with addresses and metadata, and may do so after this
+          // read.
           body: { ...registration(member, self), Service: service, Check: check, SkipNodeUpdate: true },
         }
       : {
@@ -141,8 +143,8 @@ function alive(
 }
 
 /**
- * Whether the member has a different ID than the node of its name. The node then restarted without its data before it
- * was seen to fail, and its agent could not register otherwise.
+ * Whether the member has a different ID than the catalog node of the same name. This happens if the agent restarted
+ * without its data directory before gossip saw it fail. The agent cannot register until the node's ID is updated.
  */
 function hasDifferentId(node: Node, member: GossipMember): boolean {
   const id = member.tags.id ?? ''
@@ -155,7 +157,7 @@ function hasDifferentId(node: Node, member: GossipMember): boolean {
  */
 function updateNodeOps(node: Node, member: GossipMember, service: NodeService | null, check: HealthCheck): TxnOp[] {
   const updated: Node = { ...node, Node: member.name, ID: member.tags.id || node.ID, Address: member.addr }
-  // Another ID can take the name over only while serfHealth is critical.
+  // The catalog lets a new node ID take over a name only while the old node's serfHealth check is critical.
   const ops = hasDifferentId(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
   if (node.Node === member.name) ops.push(writeNode('cas', updated))
   else ops.push(...renameCaseOps(updated))
@@ -164,8 +166,9 @@ function updateNodeOps(node: Node, member: GossipMember, service: NodeService | 
 }
 
 /**
- * The state store of every version ignores a write that changes only the case of a name. So the node and its serfHealth check
- * first get another value, which is overwritten in the same transaction. Services, checks and sessions stay.
+ * Changes the letter case of a node's name. The state store of every version ignores a write that changes nothing else,
+ * so the node first gets an empty address and its serfHealth check a different output. Both are overwritten in the same
+ * transaction. Services, checks and sessions stay.
  */
 function renameCaseOps(node: Node): TxnOp[] {
   return [
@@ -246,7 +249,10 @@ function serfStatus(txn: ReadTxn, member: GossipMember): string | undefined {
   return txn.get('checks', checkKey(member.name, SERF_HEALTH))?.Status
 }
 
-/** Compares only the metadata, so a server that returns with another version or protocol is registered again. */
+/**
+ * Whether the server's `consul` service is registered and up to date. Compares only the metadata, so a server that
+ * returns with another version or protocol is registered again.
+ */
 function hasService(txn: ReadTxn, member: GossipMember, service: NodeService | null): boolean {
   if (service === null) return true
   const row = txn.get('services', serviceKey(member.name, service.ID))

@@ -18,7 +18,9 @@ const RETRY_BASE_MS: Millis = 10_000
 const ATTEMPTS_MAX = 6
 
 export type SessionTimersInput =
-  /** This server became leader. `sessions` is its state with all earlier terms applied. */
+  /**
+   * This server became leader. `sessions` are those in its state once the log entries of all earlier terms are applied.
+   */
   | { kind: 'lead'; sessions: Iterable<Session> }
   | { kind: 'follow' }
   | { kind: 'commit'; changes: readonly Change[] }

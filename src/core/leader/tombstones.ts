@@ -8,7 +8,10 @@ import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
 import type { Change } from '../store/store.ts'
 
-/** For this long, the index of a deleted key's prefix cannot go backwards. */
+/**
+ * How long a tombstone is retained. Until it is reaped, it keeps the index of the deleted key's prefix from going
+ * backwards.
+ */
 export const TOMBSTONE_TTL_MS: Millis = 15 * 60_000
 export const TOMBSTONE_BIN_MS: Millis = 30_000
 

@@ -71,7 +71,7 @@ function movedIntentions(txn: ReadTxn, destination: string): ServiceIntentions |
   return storedIntentions(txn, destination) === undefined ? serviceIntentions(txn, destination) : undefined
 }
 
-/** Whether nothing is left to migrate, although unusable rows may remain. */
+/** Whether every legacy intention that can be migrated has been. Rows that name nonexistent namespaces may remain. */
 export function isMoved(txn: ReadTxn): boolean {
   return legacyDestinations(txn).every((name) => movedIntentions(txn, name) === undefined)
 }

@@ -34,7 +34,7 @@ interface Alias {
 export interface Aliases {
   start(now: Instant, id: string, alias: { node: string; service: string; token: string }): void
   stop(id: string): void
-  /** Call when that service or one of its checks is added, removed or changes status; "" for a node check. */
+  /** Call when a service or one of its checks is added, removed or changes status. Pass "" for a node check. */
   changed(service: string): void
   onResponse(now: Instant, requestId: number, health: NodeHealth): void
   failed(now: Instant, requestId: number, message: string): void

@@ -73,7 +73,10 @@ export function makeLocal(options: LocalOptions): Local {
   const undo = new UndoLog()
   const registry = makeRegistry(context, state, checks, undo)
 
-  /** A request that is undone if its files cannot be stored. */
+  /**
+   * Runs a registration request, recording its changes so that they can be undone if it is rejected or its files cannot
+   * be stored.
+   */
   function register(now: Instant, request: number, run: () => Rejection): void {
     const refusal = undo.record(request, run)
     if (refusal !== undefined) registry.revert(now, undo.settle(request, false))

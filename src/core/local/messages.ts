@@ -82,9 +82,15 @@ type LocalRequest = { ticket: number } & (
   | { kind: 'deregister-service'; id: string }
   | { kind: 'register-check'; registration: LocalCheckRegistration }
   | { kind: 'deregister-check'; id: string }
-  /** Atomic: changes nothing if rejected. At startup it precedes `restore`. */
+  /**
+   * Loads the configured services and checks atomically: nothing changes if it is rejected. At startup it precedes
+   * `restore`.
+   */
   | { kind: 'load'; definitions: LocalDefinitions }
-  /** Enables or disables maintenance mode, a critical check, for a service or, with "", the node. */
+  /**
+   * Enables or disables maintenance mode, which is a critical check. It applies to a service, or to the node if
+   * `service` is "".
+   */
   | { kind: 'maintain'; service: string; enable: boolean; reason: string; token: string }
   /** Updates a TTL check. `date` is the current wall-clock time, for the persisted expiry. */
   | { kind: 'update-check'; id: string; status: string; output: string; date: WallMs }
@@ -100,7 +106,10 @@ export interface NodeHealth {
 
 export type LocalInput =
   | LocalRequest
-  /** Follows each `done`: whether the request's files were stored. If not, a registration is undone. */
+  /**
+   * Sent after each `done` effect, to report whether the request's files were stored. If they were not, a registration
+   * is undone.
+   */
   | { kind: 'written'; ticket: number; ok: boolean }
   /** Restores the persisted registrations. Precedes `start`. */
   | { kind: 'restore'; files: PersistedFiles; date: WallMs }
@@ -154,7 +163,10 @@ export type LocalEffect =
    */
   | { kind: 'follow-defaults'; id: string; request: CentralConfigRequest }
   | { kind: 'unfollow-defaults'; id: string }
-  /** Follows the request's `persist` and `forget` effects, and applies once they have completed. */
+  /**
+   * The request succeeded. Emitted after its `persist` and `forget` effects; the driver responds only once those have
+   * completed.
+   */
   | { kind: 'done'; ticket: number }
   | { kind: 'refused'; ticket: number; message: string }
   /** `part` is the suffix of the logger name. */
