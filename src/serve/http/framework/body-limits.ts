@@ -1,7 +1,8 @@
 /**
- * The body limits that endpoints declare. The listener looks one up as soon as it has the request line, so an oversized body is
- * neither parsed nor, where Content-Length announces it, buffered. Consul limits only keys and transactions; the other
- * limits are far above real requests, and keep one request from stalling the thread that also runs Raft.
+ * The body limits that endpoints declare. The listener looks one up as soon as it has the request line, so an oversized
+ * body is neither parsed nor, where Content-Length announces it, buffered. Consul limits only KV values and
+ * transactions; the other limits are far above real requests, and keep one request from stalling the thread that also
+ * runs Raft.
  */
 import type { HttpRequest } from '../../../host/host.ts'
 import type { BodyLimit, Endpoint } from './endpoint.ts'
@@ -34,7 +35,7 @@ export function bodyLimit(method: string, endpoint: Endpoint, configured: Config
   return typeof limit === 'number' ? limit : configured[limit]
 }
 
-/** In the form of Consul's message for keys. */
+/** Builds the 413 error, worded like Consul's message for an oversized KV value. */
 export function bodyTooLarge(request: HttpRequest, bytesMax: number): HttpError {
   const length = request.header('content-length')
   const size = length === undefined ? '' : `(${length} bytes)`

@@ -20,7 +20,10 @@ interface EndpointBase {
   handler: Handler
   /** The handler receives every method, and responds to OPTIONS and unsupported methods itself. */
   anyMethod?: true
-  /** `{name}` may contain `//` and `..`: a GET tries the literal path before it redirects to the cleaned one. */
+  /**
+   * The `{name}` part of the path may contain `//` and `..`: a GET tries the literal path before it redirects to the
+   * normalized one.
+   */
   literalPath?: true
   /** The response is a stream or an archive, which `/v1/follow` cannot carry. */
   streaming?: true
@@ -52,7 +55,7 @@ export interface Operation {
   permission: Permission
   parameters?: readonly ParameterName[]
   body?: SchemaName | 'binary' | 'text'
-  /** Body of status 200; several if parameters or headers select one. Absent: no body. */
+  /** Body of a 200 response; a list if parameters or headers select among several. Absent if there is no body. */
   response?: Content | readonly Content[]
   /** Headers of status 200. */
   headers?: readonly HeaderName[]
@@ -77,13 +80,19 @@ export type Permission = RequiredPermissions | { rpc: readonly Method[] }
 
 export const NO_PERMISSION: RequiredPermissions = {}
 
-/** The request is denied without those of the permissions that apply to it. */
+/**
+ * Declares permissions without which the request is denied. Only those that apply to the particular request are
+ * checked.
+ */
 export const requires = (...refused: AclPermission[]): RequiredPermissions => ({ refused })
 
-/** Results that the permissions do not cover are omitted. */
+/** Declares permissions that filter the results: items that the token may not read are omitted. */
 export const filteredBy = (...filtered: AclPermission[]): RequiredPermissions => ({ filtered })
 
-/** Whatever the RPC methods that the handler calls require (core/acl/required-permissions.ts). */
+/**
+ * Declares that the operation requires the permissions of these RPC methods, which its handler calls
+ * (core/acl/required-permissions.ts).
+ */
 export const viaRpc = (...rpc: Method[]): Permission => ({ rpc })
 
 /** A declaration, prepared for the router. */

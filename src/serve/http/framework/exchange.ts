@@ -31,7 +31,10 @@ export interface HttpContext {
   translateWanAddrs: boolean
   /** `?cached` is honored (http_config.use_cache). */
   useCache: boolean
-  /** Whether the agent has the data of the streaming backend locally, as a server does (use_streaming_backend). */
+  /**
+   * Whether eligible responses report the streaming backend even if not served from a stream, because the agent has the
+   * data locally, as a server does (use_streaming_backend).
+   */
   streams: boolean
   /** Default maximum staleness of catalog and health reads; 0 reads from the leader (discovery_max_stale). */
   discoveryMaxStale: Nanos

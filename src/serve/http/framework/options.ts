@@ -35,7 +35,7 @@ export function token(exchange: Exchange): string {
   return requestToken(exchange) || (exchange.backend.tokens?.get('default') ?? '')
 }
 
-/** `?token`, then `X-Consul-Token`, then `Authorization: Bearer`; "" when there is none. */
+/** Returns the token from `?token`, else `X-Consul-Token`, else `Authorization: Bearer`; "" if there is none. */
 export function requestToken({ params, request }: Pick<Exchange, 'params' | 'request'>): string {
   return (params !== NO_PARAMS && params.get('token')) || headerToken(request)
 }

@@ -81,7 +81,10 @@ async function deleteConfig(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, cas === '' ? '{}' : String(Deleted))
 }
 
-/** Only the servers know whether entries of an unknown kind exist, so their error becomes a 400. */
+/**
+ * A delete of an unknown kind is still sent to the servers, since only they know whether such entries exist. If they
+ * reject it, the error becomes a 400.
+ */
 function rethrowAsBadRequest(error: unknown): never {
   throw error instanceof ConsulError && error.code === 'refused' ? new HttpError(400, error.message) : error
 }

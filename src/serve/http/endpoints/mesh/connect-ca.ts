@@ -25,7 +25,8 @@ export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
 
 /** Served from the agent cache unless that is disabled, because every local proxy requests the roots. */
 export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  // Roots are public. With the token in the cache key, anyone could add cache entries by inventing tokens.
+  // Drop the token: roots are public, and with the token in the cache key, anyone could add cache entries by inventing
+  // tokens.
   const { Token: _token, ...args } = readOptions(exchange)
   if (!exchange.context.useCache) return callRpc(exchange, 'ConnectCA.Roots', args, rootsResponse)
   return fromCache(exchange, 'ConnectCA.Roots', args, rootsResponse)

@@ -159,8 +159,8 @@ function exactNames(exchange: Exchange): IntentionQueryExact {
 }
 
 /**
- * Also accepts `partition/namespace/name`. A non-default partition is rejected, since its intention would apply to the
- * default one.
+ * Like `parseName`, but also accepts `partition/namespace/name`. A non-default partition is rejected, since the
+ * intention would otherwise apply to the default partition.
  */
 function parseExactName(input: string, what: string): IntentionMatchEntry {
   const [partition = '', ...rest] = input.split('/')

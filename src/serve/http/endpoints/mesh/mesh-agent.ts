@@ -21,7 +21,7 @@ import { authorizer } from '../../framework/permit.ts'
 import { contextOf } from '../../framework/read.ts'
 import { type AccessCheck, whileAuthorized } from '../../framework/revocation.ts'
 
-/** The path has the service's name, not an instance ID. */
+/** Returns a service's leaf certificate. The path has the service's name, not an instance ID. */
 export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
   const { backend, rest: service } = exchange
@@ -47,7 +47,10 @@ const authorizeBody = struct<AuthorizeBody>(
   { type: 'structs.ConnectAuthorizeRequest' },
 )
 
-/** An L7 intention, which decides per request, does not authorize the connection as a whole. */
+/**
+ * Checks whether intentions allow a connection. A matching L7 intention denies it, because such an intention decides
+ * per request, not per connection.
+ */
 export async function authorize(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
   const body = await readJson(exchange, authorizeBody, (reason) => badRequest(`Request decode failed: ${reason}`))

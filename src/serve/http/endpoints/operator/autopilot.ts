@@ -130,7 +130,7 @@ function timeText(time: ServerHealth['StableSince']): string {
   return new Date(seconds * 1000).toISOString().replace('.000Z', 'Z')
 }
 
-/** Without Consul Enterprise features, both failure tolerances are equal. */
+/** `OptimisticFailureTolerance` equals `FailureTolerance`: they differ only with Consul Enterprise features. */
 function stateJson({ Healthy, FailureTolerance, Servers, Leader, Voters }: AutopilotState): string {
   return (
     `{"Healthy":${Healthy},"FailureTolerance":${FailureTolerance},"OptimisticFailureTolerance":${FailureTolerance},` +

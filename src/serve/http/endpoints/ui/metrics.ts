@@ -32,7 +32,7 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
   if (metrics === undefined || metrics.baseUrl === '' || relay === undefined) {
     throw new HttpError(404, 'Metrics proxy is not enabled')
   }
-  // A `token` query parameter may be meant for the metrics backend, so only headers are used.
+  // Take the ACL token only from the headers: a `token` query parameter may be meant for the metrics backend.
   const authorizer = await backend.authorize(headerToken(request))
   demand(authorizer, 'node', 'read-all', '')
   demand(authorizer, 'service', 'read-all', '')

@@ -18,16 +18,19 @@ export interface Summary {
   nodes: Set<string>
   instances: number
   proxyFor: Set<string>
-  /** Status of each distinct check of its instances, their nodes and their proxies. */
+  /**
+   * Status of each distinct check of the service's instances, their nodes and their proxies, keyed by node and check
+   * ID.
+   */
   checks: Map<string, string>
-  /** Whether all its proxies are transparent; undefined if it has no proxy. */
+  /** Whether all of the service's proxies are transparent; undefined if it has no proxy. */
   transparent: boolean | undefined
   native: boolean
   behindGateway: boolean
   /** For a gateway, the number of linked services. */
   linkedServices: number
   sources: Set<string>
-  /** The addresses at which a gateway exposes it. */
+  /** The addresses at which a gateway exposes the service. */
   addresses: Set<string>
 }
 

@@ -49,7 +49,7 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
 
 /**
  * Encodes upstreams or downstreams sorted by name, followed by those that exist only in routing config entries.
- * @param datacenter reported for the latter
+ * @param datacenter reported for services that exist only in routing config entries
  */
 function neighborsJson(
   instances: CheckServiceNode[] | null = [],

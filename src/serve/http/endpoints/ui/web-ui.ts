@@ -11,7 +11,7 @@ import { plain } from '../../framework/exchange.ts'
 export interface UiOptions {
   /** Loads the files. Called lazily, on the first request. */
   files(): Promise<UiFiles | undefined>
-  /** Starts and ends with a slash. */
+  /** URL path under which the UI is served, such as `/ui/`. Starts and ends with a slash. */
   contentPath: string
   /** Settings that the UI needs before its first request. Reloadable. */
   settings(): Readonly<Record<string, unknown>>
@@ -28,7 +28,7 @@ const HASHED = /-[A-Z0-9]{8}\.\w+$/
 const CONTENT_SECURITY_POLICY =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; base-uri 'self'; form-action 'self'; frame-ancestors 'none'"
 
-/** File name of the operator's script, which contains a prefix of its hash. */
+/** File name of the operator's metrics provider script; the name contains a prefix of the script's hash. */
 const METRICS_SCRIPT = /^metrics-[0-9A-F]{8}\.js$/
 
 export function makeWebUi({ files, contentPath, settings, metricsScript }: UiOptions): WebUi {
