@@ -109,3 +109,7 @@ suite('protobuf', () => {
     assert.ok(rejected > ROUNDS / 10 && rejected < ROUNDS * 2)
   })
 })
+
+test('a message with two fields of the same number cannot be defined', () => {
+  assert.throws(() => message<{ A: number; B: number }>({ A: int(1), B: int(1) }), /same number/)
+})

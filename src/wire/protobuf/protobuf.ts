@@ -3,6 +3,7 @@
  * when writing and filled in when reading. Unknown fields are skipped, except in stored messages (`openMessage`). If a
  * field occurs twice, the last one wins. Non-nullable submessages are written even when empty, as Go does.
  */
+import { assert } from '../../base/assert.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
 import { BYTES, FIXED64, ProtobufError, Reader, VARINT } from './reader.ts'
@@ -148,6 +149,7 @@ function makeMessage<T extends object>(
   // Descending, because the writer works backwards.
   slots.sort((a, b) => b.number - a.number)
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
+  assert(byNumber.size === slots.length, 'two fields of a protobuf message have the same number')
 
   function zero(): T {
     const out = {} as T
