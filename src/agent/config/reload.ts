@@ -51,7 +51,9 @@ export function makeReloads(log: Log, reread: Reread | undefined): Reloads {
 
 function reloadablePart(config: RuntimeConfig): ReloadableConfig {
   const fields = [...KEYS.values()].flatMap(({ reload }) => reload ?? [])
-  return Object.fromEntries(fields.map((field) => [field, config[field]])) as ReloadableConfig
+  // Getters, so that reload-handlers.test.ts can see which fields the handlers read.
+  const getters = fields.map((field) => [field, { enumerable: true, get: () => config[field] }])
+  return Object.defineProperties({}, Object.fromEntries(getters)) as ReloadableConfig
 }
 
 async function readAgain(reread: Reread): Promise<RuntimeConfig> {
