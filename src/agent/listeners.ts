@@ -151,7 +151,10 @@ export async function openDns(
   await recursors.configure(config.dns)
   const options: DnsOptions = { ...dnsOptionsOf(config, backend), forward: recursors.forward, reportLimit }
   onReload(async (fresh) => {
-    Object.assign(options, dnsOptionsOf({ ...config, dns: fresh.dns, translateWanAddrs: fresh.translateWanAddrs }, backend))
+    Object.assign(
+      options,
+      dnsOptionsOf({ ...config, dns: fresh.dns, translateWanAddrs: fresh.translateWanAddrs }, backend),
+    )
     await recursors.configure(fresh.dns).catch((error: unknown) => {
       host.log.error('failed to reload DNS recursors, keeping the previous ones', { error: messageOf(error) })
     })

@@ -223,7 +223,7 @@ export class Checkers implements ServerObserver {
         if (effect.body.type === 'append') this.checkLogMatching(effect.body.entries ?? [])
         else if (effect.body.type === 'vote') this.vote(server, effect.body.term, effect.body.candidate)
         return
-      case 'answer':
+      case 'respond':
         this.mix(server.id, effect.body.type, effect.id)
         this.onResponse(server, effect)
         if (effect.body.type === 'vote' && effect.body.granted) this.moment(server, 'votes')
@@ -282,7 +282,7 @@ export class Checkers implements ServerObserver {
     record.term = Math.max(record.term, term)
   }
 
-  private onResponse(server: SimServer, { id, body }: Extract<RaftEffect, { kind: 'answer' }>): void {
+  private onResponse(server: SimServer, { id, body }: Extract<RaftEffect, { kind: 'respond' }>): void {
     const { voteRequests } = this.of(server)
     const candidate = voteRequests.get(id)
     voteRequests.delete(id)

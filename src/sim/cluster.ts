@@ -34,7 +34,7 @@ export class Cluster {
   readonly founders: Server[]
   readonly checkers: Checkers
   /** Faults waiting to be triggered by a server's next event of some kind. */
-  readonly ambushes: { when: Moment; strike(server: SimServer): void }[] = []
+  readonly triggers: { when: Moment; fire(server: SimServer): void }[] = []
   /** The one server whose log has been damaged. */
   damagedServer: SimServer | undefined
   /** Set when fault injection ends. */
@@ -51,8 +51,8 @@ export class Cluster {
       },
     )
     this.checkers.moment = (server, when) => {
-      const at = this.ambushes.findIndex((ambush) => ambush.when === when)
-      if (at >= 0) this.ambushes.splice(at, 1)[0]!.strike(server)
+      const at = this.triggers.findIndex((trigger) => trigger.when === when)
+      if (at >= 0) this.triggers.splice(at, 1)[0]!.fire(server)
     }
     this.world.onError = (error) => this.checkers.fail(String(error))
     this.network = new Network(this.world, this.random())
@@ -135,7 +135,7 @@ export class Cluster {
   }
 
   heal(): void {
-    this.ambushes.length = 0
+    this.triggers.length = 0
     this.network.cuts.clear()
   }
 }

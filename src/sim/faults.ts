@@ -21,17 +21,17 @@ export type Fault = { at: Millis } & (
   | { kind: 'isolate'; server: number }
   | { kind: 'cut'; from: number; to: number }
   | { kind: 'heal' }
-  | { kind: 'weather'; loss: number; duplicates: number; delayMs: Millis }
+  | { kind: 'network'; loss: number; duplicates: number; delayMs: Millis }
   | { kind: 'disk-full'; server: number }
   /** The next `writes` log writes fail and leave arbitrary partial data. */
   | { kind: 'disk-fails'; server: number; writes: number }
   /**
    * Damages the server's log and restarts it. Only one server per run is affected, since a cluster tolerates no more.
    */
-  | { kind: 'log-decays'; server: number }
+  | { kind: 'corrupt-log'; server: number }
   | { kind: 'disk-slow'; server: number; ms: Millis }
-  | { kind: 'disks-well' }
-  | { kind: 'rot'; server: number }
+  | { kind: 'disks-recover' }
+  | { kind: 'corrupt-snapshot'; server: number }
   | { kind: 'clock'; server: number; rate: number }
   | { kind: 'change'; change: 'add-voter' | 'add-nonvoter' | 'demote' | 'remove'; server: number }
   | { kind: 'transfer' }
@@ -39,14 +39,14 @@ export type Fault = { at: Millis } & (
   | { kind: 'restore'; afterMs: Millis }
   /** A partition in which one server can still reach both sides. */
   | { kind: 'bridge'; server: number; side: number }
-  /** Injects `blow` into the next server that reaches the event `when`. */
-  | { kind: 'ambush'; when: Moment; blow: TriggeredFault; afterMs: Millis }
+  /** Injects `inject` into the next server that reaches the event `when`. */
+  | { kind: 'triggered'; when: Moment; inject: TriggeredFault; afterMs: Millis }
 )
 type FaultSpec = Fault extends infer F ? (F extends Fault ? Omit<F, 'at'> : never) : never
 
 const TRIGGERED_FAULTS = ['crash', 'bounce', 'isolate', 'pause'] as const
-/** `seclude` isolates a server until another leads, lets it follow briefly, then restarts it. */
-const RESTORE_FAULTS = [...TRIGGERED_FAULTS, 'isolate', 'seclude', 'seclude'] as const
+/** `isolate-then-restart` isolates a server until another leads, lets it follow briefly, then restarts it. */
+const RESTORE_FAULTS = [...TRIGGERED_FAULTS, 'isolate', 'isolate-then-restart', 'isolate-then-restart'] as const
 type TriggeredFault = (typeof RESTORE_FAULTS)[number]
 
 export const LEADER = -1
@@ -75,19 +75,19 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
     [
       3,
       () => ({
-        kind: 'weather',
+        kind: 'network',
         loss: random.float() * 0.25,
         duplicates: random.float() * 0.3,
         delayMs: 3 + random.float() ** 2 * 300,
       }),
     ],
-    [3, () => ({ kind: 'weather', loss: 0, duplicates: 0, delayMs: 3 })],
+    [3, () => ({ kind: 'network', loss: 0, duplicates: 0, delayMs: 3 })],
     [2, () => ({ kind: 'disk-full', server: oneOrLeader() })],
     [3, () => ({ kind: 'disk-slow', server: oneOrLeader(), ms: random.float() < 0.5 ? 20 : 200 })],
     [2, () => ({ kind: 'disk-fails', server: oneOrLeader(), writes: 1 + random.int(3) })],
-    [2, () => ({ kind: 'log-decays', server: oneOrLeader() })],
-    [3, () => ({ kind: 'disks-well' })],
-    [2, () => ({ kind: 'rot', server: anyServer() })],
+    [2, () => ({ kind: 'corrupt-log', server: oneOrLeader() })],
+    [3, () => ({ kind: 'disks-recover' })],
+    [2, () => ({ kind: 'corrupt-snapshot', server: anyServer() })],
     [2, () => ({ kind: 'clock', server: anyServer(), rate: 0.9 + random.float() * 0.2 })],
     [6, () => drawChange(random, anyServer())],
     [2, () => Array.from({ length: 3 }, () => drawChange(random, anyServer()))],
@@ -95,7 +95,7 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
     [
       3,
       () => [
-        { kind: 'ambush', when: 'changes', blow: 'isolate', afterMs: 0 },
+        { kind: 'triggered', when: 'changes', inject: 'isolate', afterMs: 0 },
         ...Array.from(
           { length: 2 + random.int(2) },
           () => ({ kind: 'change', change: 'remove', server: anyServer() }) as const,
@@ -108,7 +108,7 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
       5,
       () => [
         { kind: 'bridge', server: LEADER, side: 1 + random.int(2 ** servers - 1) },
-        { kind: 'ambush', when: 'votes', blow: 'bounce', afterMs: 0 },
+        { kind: 'triggered', when: 'votes', inject: 'bounce', afterMs: 0 },
         { kind: 'bounce', server: LEADER },
       ],
     ],
@@ -116,9 +116,9 @@ export function drawFaults(random: Random, servers: number, untilMs: Millis): Fa
     [
       14,
       () => ({
-        kind: 'ambush',
+        kind: 'triggered',
         when: MOMENTS[random.int(MOMENTS.length)]!,
-        blow: TRIGGERED_FAULTS[random.int(TRIGGERED_FAULTS.length)]!,
+        inject: TRIGGERED_FAULTS[random.int(TRIGGERED_FAULTS.length)]!,
         afterMs: random.float() < 0.5 ? 0 : random.float() * 20,
       }),
     ],
@@ -154,15 +154,15 @@ export function drawRestores(random: Random, servers: number, untilMs: Millis): 
     for (const spec of specs) faults.push({ at, ...spec } as Fault)
   }
   while (at < untilMs) {
-    const blow = RESTORE_FAULTS[random.int(RESTORE_FAULTS.length)]!
-    if (blow === 'seclude') then(0, { kind: 'disk-slow', server: LEADER, ms: 1500 })
+    const inject = RESTORE_FAULTS[random.int(RESTORE_FAULTS.length)]!
+    if (inject === 'isolate-then-restart') then(0, { kind: 'disk-slow', server: LEADER, ms: 1500 })
     else if (random.float() < 0.2) then(0, { kind: 'disk-slow', server: LEADER, ms: 150 })
-    const soon = blow === 'seclude' || random.float() < 0.7
+    const soon = inject === 'isolate-then-restart' || random.float() < 0.7
     if (random.float() < 0.9)
-      then(0, { kind: 'ambush', when: 'replaces', blow, afterMs: random.float() * (soon ? 12 : 600) })
+      then(0, { kind: 'triggered', when: 'replaces', inject, afterMs: random.float() * (soon ? 12 : 600) })
     then(0, { kind: 'restore', afterMs: random.float() < 0.1 ? 0 : random.float() * RESTORE_AFTER_MS_MAX })
     if (random.float() < 0.2) then(random.float() * 500, { kind: 'transfer' })
-    then(2000 + random.float() * 3000, { kind: 'heal' }, { kind: 'disks-well' })
+    then(2000 + random.float() * 3000, { kind: 'heal' }, { kind: 'disks-recover' })
     for (let server = 0; server < servers; server++) then(0, { kind: 'restart', server })
     then(random.float() * 2000)
   }
@@ -202,7 +202,7 @@ export function injectFault(cluster: Cluster, fault: Fault): void {
     case 'heal':
       cluster.heal()
       return
-    case 'weather':
+    case 'network':
       network.conditions = {
         ...HEALTHY_NETWORK,
         loss: fault.loss,
@@ -220,7 +220,7 @@ export function injectFault(cluster: Cluster, fault: Fault): void {
       if (server !== undefined) server.disk.logFiles.failures = fault.writes
       return
     }
-    case 'log-decays': {
+    case 'corrupt-log': {
       const server = pick(fault.server)
       if (server === undefined || (cluster.damagedServer ?? server) !== server) return
       cluster.damagedServer = server
@@ -233,14 +233,14 @@ export function injectFault(cluster: Cluster, fault: Fault): void {
       if (server !== undefined) server.disk.delayMs = fault.ms
       return
     }
-    case 'disks-well':
+    case 'disks-recover':
       for (const { disk } of servers) {
         disk.full = false
         disk.logFiles.failures = 0
         disk.delayMs = 3
       }
       return
-    case 'rot':
+    case 'corrupt-snapshot':
       pick(fault.server)!.disk.corruptSnapshot()
       return
     case 'clock':
@@ -254,10 +254,10 @@ export function injectFault(cluster: Cluster, fault: Fault): void {
       separate(cluster, (n) => (servers[n] === bridge ? undefined : (fault.side & (1 << n)) !== 0))
       return
     }
-    case 'ambush':
-      cluster.ambushes.push({
+    case 'triggered':
+      cluster.triggers.push({
         when: fault.when,
-        strike: (server) => world.after(fault.afterMs, () => injectTriggered(cluster, server, fault.blow)),
+        fire: (server) => world.after(fault.afterMs, () => injectTriggered(cluster, server, fault.inject)),
       })
       return
     case 'restore': {
@@ -275,9 +275,9 @@ export function injectFault(cluster: Cluster, fault: Fault): void {
   }
 }
 
-function injectTriggered(cluster: Cluster, server: SimServer, blow: TriggeredFault): void {
+function injectTriggered(cluster: Cluster, server: SimServer, inject: TriggeredFault): void {
   if (cluster.faultsStopped) return
-  switch (blow) {
+  switch (inject) {
     case 'crash':
       server.crash()
       return
@@ -290,7 +290,7 @@ function injectTriggered(cluster: Cluster, server: SimServer, blow: TriggeredFau
     case 'pause':
       pause(cluster, server, PAUSE_MS)
       return
-    case 'seclude':
+    case 'isolate-then-restart':
       separate(cluster, (n) => cluster.servers[n] === server)
       cluster.world.after(SECLUDED_MS, () => cluster.heal())
       cluster.world.after(SECLUDED_MS + FOLLOWING_MS, () => bounce(cluster, server))

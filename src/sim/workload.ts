@@ -23,7 +23,7 @@ const KEY_ROTATION_MS: Millis = 1500
 const TRIES = 3
 
 /** The outcome of an RPC. */
-type Outcome<T> = { kind: 'answer'; value: T } | Failure
+type Outcome<T> = { kind: 'ok'; value: T } | Failure
 /** `no-session` occurs after a restore to a state from before the session. */
 type Failure = { kind: 'refused' } | { kind: 'no-session' } | { kind: 'unknown' }
 
@@ -100,7 +100,7 @@ export class Client {
       Node,
       Address: '10.1.0.1',
     })
-    if (registered.kind !== 'answer') return
+    if (registered.kind !== 'ok') return
     const session = await this.call(this.anyServer(), 'Session.Apply', {
       Op: 'create',
       Session: {
@@ -117,7 +117,7 @@ export class Client {
         ModifyIndex: 0,
       },
     })
-    if (session.kind === 'answer') this.session = session.value
+    if (session.kind === 'ok') this.session = session.value
   }
 
   private async write(Op: KVOp, key: string): Promise<void> {
@@ -141,7 +141,7 @@ export class Client {
       }
       const outcome = await this.call(this.anyServer(), 'KVS.Apply', { Op, DirEnt })
       // A plain set or delete returns false even on success.
-      if (outcome.kind === 'answer') {
+      if (outcome.kind === 'ok') {
         pending.complete(Op === 'set' || Op === 'delete' ? true : outcome.value, this.cluster.world.now)
         return
       }
@@ -175,7 +175,7 @@ export class Client {
     const pending = this.history.begin(this.name, Key, { kind: 'get' }, this.cluster.world.now)
     for (let attempt = 0; attempt < TRIES && !this.stopped; attempt++) {
       const outcome = await this.call(this.anyServer(), 'KVS.Get', { Key, ...how })
-      if (outcome.kind !== 'answer') continue
+      if (outcome.kind !== 'ok') continue
       const read = readOf(outcome.value)
       this.seen.set(Key, read)
       pending.complete({ value: read.value, session: read.session }, this.cluster.world.now)
@@ -230,7 +230,7 @@ export class Client {
                 network.sendOnce(
                   server.id,
                   name,
-                  () => settle(error === undefined ? { kind: 'answer', value: value! } : outcomeOf(error)),
+                  () => settle(error === undefined ? { kind: 'ok', value: value! } : outcomeOf(error)),
                   () => settle({ kind: 'unknown' }),
                 ),
             ),

@@ -77,7 +77,7 @@ class FuzzedServer {
         }
         this.raft.step(this.now, { kind: 'applied', index: effect.entries.at(-1)!.index })
         return
-      case 'answer':
+      case 'respond':
         this.responses++
         encodeReply(effect.body)
         return

@@ -197,7 +197,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       case 'send':
         transport.send(effect)
         return
-      case 'answer':
+      case 'respond':
         transport.respond(effect.id, effect.body)
         return
       case 'restore':

@@ -11,7 +11,7 @@ const ALIAS_STALE_MS_MAX = 15_000
  */
 export async function nodeHealth(
   dispatch: Caller,
-  { node: Node, service, index, token: Token }: LocalEffect & { kind: 'ask-alias' },
+  { node: Node, service, index, token: Token }: LocalEffect & { kind: 'query-alias' },
   signal: AbortSignal,
 ) {
   const args = { Node, Token, AllowStale: true, MaxStaleDuration: ALIAS_STALE_MS_MAX * NANOS_PER_MS }

@@ -161,7 +161,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       case 'abandon':
         abandon(attempts, effect.attempt)
         return
-      case 'ask-alias': {
+      case 'query-alias': {
         const { request } = effect
         nodeHealth(dispatch, effect, track(aliasQueries, request)).then(
           (health) => aliasQueries.delete(request) && driven.send({ kind: 'alias-answer', request, health }),

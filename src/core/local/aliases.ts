@@ -78,7 +78,7 @@ export function makeAliases(
     alias.request = nextRequest++
     idByRequest.set(alias.request, id)
     const { request, node, service, index, token } = alias
-    emit({ kind: 'ask-alias', request, node, service, index, token })
+    emit({ kind: 'query-alias', request, node, service, index, token })
   }
 
   function settle(requestId: number): [string, Alias] | undefined {

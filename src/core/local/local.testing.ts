@@ -124,7 +124,7 @@ export function describeEffect(effect: LocalEffect): string {
       return `probe ${effect.attempt} ${effect.check}`
     case 'abandon':
       return `abandon ${effect.attempt}`
-    case 'ask-alias':
+    case 'query-alias':
       return `ask-alias ${effect.request} ${effect.node} ${effect.service} ${effect.index}`
     case 'abandon-alias':
       return `abandon-alias ${effect.request}`

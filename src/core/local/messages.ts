@@ -156,7 +156,7 @@ export type LocalEffect =
    * Run a blocking query for a node's health, from `index` (0 returns at once). Report `alias-answer` or
    * `alias-failed`, unless it is abandoned.
    */
-  | { kind: 'ask-alias'; request: number; node: string; service: string; index: number; token: string }
+  | { kind: 'query-alias'; request: number; node: string; service: string; index: number; token: string }
   | { kind: 'abandon-alias'; request: number }
   /**
    * Watch a service's central defaults, and report `central-defaults` now and on each change until `unfollow-defaults`.

@@ -191,7 +191,7 @@ export function onSnapshotRestored(raft: RaftState, id: number, ok: boolean): vo
   raft.restoring = null
   raft.resetElectionTimer()
   if (!ok) {
-    raft.effects.push({ kind: 'answer', id, body: { type: 'install', term: raft.term, success: false } })
+    raft.effects.push({ kind: 'respond', id, body: { type: 'install', term: raft.term, success: false } })
     return
   }
   const { meta, diverged } = restoring

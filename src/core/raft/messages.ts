@@ -231,7 +231,7 @@ export type RefusalReason =
 export type RaftEffect =
   /** Send the request, then report `reply` or `lost`. Heartbeats use a separate connection. */
   | { kind: 'send'; id: number; peer: ServerId; address: string; body: RaftRequest; heartbeat: boolean }
-  | { kind: 'answer'; id: number; body: RaftReply }
+  | { kind: 'respond'; id: number; body: RaftReply }
   /**
    * Persist in this order: truncate from `truncateFrom`, append the entries, save the hard state, compact up to
    * `compactTo`. Then report `persisted`. The core holds back responses that depend on the write.

@@ -292,7 +292,7 @@ function persisted(raft: RaftState, write: number): void {
 
 function persistFailed(raft: RaftState, write: number, reason: string): void {
   for (const { id, body } of raft.writes.failed(write, raft.now)) {
-    raft.effects.push({ kind: 'answer', id, body: raft.asRejection(body) })
+    raft.effects.push({ kind: 'respond', id, body: raft.asRejection(body) })
   }
   const { leaderState } = raft
   raft.emitLog('error', leaderState === null ? 'failed to append to logs' : 'failed to commit logs', { error: reason })
@@ -337,7 +337,7 @@ function request(raft: RaftState, id: number, body: RaftRequest): void {
       onInstall(raft, id, body)
       break
     case 'timeout-now':
-      raft.effects.push({ kind: 'answer', id, body: { type: 'timeout-now' } })
+      raft.effects.push({ kind: 'respond', id, body: { type: 'timeout-now' } })
       onTimeoutNow(raft, body)
       return
     default:

@@ -145,8 +145,8 @@ export class Script {
   }
 
   responseTo(id: number): RaftReply | undefined {
-    const found = this.effects.find((effect) => effect.kind === 'answer' && effect.id === id)
-    return found?.kind === 'answer' ? found.body : undefined
+    const found = this.effects.find((effect) => effect.kind === 'respond' && effect.id === id)
+    return found?.kind === 'respond' ? found.body : undefined
   }
 
   /** Removes and returns the pending requests to a peer, except heartbeats. */

@@ -324,7 +324,7 @@ export class Simulation {
       case 'send':
         this.send(node, effect)
         return
-      case 'answer':
+      case 'respond':
         this.answer(node, effect.id, effect.body)
         return
       case 'commit':

@@ -196,7 +196,7 @@ export class RaftState {
   /** Rejects the held responses that would acknowledge entries after `index`, which were dropped. */
   rejectHeldAfter(index: Index): void {
     for (const { id, body } of this.writes.takeHeldAfter(index)) {
-      this.effects.push({ kind: 'answer', id, body: this.asRejection(body) })
+      this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
     }
   }
 
@@ -230,14 +230,14 @@ export class RaftState {
   release(released: { id: number; body: RaftReply }[]): void {
     for (const { id, body } of released) {
       const stale = body.type !== 'timeout-now' && body.term < this.term
-      this.effects.push({ kind: 'answer', id, body: stale ? this.asRejection(body) : body })
+      this.effects.push({ kind: 'respond', id, body: stale ? this.asRejection(body) : body })
     }
   }
 
   /** Sends a response once the hard state and the log up to `index` are durable. */
   respond(id: number, body: RaftReply, index: Index): void {
-    if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'answer', id, body })
-    else if (this.writes.failing) this.effects.push({ kind: 'answer', id, body: this.asRejection(body) })
+    if (!this.writes.waitsFor(index)) this.effects.push({ kind: 'respond', id, body })
+    else if (this.writes.failing) this.effects.push({ kind: 'respond', id, body: this.asRejection(body) })
     else this.writes.hold(id, body, index)
   }
 
