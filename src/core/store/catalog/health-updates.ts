@@ -27,7 +27,7 @@ import { nodeOfService } from './catalog-reads.ts'
 import { instanceOf } from './health-reads.ts'
 import { serviceIndex } from './service-indexes.ts'
 
-/** The subject of a subscription. */
+/** What a streaming subscription watches: a health topic and a service. */
 export interface HealthSubject {
   topic: HealthTopic
   service: string
@@ -205,7 +205,8 @@ class Updates {
     const subjects = current === undefined ? [] : this.#subjectsOf(current.Service)
     if (previous) {
       const node = this.#nodeBefore(previous)
-      // Subscribers compare names case-sensitively, unlike the catalog.
+      // An instance whose service ID or node name changed only in case must be deregistered too: subscribers compare
+      // names case-sensitively, unlike the catalog.
       const same =
         current !== undefined &&
         current.Service.ID === previous.Service.ID &&

@@ -58,7 +58,6 @@ function isEmptyProxy(proxy: ConnectProxyConfig): boolean {
   )
 }
 
-/** Shallow equality. */
 function shallowEqual<T extends object>(a: T | null, b: T): boolean {
   if (a === null || Object.keys(a).length !== Object.keys(b).length) return false
   for (const name in b) if (!Object.is(a[name], b[name])) return false

@@ -54,7 +54,7 @@ export function nodeOf(request: RegisterRequest, before: Node | undefined): Node
   return row
 }
 
-/** Consul ignores `SocketPath` and `Locality` by oversight, and all servers of a cluster must agree. */
+/** Omits `SocketPath` and `Locality`: Consul ignores them by oversight, and all servers of a cluster must agree. */
 const sameServiceFields = equalityOf(omit(SERVICE_SETTINGS, 'SocketPath', 'Locality', 'Weights'))
 
 /** Whether storing `wanted` would leave the row unchanged. Missing weights count as the default. */

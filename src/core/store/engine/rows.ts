@@ -43,11 +43,14 @@ export interface Tables {
   autopilot: AutopilotConfig
   'federation-states': FederationState
   'config-entries': ConfigEntry
-  /** Derived: the entry `Kind`/`Name` routes, splits, redirects or fails over to `Service` (`config-index.ts`). */
+  /**
+   * Derived index: each row records that the config entry `Kind`/`Name` routes, splits, redirects or fails over to
+   * `Service` (`config-index.ts`).
+   */
   'config-references': { Service: string; Kind: ConfigEntry['Kind']; Name: string }
   /**
-   * Derived: destinations of service-intentions entries that validation may reject in their current state. `invalid`
-   * ones always fail; `crossing` ones fail only while they are exported.
+   * Derived: destinations of service-intentions entries that currently may fail discovery chain validation. Those
+   * marked `invalid` always fail; those marked `crossing` fail only while they are exported to a peer.
    */
   'chain-problems': { Name: string; Problem: 'invalid' | 'crossing' }
   /** Derived from gateway config entries and service instances. */
@@ -77,7 +80,7 @@ export interface Tables {
 }
 export type TableName = keyof Tables
 
-/** Secondary indexes, each over one table. */
+/** Secondary indexes, each over one table. The comments give the layout of each index key. */
 export interface Indexes {
   /** Lower-cased node id \0 node, of nodes that have one. */
   'nodes-by-id': 'nodes'
@@ -144,8 +147,8 @@ export interface ReadTxn {
    */
   prefix<T extends TableName>(table: T, prefix: string, after?: string): Iterable<Tables[T]>
   /**
-   * Returns the maximum of `known` and the ModifyIndex of all KV entries under a prefix, or undefined if that needs a
-   * scan. It needs none if one of the entries was written recently.
+   * Returns the maximum of `known` and the ModifyIndex of all KV entries under a prefix, or undefined if only a full
+   * scan could determine it. No scan is needed if one of the entries was written recently.
    */
   highestUnder(prefix: string, known: number): number | undefined
   /** Rows whose index key starts with `prefix`, in index order. */
@@ -201,7 +204,10 @@ export interface Rows {
   count(table: TableName): number
   /** Off-heap memory of deleted rows that new rows will reuse. */
   freeBytes(): number
-  /** Frees a few rows of deleted key trees, as each write does. @returns whether more remain */
+  /**
+   * Frees a few rows of KV prefixes that were deleted in bulk, as each write also does.
+   * @returns whether more remain
+   */
   reclaim(): boolean
   /** Returns an immutable view that later writes do not affect. Must not be called inside a write. */
   snapshot(): RowsSnapshot

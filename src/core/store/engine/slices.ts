@@ -9,7 +9,7 @@ export type Slices<T> = Generator<void, T>
 
 /** Rows per slice: about a millisecond, even for rows decoded from bytes. */
 const ROWS_MAX = 1024
-/** Each this many bytes of a value count as one more row, because they are copied. */
+/** A value counts as one extra row per this many bytes, because values are copied when read. */
 const BYTES_PER_ROW = 512
 
 /** Runs the read to completion. */

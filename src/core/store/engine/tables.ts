@@ -96,7 +96,7 @@ function intentionKey(row: Intention): string {
   return `\0${intentionEndsPrefix(row)}${fold(row.SourcePeer)}\0${byteKey(row.SourceName)}`
 }
 
-/** Prefix in the indexes by name or accessor id. */
+/** Prefix of the rows with this name or accessor ID in the ACL tables' secondary indexes. */
 export function aclNamePrefix(name: string): string {
   return `${fold(name)}\0`
 }
@@ -106,7 +106,7 @@ export function authMethodTokensPrefix(name: string): string {
   return `${fold(name)}\0`
 }
 
-/** Positions are zero-padded so that their keys sort numerically. */
+/** The positions of unknown snapshot records are zero-padded so that their keys sort numerically. */
 const POSITION_DIGITS = 10
 
 /** The one row of table `ca-config`. */

@@ -212,9 +212,12 @@ export function* kvKeysSlices(
   const keyPrefix = kvKey(prefix)
   let highestIndex = 0
   let branch: string | undefined
-  /** Number of entries seen in the current branch. */
+  /** Number of entries seen in the current branch, that is, under the last key truncated at the separator. */
   let seen = 0
-  /** Once the index is known, collapsed keys can be skipped. Null if only a full scan can determine it. */
+  /**
+   * The response's index. Once it is known, the rest of a branch can be skipped. Null if only a full scan can determine
+   * it.
+   */
   let index: Index | null | undefined
   let rows = txn.prefix('kvs', keyPrefix)[Symbol.iterator]()
   for (let step = rows.next(); step.done !== true; step = rows.next()) {

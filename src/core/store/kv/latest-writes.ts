@@ -1,6 +1,6 @@
 /**
- * A buffer of recent KV writes. The highest index under a prefix is that of the last write there whose entry is
- * unchanged since, so a blocking query woken by a write finds its index here without scanning the prefix.
+ * A buffer of recent KV writes. The highest ModifyIndex under a prefix is that of the latest write under it whose entry
+ * has not changed since. So a blocking query woken by a write finds its index here without scanning the prefix.
  */
 
 /** Number of writes retained, as key and index. Scanning them takes a few microseconds. */

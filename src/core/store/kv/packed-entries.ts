@@ -41,8 +41,8 @@ export interface BulkDeleteLimits {
 }
 
 /**
- * Bulk deletion starts where deleting one by one would take milliseconds. Reclaiming adds about 50 microseconds to a
- * write.
+ * At `entriesMin` entries, deleting one by one would take milliseconds. Reclaiming `reclaimPerWrite` entries adds about
+ * 50 microseconds to a write.
  */
 const BULK_DELETE_LIMITS: BulkDeleteLimits = { entriesMin: 2048, reclaimPerWrite: 64 }
 
