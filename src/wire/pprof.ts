@@ -47,7 +47,7 @@ export function* encodePprof(profile: Profile): Generator<void, Uint8Array> {
     const ids = stack.map((frame) => indexOf(functions, frame, functions.size + 1))
     out.bytes(2, [...bytesField(1, ids.flatMap(varint)), ...bytesField(2, values.flatMap(varint))])
   }
-  // Each location is one function, because V8 already expands inlined frames.
+  // Each pprof location has exactly one function, because V8 already expands inlined frames.
   for (const [{ name, file, line }, id] of functions) {
     const lineEntry = [...numberField(1, id), ...numberField(2, line)]
     out.bytes(4, [...numberField(1, id), ...bytesField(4, lineEntry)])

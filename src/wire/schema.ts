@@ -1,7 +1,7 @@
 /**
  * Declarative MessagePack structs. A descriptor gives each field's codec, and yields a writer and a reader that follow
- * Go's rules (docs/internals/msgpack.md). Fields are written sorted by name, all of them. When reading, any order is
- * accepted, unknown keys are skipped, missing and nil fields get the zero value, and the last duplicate wins.
+ * Go's rules (docs/internals/msgpack.md). The writer writes every field, sorted by name. The reader accepts any order,
+ * skips unknown keys, gives missing and nil fields the zero value, and keeps the last of duplicate keys.
  *
  * Order, header and key bytes are computed once, at module load. Absent properties (`undefined`) are written as zero,
  * so optional model fields need no special handling.
@@ -14,7 +14,10 @@ export interface Codec<T> {
   /** Nil reads as `zero()`. */
   read(r: Reader): T
   zero(): T
-  /** Minimum number of fields that one value allocates; see `Reader.charge`. */
+  /**
+   * Minimum number of fields that decoding one value allocates. It counts against the reader's allocation limit; see
+   * `Reader.charge`.
+   */
   readonly fields: number
   readonly shape: Shape
   /** See `sparse`. */
@@ -182,8 +185,8 @@ export function pointer<T>(target: Codec<T>): Codec<T | null> {
 }
 
 /**
- * An untyped value. Numbers are floats and bigints are integers in both directions, so a float stays a float. Otherwise
- * a Consul agent would see a difference and re-register in a loop.
+ * An untyped value. In both directions, JS numbers map to msgpack floats and bigints to msgpack integers, so a float
+ * stays a float. Otherwise a Consul agent's anti-entropy would see a difference and re-register the service in a loop.
  */
 export const untyped: Codec<unknown> = {
   write: writeUntyped,
@@ -214,13 +217,14 @@ function writeUntyped(w: Writer, value: unknown): void {
 }
 
 /**
- * A rarely set field of a numerous row type. When zero, it is neither written nor stored, so its property is optional.
+ * Marks a rarely set field of a type that has many rows. When zero, the field is neither written nor stored, so its
+ * property is optional.
  */
 export function sparse<T>(codec: Codec<T>): Codec<T> {
   return { ...codec, sparse: true }
 }
 
-/** Also true for a struct whose fields are all unset. */
+/** Like `isZero`, but also true for a struct whose fields are all unset. */
 function isUnset(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return isZero(value)
   return Object.values(value).every(isUnset)

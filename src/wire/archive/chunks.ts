@@ -1,6 +1,7 @@
 /**
- * Codec for a snapshot's chunking state, `{ChunkMap: {operation: [chunk or nil]}}`. The map has integer keys, and each
- * list has one slot per chunk of its command (hashicorp/go-raftchunking, `State`).
+ * Codec for a snapshot's chunking state, `{ChunkMap: {operation: [chunk or nil]}}`: the chunks received so far of large
+ * commands that are split across Raft log entries. The map has integer keys, and each list has one slot per chunk of
+ * its command (hashicorp/go-raftchunking, `State`).
  */
 
 import { MsgpackError, type Reader, type Writer } from '../msgpack/msgpack.ts'

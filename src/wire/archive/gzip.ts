@@ -6,7 +6,7 @@ import { zlib } from '../zlib.ts'
 
 /** Size of the fixed gzip header. */
 const HEADER_BYTES = 10
-/** Compressing this much takes well under a millisecond. */
+/** Largest body that is compressed synchronously. Compressing this much takes well under a millisecond. */
 const SYNC_BYTES_MAX = 32 << 10
 
 export function gzip(body: string | Uint8Array): Uint8Array | Promise<Uint8Array> {

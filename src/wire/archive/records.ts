@@ -43,7 +43,7 @@ export interface LoadContext {
   readonly txn: WriteTxn
   /** Key of the last node stored. A node is repeated with each of its services and checks, but stored once. */
   node: string
-  /** Table indexes for which the local cluster's own value (`peer.~:`) has been read. */
+  /** Names of the table indexes whose local-cluster value (key `peer.~:<name>`) has been read; see `tableIndexes`. */
   readonly localIndexKeys: Set<string>
 }
 
@@ -150,8 +150,8 @@ const coordinates: Codec<NodeCoordinate[]> = filled(list<NodeCoordinate>(nodeCoo
 const indexEntry = struct<{ Key: string; Value: number }>({ Key: text, Value: int })
 
 /**
- * Since Consul 1.16, a table index without a peer name may be the maximum over all peers. The local value then has the
- * peer name `~`.
+ * Since Consul 1.16, a table index without a peer prefix may be the maximum over the local cluster and all peers. The
+ * local cluster's own value is then stored under the key `peer.~:<name>`.
  */
 const tableIndexes: RecordKind = {
   ...recordKind(16, 'Index', indexEntry, ofAllClusters, () => {}),
@@ -180,7 +180,7 @@ function* ofAllClusters(rows: ReadTxn): Generator<Tables['index']> {
   }
 }
 
-/** The most frequent record type, so it has a specialized reader. */
+/** KV entries. They are the most frequent record type, so they have a specialized reader. */
 const keys: RecordKind = {
   ...table(2, 'KVS', 'kvs', dirEntry),
   read: (from, { txn }) => txn.put('kvs', dirEntry.read(from)),
@@ -289,7 +289,7 @@ export const SECTIONS: readonly Section[] = [...LEADING, unknown(true), ...FOLLO
 
 export const RECORD_KINDS: readonly RecordKind[] = [...LEADING, ...FOLLOWING]
 
-/** Whether records of this type precede the nodes. */
+/** Whether a snapshot has records of this type before its node records. */
 export function isLeading(type: number): boolean {
   return LEADING.some((kind) => kind.type === type)
 }

@@ -20,11 +20,16 @@ import { type UnknownPart, UnknownParts } from './unknown-parts.ts'
 
 const KINDS: (RecordKind | undefined)[] = []
 for (const kind of RECORD_KINDS) KINDS[kind.type] = kind
-/** The record with the chunks of incomplete commands. It is always written, and comes last. */
+/**
+ * Type byte of the record that holds the chunks of incomplete commands. That record is always written, and comes last.
+ */
 const CHUNKING_STATE = 29
 
 const CHUNK_BYTES = 64 * 1024
-/** The largest real record is the chunking state, whose chunks are at most 512 KiB each. */
+/**
+ * Maximum size of a record. The largest record in practice is the chunking state, whose chunks are at most 512 KiB
+ * each.
+ */
 const RECORD_BYTES_MAX = 256 << 20
 
 const header = struct<{ LastIndex: number }>({ LastIndex: int })
@@ -72,7 +77,7 @@ export class StateReader {
   #recordAt = 0
   #lastIndex: Index = 0
   #pending: PendingChunk[] = []
-  /** True until the first known record that does not precede the nodes. */
+  /** True while only virtual IP records (see `isLeading`) and unknown records have been read. */
   #beforeNodes = true
   /** Number of preserved records of unknown types. */
   #unknownCount = 0

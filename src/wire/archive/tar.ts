@@ -1,12 +1,12 @@
 /**
- * Minimal POSIX ustar support (IEEE 1003.1, pax) for Consul's snapshot archives and for packages. It builds headers,
- * and reads archives incrementally, buffering only one header. The reader rejects links, directories and extended
- * headers, and no name from an archive is ever used as a path on disk.
+ * Minimal POSIX ustar support (IEEE 1003.1, pax) for Consul's snapshot archives and for release packages. It builds
+ * headers, and reads archives incrementally, buffering only one header. The reader rejects links, directories and
+ * extended headers, and no name from an archive is ever used as a path on disk.
  */
 import { Buffer } from 'node:buffer'
 
 const BLOCK = 512
-/** Exactly two zero blocks: Consul rejects archives with further padding. */
+/** The end-of-archive marker. It is exactly two zero blocks, because Consul rejects archives with further padding. */
 export const TAR_END = new Uint8Array(2 * BLOCK)
 const ZEROS = new Uint8Array(BLOCK)
 
@@ -23,7 +23,7 @@ const LINK = [157, 100] as const
 const MAGIC_AT = 257
 const PREFIX = [345, 155] as const
 
-/** Eleven octal digits. */
+/** The largest file size that fits the header's eleven octal digits. */
 const SIZE_MAX = 8 ** 11 - 1
 
 export class TarError extends Error {

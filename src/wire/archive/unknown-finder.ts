@@ -1,4 +1,4 @@
-/** Scans a state for data that this version does not know, without storing it. */
+/** Scans a snapshot's state for data that this version does not know, without storing anything. */
 import type { ReadTxn, WriteTxn } from '../../core/store/engine/rows.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'

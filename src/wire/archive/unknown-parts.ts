@@ -1,6 +1,6 @@
 /**
- * Tracks the record types, config entry kinds and fields of a state that this version does not know. They are preserved
- * in later snapshots but have no effect, so operators are warned about them.
+ * Tracks the record types, config entry kinds and fields in a snapshot that this version does not know. They are
+ * preserved in later snapshots but have no effect, so operators are warned about them.
  */
 
 export interface UnknownPart {

@@ -193,7 +193,7 @@ function readEdns(reader: Reader, udpSize: number, end: number): Edns {
     const from = reader.at + 4
     const to = from + u16(bytes, reader.at + 2)
     if (to > end) throw new DnsError('EDNS option runs past its record')
-    // The first option wins.
+    // If there are several client subnet options, the first wins.
     if (code === OPTION_CLIENT_SUBNET) edns.subnet ??= readSubnet(bytes, from, to)
     reader.at = to
   }

@@ -89,16 +89,19 @@ const labelAt = new Uint8Array(NAME_BYTES_MAX)
 let labelCount = 0
 let wireLength = 0
 
-/** Hash table size. Pointers reach 0x4000 bytes and a label takes at least two, so it is at most half full. */
+/**
+ * Hash table size. Pointers can address only the first 0x4000 bytes of a message and a label takes at least two bytes,
+ * so the table is at most half full.
+ */
 const SLOTS = 0x4000
 
 /**
- * Compression table of one message: a hash table from each name suffix to its offset. Slots are stamped per message, so
- * resetting the table is free.
+ * Compression table of one message: a hash table from each name suffix to its offset. A slot is in use only if its
+ * stamp equals the current message's `stamp`, so a reset need not clear the table.
  */
 export interface CompressionTable {
   compress: boolean
-  /** The first name and its offset, cached because most records repeat it. */
+  /** The first name in the message and its offset, cached because most records repeat that name. */
   first: string | undefined
   firstAt: number
   stamp: number
@@ -172,8 +175,9 @@ export function writeName(writer: Writer, name: string, table: CompressionTable,
 }
 
 /**
- * Returns the offset of the suffix of `wireName` that starts at `at`. If it is new, records it at `offset` and returns
- * -1. A suffix that will itself end in a pointer is recorded too, since it can be read from there.
+ * Returns the message offset at which the suffix of `wireName` starting at `at` was already written. If the suffix is
+ * new, records it as being at `offset` and returns -1. A suffix that will be written ending in a pointer is recorded
+ * too, because decoders follow chained pointers.
  */
 function findOrAdd(writer: Writer, table: CompressionTable, hash: number, at: number, offset: number): number {
   const { stamps, hashes, offsets, stamp } = table

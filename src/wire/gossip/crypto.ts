@@ -8,7 +8,7 @@ import { GossipError } from './structs.ts'
 export const NONCE_BYTES = 12
 const TAG_BYTES = 16
 const BLOCK_BYTES = 16
-/** Overhead of version 1, which every Consul 1.8 agent supports: version byte, nonce and tag. */
+/** Bytes added by encryption version 1, which every Consul 1.8 agent supports: version byte, nonce and tag. */
 export const SEAL_BYTES = 1 + NONCE_BYTES + TAG_BYTES
 
 const CIPHERS: Record<number, 'aes-128-gcm' | 'aes-192-gcm' | 'aes-256-gcm'> = {

@@ -33,10 +33,13 @@ export const HAS_LABEL = 244
 
 /** Maximum decompressed size of a packet. Real ones are a few kilobytes, and a datagram is at most 64 KiB. */
 const UNPACKED_BYTES_MAX = 1 << 20
-/** Maximum nesting depth. No peer nests as deep as compression in a compound in compression. */
+/**
+ * Maximum nesting depth of compound and compressed messages. No peer nests even three deep (a compressed message in a
+ * compound in a compressed packet).
+ */
 const DEPTH_MAX = 4
 const COMPOUND_MAX = 255
-/** Shorter packets rarely compress. */
+/** Minimum packet size for compression; shorter packets rarely get smaller. */
 const COMPRESS_BYTES_MIN = 48
 const CRC_BYTES = 5
 

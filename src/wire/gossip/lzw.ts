@@ -23,7 +23,7 @@ let hashKeys: Int32Array | undefined
 let hashCodes: Uint16Array | undefined
 /** Output buffer shared by encoder and decoder; results are copied out. It is large enough for any packet. */
 let scratch = new Uint8Array(16_384)
-/** Larger buffers are not retained. */
+/** Maximum size of the retained `scratch` buffer; larger buffers are used only once. */
 const SCRATCH_KEEP_MAX = 1 << 18
 
 /** @param clearFirst starts with a clear code, as newer Go does */
@@ -36,7 +36,7 @@ export function compressLzw(input: Uint8Array, clearFirst = false): Uint8Array {
   const mask = slots - 1
   keys.fill(-1, 0, slots)
 
-  // The worst case: 12 bits a byte, and a clear code for each full table.
+  // Worst-case output size: 12 bits per input byte, plus a clear code each time the table fills.
   const bound = Math.ceil(input.length * 1.5) + Math.ceil(input.length / 1024) * 2 + 8
   const out = scratchOf(bound)
   let at = 0
@@ -159,7 +159,8 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array {
       continue
     }
     if (code === END) return copyOf(out, at)
-    // The KwKwK case: the code being defined is the previous string plus its own first byte.
+    // The code is the one about to be added to the table (LZW's "KwKwK" case). Its string is the previous string plus
+    // that string's first byte.
     const isNew = code === newest + 1 && last !== -1
     if (code > newest && !isNew) throw new LzwError('lzw: invalid code')
 

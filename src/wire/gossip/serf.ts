@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes Serf's messages, tags, query filters and ack payloads (docs/internals/serf.md), and assembles the
- * codec that the gossip cores use.
+ * `GossipCodec` that core/gossip uses.
  */
 import { Buffer } from 'node:buffer'
 import type {
@@ -30,7 +30,7 @@ const PING_VERSION = 1
 const FILTER_NODES = 0
 const FILTER_TAG = 1
 const RELAY = 9
-/** Maximum size of a peer's event ring. Serf's has 512 slots. */
+/** Maximum number of slots in the user event ring buffer that a peer sends in a push/pull. Serf's buffer has 512. */
 const EVENT_SLOTS_MAX = 4096
 
 type Body<T> = Omit<T, 'type'>
@@ -157,7 +157,10 @@ export function encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
   })
 }
 
-/** Without the magic byte the whole value is the role, as before Serf 0.3. Malformed tags decode as empty. */
+/**
+ * Decodes a member's tags. If the magic byte is missing, the whole value is the `role` tag, as before Serf 0.3.
+ * Malformed tags decode as empty.
+ */
 export function decodeTags(meta: Uint8Array | null): Record<string, string> {
   if (meta === null || meta.length === 0 || meta[0] !== TAGS_MAGIC) {
     return { role: meta === null ? '' : Buffer.from(meta).toString() }
