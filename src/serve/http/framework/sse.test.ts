@@ -127,7 +127,7 @@ suite('event streams', () => {
       () => {},
       () => 'warn',
     )
-    const backend = { now: () => 0, log, metrics: measured }
+    const backend = { now: () => 0, log, registry: measured }
     const stream = openStream(new Exchange({ backend } as never, aRequest('GET', '/'), '/', NO_PARAMS, ''), 10)
     // As with a monitor, the warning is written to the full stream and dropped too.
     log.tap('warn', ({ message }) => void stream.push(message))
