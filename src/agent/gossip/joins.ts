@@ -57,7 +57,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
 
   /**
    * Retries until the join succeeds, and again whenever the agent is cut off from the pool.
-   * @param now false if the agent has already joined
+   * @param now whether to attempt a join immediately; false if the agent has already joined
    */
   function retry(pool: PoolName, addresses: readonly string[], now: boolean): void {
     if (addresses.length === 0) return
@@ -96,7 +96,10 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
       }
     }
 
-    /** Servers that were replaced at new addresses can only be found through the configured names. */
+    /**
+     * Rejoins through the configured addresses when cut off: servers that were replaced at new addresses can only be
+     * found through the configured names.
+     */
     const watch = () => {
       if (!isCutOff(pool)) return later(watch)
       host.log.info('Lost contact with all servers, rejoining cluster...', { cluster })
@@ -134,7 +137,8 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
         if (joined && others.length > 0) retry(pool, others, true)
         else retry(pool, [...atStart, ...others], !joined)
       }
-      // An agent with join addresses is ready once it has joined. Without any, Consul never signals readiness.
+      // Signal readiness now if there are no join addresses (Consul never signals it in that case). Otherwise the first
+      // successful LAN join signals it.
       if (configs.lan.atStart.length + configs.lan.retry.length === 0) host.ready?.()
     },
     stop() {

@@ -1,6 +1,6 @@
 /**
- * A gossip pool's TCP streams, each with one message per direction. This file handles sockets and bytes; the core
- * decides what to send.
+ * A gossip pool's TCP streams, each with one message per direction. This file handles sockets and bytes; the protocol
+ * state machine (core/gossip) decides what to send.
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
@@ -24,14 +24,14 @@ export interface StreamsDeps {
   dispatch(input: SerfInput): void
   /** Like `dispatch`, but performs the resulting effects before returning. */
   dispatchNow(input: SerfInput): void
-  /** Returns an ID that is unique among the core's inputs. */
+  /** Returns an ID that is unique among the inputs sent to the protocol state machine. */
   nextId(): number
   meters: PoolMeters
   log: Log
 }
 
 export interface Streams {
-  /** Opens a stream to a member and reports the reply or the failure to the core. */
+  /** Opens a stream to a member and reports the reply or the failure to the protocol state machine. */
   request(effect: Extract<SerfEffect, { kind: 'open-stream' }>): void
   /** Handles an inbound connection. */
   accept(conn: Conn): void

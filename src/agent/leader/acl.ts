@@ -52,8 +52,8 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
   }
 
   /**
-   * Keeps names and descriptions, which users may change. Consul 1.8 servers need different rules for
-   * global-management.
+   * Creates the built-in policies or updates their rules, keeping names and descriptions, which users may change.
+   * Consul 1.8 servers need different rules for global-management.
    */
   async function writePolicies(): Promise<void> {
     const older = olderServer() !== undefined
@@ -106,8 +106,9 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
   }
 
   /**
-   * Consul's servers need this token, and their leaders replace it at each election. Proconsul does not, and skips it
-   * if it can: servers before 1.9 would crash on the command and on the row in a snapshot.
+   * Writes a new server management token. Consul servers need it, and their leaders replace it at each election.
+   * Proconsul does not need it and writes it only for them, and never while a server older than 1.9 is present: that
+   * would crash on the command and on the row in a snapshot.
    */
   async function writeServerToken(): Promise<void> {
     if (olderServer() !== undefined || !newerServer()) return

@@ -14,7 +14,10 @@ export interface HandoverDeps {
   log: Log
 }
 
-/** @param trailingLogsMax a voter further behind is no candidate: writes pause until it has caught up */
+/**
+ * @param trailingLogsMax a voter that lags by more log entries than this is not a candidate, because writes would pause
+ *   until it has caught up
+ */
 export async function handOverOnDiskError(
   { replica, statsOf, log }: HandoverDeps,
   trailingLogsMax: number,
@@ -23,7 +26,7 @@ export async function handOverOnDiskError(
   if (error === undefined) return
   const { configuration, leader, lastIndex } = replica.status()
   const voters = configuration.servers.filter(({ id, suffrage }) => suffrage === 'voter' && id !== leader?.id)
-  // The first fit voter to respond, so that a dead one causes no delay.
+  // Pick the first eligible voter that responds, so that a dead one causes no delay.
   const to = await Promise.any(
     voters.map(async ({ id, address }) => {
       const stats = await statsOf(id, address)

@@ -33,7 +33,7 @@ export function leaderDuties(config: RuntimeConfig, host: Host, store: Store, re
       .finally(() => meters.sessionEnded.add(host.now() - startedAt))
   })
   const tombstones = drive(makeTombstoneClock(config.datacenter), host, ({ command }) => {
-    // If a reap fails, the next leader covers it, since it starts from its last index.
+    // A failed tombstone reap is not retried: the next leader reaps all tombstones up to its own last index.
     const startedAt = host.now()
     replica
       .propose(command)

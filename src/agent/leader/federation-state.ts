@@ -91,7 +91,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
     log.debug('federation state anti-entropy synced')
   }
 
-  /** Repeats of the last error, such as a denied token, are logged at debug level. */
+  /** The last error message. Repeats of it, such as for a denied token, are logged at debug level. */
   let lastError = ''
   function onPublishError(error: unknown): void {
     if (isShuttingDown(error)) return
@@ -119,7 +119,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
       onError: onPublishError,
     })
 
-  /** Watches this datacenter's own state, since others may change or delete it. */
+  /** Watches this datacenter's own federation state, to republish it if someone else changes or deletes it. */
   const watchOwnState = () =>
     watchBlocking({
       host,

@@ -16,7 +16,7 @@ import type { Dispatch } from '../dispatch/dispatch.ts'
 import type { Replica, RoleChange } from '../raft/replica.ts'
 import { leadershipMeters } from '../telemetry/meters.ts'
 
-/** Consul's values. */
+/** Leadership transfer attempts and the retry delay after a failure to establish leadership, as in Consul. */
 const TRANSFER_TRIES = 3
 const RETRY_MS: Millis = 5_000
 
@@ -37,7 +37,10 @@ export interface LeadershipDeps {
   prepare: (() => Promise<void>)[]
   /** Reconciles the catalog with the current members. */
   reconcile(): Promise<void>
-  /** See `olderServer` in core/methods/table.ts. */
+  /**
+   * Returns the name of a server too old for newer commands, if there is one. See `olderServer` in
+   * core/methods/table.ts.
+   */
   olderServer(): string | undefined
   /** Returns a server's name by its ID, for the log. */
   nameOf(id: string): string

@@ -95,8 +95,8 @@ export function openLeader(deps: LeaderDeps): Leader {
     makeUpgrade({
       ...{ ...common, propose: replica.propose, serialize: dispatch.serialize, log: log.named('connect') },
       blockingServer() {
-        // With other datacenters, do not wait for servers that left: secondaries expect intentions in entries once the
-        // gossip tags announce support.
+        // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
+        // intentions to be in config entries as soon as the gossip tags announce support.
         const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
         return isAlone ? recentOlderServer(members()) : olderServer(members())
       },

@@ -39,7 +39,10 @@ export interface CatalogDuty extends Duty {
   onMember(event: MemberEvent, member: SerfMember): void
 }
 
-/** Maximum attempts after lost CAS races. They rarely repeat, and the next round would catch up. */
+/**
+ * Maximum attempts at a write that loses a CAS race. Such races rarely repeat, and the next periodic reconciliation
+ * would catch up.
+ */
 const TRIES = 3
 
 export function reconcileDuty({ config, host, store, members, propose, log }: ReconcileDeps): CatalogDuty {
@@ -59,7 +62,9 @@ export function reconcileDuty({ config, host, store, members, propose, log }: Re
     }
   }
 
-  /** Reads the members again for each attempt, as they may have changed during an earlier write. */
+  /**
+   * Reconciles one node. Reads the members again for each attempt, as they may have changed during an earlier write.
+   */
   async function reconcileName(name: string, event?: MemberEvent): Promise<void> {
     const startedAt = host.now()
     const key = nodeKey(name)

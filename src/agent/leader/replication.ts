@@ -26,7 +26,10 @@ export interface ReplicationDeps {
   propose(command: Command): Promise<{ result: Result }>
   /** The token for requests to the primary. */
   token(): string
-  /** See `olderServer` in core/methods/table.ts. */
+  /**
+   * Returns the name of a server too old for newer config entry kinds, if there is one. See `olderServer` in
+   * core/methods/table.ts.
+   */
   olderServer(): string | undefined
   /** Called when all of the primary's intentions are in config entries and those have been replicated. */
   onAllInEntries(): void
@@ -37,7 +40,10 @@ export interface ReplicationDeps {
 const KINDS: readonly string[] = CONFIG_KINDS.filter((kind) => kind !== 'exported-services')
 
 export interface ReplicationDuty extends Duty {
-  /** Restarts the blocking queries after the token has changed, since it may see more. */
+  /**
+   * Restarts the blocking queries after the replication token has changed, since the new token may be allowed to read
+   * more.
+   */
   restart(): void
 }
 
@@ -79,7 +85,8 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
 
   function writeEntries(reply: Reply<'ConfigEntry.ListAll'>): Promise<void> {
     const { Index, Entries: primary, ResultsFilteredByACLs } = reply
-    // The primary was restored if its index went back, or an entry that is not new differs from the replicated one.
+    // Detect a snapshot restore in the primary: its index went back, or an entry at or below `since` differs from the
+    // replicated one. All entries are then compared again.
     if (Index < since || primary.some((entry) => entry.ModifyIndex <= since && !replicated.has(versionOf(entry))))
       since = 0
     const kinds = olderServer() === undefined ? KINDS : FIRST_KINDS
@@ -110,7 +117,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
             await writeEntries(reply)
             entries.status = 1
             entries.index = reply.Index
-            // Entries that were filtered or skipped may need replicating later, so do not advance.
+            // Entries that were filtered or skipped may need replicating later, so do not advance `since` in that case.
             since = reply.ResultsFilteredByACLs || olderServer() !== undefined ? 0 : reply.Index
             replicated = new Set(reply.Entries.map(versionOf))
           },

@@ -1,6 +1,7 @@
 /**
- * Upgrades the state to that of Consul 1.16 while this server leads, once no older server needs the log: services get
- * virtual IPs, and intentions are migrated to config entries. The commands come from core/leader/upgrade.ts.
+ * Upgrades the state to that of Consul 1.16 while this server leads, once no older server has to apply the Raft log:
+ * services get virtual IPs, and intentions are migrated to config entries. The commands come from
+ * core/leader/upgrade.ts.
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -43,7 +44,8 @@ export interface UpgradeDeps {
 
 export interface Upgrade extends Duty {
   /**
-   * Makes the quick changes before this server serves as leader, since the first config entry writes depend on them.
+   * Runs the quick upgrade steps (enabling virtual IPs, and finishing a migration that has no intentions to move)
+   * before this server serves as leader, since the first config entry writes depend on them.
    */
   prepare(): Promise<void>
   /** Call when a server joins or leaves, or when the primary may have migrated its intentions. */

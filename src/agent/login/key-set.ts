@@ -44,7 +44,7 @@ const DEFAULT_TTL_MS: Millis = 300_000
 const TTL_MS_MAX: Millis = 3_600_000
 /** While the server fails, expired keys stay in use and are refreshed this often. */
 const ERROR_BACKOFF_MS: Millis = 60_000
-/** Anyone can send a JWT that no cached key verifies, so the fetches that those cause are rate limited. */
+/** Rate limit on key fetches caused by a JWT that no cached key verifies, since anyone can send such a JWT. */
 const MISS_INTERVAL_MS: Millis = 5_000
 const MISS_BURST = 3
 /** A stricter limit applies while the response's `max-age` says that the keys are current. */
@@ -124,7 +124,10 @@ function freshnessOf(headers: OutboundResponse['headers']): Millis | undefined {
   return Math.max(0, Number(maxAge) - age) * 1000
 }
 
-/** `jose` rejects empty members and a public key that lists "sign", both of which providers publish. */
+/**
+ * Normalizes a JWK, because `jose` rejects empty fields and a public key whose `key_ops` lists "sign", both of which
+ * providers publish.
+ */
 function normalized({ use, alg, key_ops, ...key }: JWK): JWK {
   const operations = Array.isArray(key_ops) ? key_ops : []
   const isForSignatures = operations.length === 0 || operations.includes('verify') || operations.includes('sign')
