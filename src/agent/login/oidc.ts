@@ -69,7 +69,8 @@ export function codeFlow(
       ...{ expectedState: state, expectedNonce: nonce, idTokenExpected: true },
       ...(usesPkce && { pkceCodeVerifier: verifier }),
     }
-    // A code is valid once, and the library accepts one issuer: an alias is checked against the same response.
+    // The library accepts only one issuer name, so the exchange runs once for the issuer and once for its alias, if
+    // any. A code can be redeemed only once, so both runs share one HTTP response.
     let response: Promise<Response> | undefined
     const sendOnce = async (request: Fetch) => {
       response ??= fetchVia(sendRequest, config, request)

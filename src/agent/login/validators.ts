@@ -131,7 +131,8 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
 
     async get(method) {
       const { Name, Type, Config, ModifyIndex } = method
-      // Updating or recreating an auth method discards its cached keys, even if its configuration is the same.
+      // The key includes `ModifyIndex`, so updating or recreating an auth method discards its cached signing keys, even
+      // if its configuration is the same.
       const cacheKey = JSON.stringify([Name, ModifyIndex, Type, Config])
       const found = cache.get(cacheKey) ?? open(method)
       cache.delete(cacheKey)

@@ -1,6 +1,6 @@
 /**
- * Reads a value described by a field table (model/fields.ts) from a file in the data directory. A value of the wrong
- * type is read as the zero value.
+ * Reads a value from a file in the data directory, according to its schema (model/fields.ts). A value of the wrong type
+ * is read as the zero value.
  */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../../model/fields.ts'

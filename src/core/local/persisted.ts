@@ -56,7 +56,7 @@ export function readService(raw: unknown): { service: NodeService; token: string
   return { token: readString(file.Token), service: { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar } }
 }
 
-/** The agent or the servers set the other fields again. */
+/** The check fields that are read from a file. The omitted ones are set again by the agent or the servers. */
 const CHECK_SETTINGS = omit(
   healthCheck.fields,
   'Interval',

@@ -1,8 +1,8 @@
 /**
- * Schedules this node's interval checks and evaluates their results. Each check has one attempt in flight, and the next
- * starts an interval after it ended, so a slow check delays only itself. A status changes once its threshold of
- * consecutive results is reached. The host performs the attempts. Source: Consul's agent/checks/check.go (`run`,
- * StatusHandler).
+ * Schedules this node's interval checks and evaluates their results. Each check has at most one attempt in flight, and
+ * the next starts an interval after it ended, so a slow check delays only itself. A status changes once its threshold
+ * of consecutive results is reached. The attempts themselves are made by the host (I/O) layer. Source: Consul's
+ * agent/checks/check.go (`run`, StatusHandler).
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'

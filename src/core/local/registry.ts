@@ -61,7 +61,10 @@ export interface Registry {
   removeService(id: string): Rejection
   addCheck(now: Instant, registration: LocalCheckRegistration): Rejection
   removeCheck(id: string): Rejection
-  /** Restores what a failed registration replaced, including the files, some of which may have been written. */
+  /**
+   * Undoes a failed registration by restoring the services and checks that it replaced. Their files are restored too,
+   * since the registration may have overwritten some.
+   */
   revert(now: Instant, previous: Previous): void
   report(now: Instant, id: string, status: string, output: string, date: WallMs): Rejection
   restore(now: Instant, files: PersistedFiles, date: WallMs): void
@@ -83,7 +86,10 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     if (settings.durable) emit({ kind: 'forget', folder, id })
   }
 
-  /** @param definition its definition in the configuration, if any; such a service is not persisted */
+  /**
+   * @param definition the service's serialized definition, if it comes from the configuration; such a service is not
+   *   persisted
+   */
   function addService(
     now: Instant,
     { service: given, ...rest }: LocalServiceRegistration,
@@ -355,7 +361,10 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     return undefined
   }
 
-  /** Its checks are loaded separately, since a check may have moved although the service is unchanged. */
+  /**
+   * Loads a configured service without its checks. They are loaded separately, since a check may have moved to another
+   * service although this one is unchanged.
+   */
   function loadService(now: Instant, id: string, { checks: _, ...alone }: LocalServiceRegistration): void {
     const registration = { ...alone, checks: [], replaceExistingChecks: false }
     const definition = JSON.stringify(registration)

@@ -23,7 +23,10 @@ export interface ServiceEntry {
 }
 
 export interface CheckEntry {
-  /** Like `ServiceEntry.service`. Its `Definition` is empty, as for all agent checks in the catalog. */
+  /**
+   * Null if it exists only in the catalog and must be deleted there. Never mutated. Its `Definition` is empty, as for
+   * all agent checks in the catalog.
+   */
   check: HealthCheck | null
   /** How the check is run. */
   run: CheckRun

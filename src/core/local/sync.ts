@@ -22,7 +22,7 @@ import { registrationToken } from './tokens.ts'
 const RETRY_MS = 15_000
 /** Maximum random delay, so that not all nodes sync with a new leader at once. */
 const LEADER_STAGGER_MS = 3_000
-/** Cluster size above which each doubling adds one to the stagger's scale factor. */
+/** Cluster size above which random sync delays grow: each doubling of the cluster adds one to their multiplier. */
 const SCALE_NODES = 128
 /** Maximum concurrent RPCs; enough for the servers to batch them into one log write. */
 const CALLS_MAX = 16
@@ -307,9 +307,10 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   }
 
   /**
-   * A token may not replace the catalog row of another service. Where an ID has changed its owner on this node, the agent
-   * deregisters the outdated row with its own token, and the next run repeats the registration.
-   * @returns false when no such row explains the denial
+   * Handles an ACL denial caused by an outdated catalog row. A token may not overwrite a row that belongs to another
+   * service. If a service or check ID now belongs to a different service on this node, the agent deregisters the old
+   * row with the agent token, and the next run repeats the registration.
+   * @returns false if no such row explains the denial
    */
   function evict(current: Run, sent: Sent): boolean {
     if (sent.kind !== 'service' && sent.kind !== 'check') return false
@@ -444,7 +445,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   }
 }
 
-/** Source: agent/ae/ae.go (scaleFactor). */
+/** The multiplier of random sync delays for a cluster size. Source: agent/ae/ae.go (scaleFactor). */
 export function scaleFactor(nodes: number): number {
   if (nodes <= SCALE_NODES) return 1
   return Math.ceil(Math.log2(nodes) - Math.log2(SCALE_NODES)) + 1

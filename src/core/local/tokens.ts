@@ -5,8 +5,8 @@ import type { CheckEntry, ServiceEntry } from './state.ts'
 type Registered = Pick<ServiceEntry, 'token' | 'definition'> & Pick<CheckEntry, 'configured'>
 
 /**
- * Returns the token that registers the entry in the catalog. It also reads a proxy's central configuration, since a
- * token that may register a proxy may read its destination service.
+ * Returns the token that registers the entry in the catalog. The same token is used to read a proxy's central
+ * configuration, since a token that may register a proxy may read its destination service.
  */
 export function registrationToken(
   { token, definition, configured }: Registered,

@@ -24,7 +24,11 @@ export class UndoLog {
     }
   }
 
-  /** Requests settle in the order in which they ran. @returns the entries to restore; none if the request was stored */
+  /**
+   * Completes a recorded request once it is known whether its files were stored. Requests settle in the order in which
+   * they ran.
+   * @returns the entries to restore; none if the files were stored
+   */
   settle(ticket: number, stored: boolean): Previous {
     return { services: this.services.settle(ticket, stored), checks: this.checks.settle(ticket, stored) }
   }
@@ -37,7 +41,10 @@ class Changes<Entry extends { deleted: boolean }> {
   readonly #pending = new Map<string, { ticket: number; before: Entry | undefined }[]>()
   readonly #idsByTicket = new Map<number, string[]>()
 
-  /** Call before an entry is replaced or removed. A change outside a recorded request is final. */
+  /**
+   * Call before an entry is replaced or removed. A change made outside `record` cannot be undone, and cancels any
+   * pending undo for this ID.
+   */
   track(id: string, entry: Entry | undefined): void {
     const { ticket } = this
     if (ticket === undefined) {

@@ -27,7 +27,8 @@ export interface ServiceAccount {
 
 const text = { kind: 'text' } as const
 const CLAIMS: Fields = {
-  // Strict because in Consul, `value.team matches "^admin$"` is true for a JWT without that claim, and grants a token.
+  // With `strictPatterns`, a missing claim is matched as "". In Consul, `value.team matches "^admin$"` is true for a
+  // JWT without that claim, which would grant a token.
   value: { kind: 'map', of: text, strictPatterns: true },
   list: { kind: 'map', of: { kind: 'list', of: text } },
 }
