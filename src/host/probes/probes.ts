@@ -13,7 +13,7 @@ export async function runProbe(probe: Probe, signal: AbortSignal): Promise<Probe
   try {
     return await attempt(probe, signal)
   } catch (error) {
-    // For example an argument that Node rejects: this fails the check, not the agent.
+    // An unexpected error, such as an argument that Node rejects, fails the check rather than crashing the agent.
     return { status: 'critical', output: messageOf(error) }
   }
 }

@@ -55,7 +55,10 @@ export async function runScript(
   }
 }
 
-/** A file without a known format is run by a shell, so an empty one would exit with 0. */
+/**
+ * Whether the program is an empty file. A file without a known executable format is run by a shell, so an empty one
+ * would exit with 0 and pass the check.
+ */
 async function isEmpty(program: string): Promise<boolean> {
   if (!program.includes('/')) return false
   return stat(program).then(

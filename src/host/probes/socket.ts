@@ -46,7 +46,7 @@ export async function probeTcp({ address, tls, timeout }: TcpProbe, signal: Abor
   }
 }
 
-/** A timeout counts as passing: a closed port is reported by an ICMP error. */
+/** No response within the timeout counts as passing, because a closed port would have caused an ICMP error. */
 export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSignal): Promise<ProbeResult> {
   const critical = (output: string): ProbeResult => ({ status: 'critical', output })
   let socket: UdpSocket

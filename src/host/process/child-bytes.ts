@@ -22,10 +22,10 @@ export async function withRawBytes(
 ): Promise<readonly string[]> {
   const variables = nonUtf8Variables(env)
   if (variables.length === 0 && args.every((text) => text.isWellFormed())) return args
-  // Spawning a missing program directly gives a better error.
+  // Do not wrap a missing program: spawning it directly gives a better error.
   if (!(await isProgram(args[0] ?? ''))) return args
   const words = args.map((text, at) => (text.isWellFormed() ? `"\${${at + 1}}"` : quoted(bytesFromText(text))))
-  // `env` can set the names that a shell cannot.
+  // Variables whose names a shell cannot export are set through env(1).
   const others = Object.entries(env).filter(([name, value]) => !NAME.test(name) && value !== undefined)
   if (others.length > 0)
     words.unshift('env', ...others.map(([name, value]) => quoted(bytesFromText(`${name}=${value}`))))

@@ -60,7 +60,8 @@ function openEnds(anchor: number): { ours: number; fd: number } | undefined {
   let ours: number | undefined
   try {
     ours = openSync(path, O_RDONLY | O_NONBLOCK)
-    // Only our end is non-blocking: a program that prints much expects backpressure.
+    // Only the read end is non-blocking: a child that prints a lot expects its writes to block, not to fail with
+    // EAGAIN.
     return { ours, fd: openSync(path, O_WRONLY) }
   } catch {
     if (ours !== undefined) closeSync(ours)

@@ -16,7 +16,7 @@ const DESCRIPTORS: Limit = {
 /** The reserve is a sixteenth of the limit, within these bounds. */
 const RESERVE_MIN = 32
 const RESERVE_MAX = 256
-/** `prlimit` can change the limit of a running process. */
+/** How often the limit is reread, since `prlimit` can change it for a running process. */
 const REREAD_MS: Millis = 1_000
 
 let limit = Number.POSITIVE_INFINITY
@@ -24,8 +24,9 @@ let readAt = Number.NEGATIVE_INFINITY
 
 /**
  * Closes and reports a connection that was just accepted if it took a reserved descriptor.
- * @param kind other agents may use half of the reserve, so that API clients cannot lock them out
- * @returns whether it was closed
+ * @param kind who connects. Connections from other agents may use half of the reserved descriptors, so that API clients
+ *   cannot lock agents out
+ * @returns whether the connection was closed
  */
 export function shedConnection(
   socket: Socket,
@@ -60,7 +61,7 @@ export function parseDescriptorLimit(limits: string): number | undefined {
   return soft === undefined ? undefined : soft === 'unlimited' ? Number.POSITIVE_INFINITY : Number(soft)
 }
 
-/** This failure is temporary, so it must not be cached or mistaken for a missing file. */
+/** Running out of descriptors is temporary, so such an error must not be cached or mistaken for a missing file. */
 export function isOutOfDescriptors(error: unknown): boolean {
   const code = (error as NodeJS.ErrnoException | undefined)?.code
   return code === 'EMFILE' || code === 'ENFILE'

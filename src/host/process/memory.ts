@@ -23,8 +23,9 @@ export interface Memory {
 }
 
 /**
- * An eager request finishes a collection already in progress in one pause, which only a small heap makes short enough for Raft.
- * The default request never pauses, and starts within 20 s.
+ * Maximum heap size for which `measureMemory` is called with `execution: 'eager'`. That mode finishes a collection
+ * already in progress in one pause, which is short enough for Raft only on a small heap. The default mode never pauses,
+ * and starts within 20 s.
  */
 const EAGER_HEAP_BYTES_MAX = 256 << 20
 
@@ -40,7 +41,8 @@ export const processMemory: Memory = {
       const { heapUsed, arrayBuffers } = process.memoryUsage()
       return { heapBytes: heapUsed, bufferBytes: arrayBuffers }
     } catch {
-      // It reads /proc, which fails without a free file descriptor. V8's own count lags behind frees.
+      // `process.memoryUsage` reads /proc, which fails without a free file descriptor. Fall back to V8's count of
+      // external memory, which reflects freed buffers late.
       const heap = getHeapStatistics()
       return { heapBytes: heap.used_heap_size, bufferBytes: heap.external_memory }
     }

@@ -14,21 +14,22 @@ const DEFAULT_LIMIT = 1024
 
 let prefix: Promise<readonly string[]> | undefined
 
-/** @returns a command line that starts the same program with that limit */
+/** @returns a command line that starts the same program with the original soft limit on open files */
 export async function withOriginalFileLimit(args: readonly string[]): Promise<readonly string[]> {
   prefix ??= makePrefix()
   const wrapper = await prefix.catch(() => {
     prefix = undefined
     return []
   })
-  // Spawning a missing program directly gives a better error.
+  // Do not wrap a missing program: spawning it directly gives a better error.
   return wrapper.length > 0 && (await isProgram(args[0] ?? '')) ? [...wrapper, ...args] : args
 }
 
 async function makePrefix(): Promise<readonly string[]> {
   if (process.platform !== 'linux' || !(await isProgram('prlimit'))) return []
   const ours = await limitOf('self')
-  // A parent shell or script has the limit that we started with; PID 1 has its own.
+  // A parent shell or script has the limit that this process started with. PID 1 has an unrelated limit, so assume the
+  // default if it is the parent.
   const before = process.ppid > 1 ? ((await limitOf(process.ppid)) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
   return ours !== undefined && before < ours ? ['prlimit', `--nofile=${before}:`] : []
 }

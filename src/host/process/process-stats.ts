@@ -37,7 +37,10 @@ export function residentBytes(): number {
   }
 }
 
-/** Minimum window of the utilization. With regular sampling it is at most twice as long. */
+/**
+ * Minimum window over which event loop utilization is averaged. With regular sampling the window is at most twice as
+ * long.
+ */
 const WINDOW_MS = INTERVAL_MS
 
 /**

@@ -10,7 +10,7 @@ const SCAN_INTERVAL_MS = 10_000
 const WNOHANG = 1
 
 export interface ReapDeps {
-  /** Zombie children of this process: PIDs by a key that is unique until reboot. */
+  /** Lists the zombie children of this process. Maps a key that, unlike a PID, is unique until reboot to the PID. */
   ended(): Promise<Map<string, number>>
   reap(pid: number): void
   after(ms: number, run: () => void): void

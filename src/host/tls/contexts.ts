@@ -1,6 +1,7 @@
 /**
- * Creates all TLS contexts: own certificate, protocol versions and cipher suites. A context grants no trust; chains are verified
- * after the handshake (handshake.ts). Its `ca` only completes the own chain and is advertised to clients as acceptable.
+ * Creates all TLS contexts: the local certificate, protocol versions and cipher suites. A context does not decide which
+ * peers are trusted; their chains are verified after the handshake (handshake.ts). Its `ca` list only completes the
+ * local certificate's chain and is advertised to clients as the acceptable CAs.
  */
 import { constants } from 'node:crypto'
 import { createSecureContext, DEFAULT_CIPHERS, type SecureContext, type SecureContextOptions } from 'node:tls'
@@ -34,7 +35,9 @@ export function agentContext(options: TlsOptions): SecureContext {
   })
 }
 
-/** For checks, outbound HTTP and the API client. Like Go, it accepts servers that lack RFC 5746. */
+/**
+ * For checks, outbound HTTP and the API client. Like Go, it accepts servers that lack secure renegotiation (RFC 5746).
+ */
 export function outboundContext(credentials: Credentials, skipVerify = false): SecureContext {
   return createSecureContext({
     ...credentialOptions(credentials),
@@ -57,7 +60,8 @@ export function meshContextOptions(
     honorCipherOrder: true,
     ...overrides,
     ...credentialOptions(credentials),
-    // A resumed session lacks the client's intermediates, and the server may be one of several that share ticket keys.
+    // Session tickets are disabled: a resumed session lacks the client's intermediate certificates, and this server may
+    // share its ticket keys with others.
     secureOptions: (overrides.secureOptions ?? 0) | constants.SSL_OP_NO_TICKET | constants.SSL_OP_NO_RENEGOTIATION,
   }
 }
@@ -67,7 +71,7 @@ export function meshContext(credentials: Credentials): SecureContext {
 }
 
 function credentialOptions({ ca, cert, key }: Credentials): SecureContextOptions {
-  // Even an empty list keeps Node from loading its bundled roots.
+  // Always set `ca`: even an empty list keeps Node from loading its bundled roots.
   return cert === '' ? { ca: [] } : { ca: [...ca], cert, key }
 }
 

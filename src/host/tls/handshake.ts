@@ -8,7 +8,7 @@ export interface ConnectOptions {
   context: SecureContext
   /** Undefined skips verification. */
   trust: TrustStore | undefined
-  /** The server's certificate must be valid for it, and it is sent as SNI. Undefined: any name. */
+  /** The name that the server's certificate must be valid for, also sent as SNI. Undefined accepts any name. */
   name: string | undefined
   /** For ALPN. */
   protocol?: string

@@ -53,8 +53,8 @@ export function makeTlsServer(tlsOptions: TlsOptions, { verify, protocols, faile
         const issuing = sessions
         const socket = serverSocket(plain, {
           secureContext: issuing.context,
-          // Together they make OpenSSL send an alert to a client without a certificate. Only `tls.Server` acts on
-          // OpenSSL's verification result.
+          // These two options make OpenSSL send an alert to a client without a certificate. They do not enforce
+          // OpenSSL's own chain verification, because only `tls.Server`, which is not used here, acts on its result.
           requestCert: verify,
           rejectUnauthorized: verify,
           ...(protocols.length > 0 && { ALPNProtocols: [...protocols] }),
@@ -91,13 +91,16 @@ function reasonOf(error: Error & { reason?: string; code?: string }): Error {
   return error.reason === undefined ? error : new Error(`tls: ${error.reason}`, { cause: error })
 }
 
-/** Does what `tls.Server` does for its sockets, for which Node has no public API. */
+/**
+ * Creates a server-side `TLSSocket` and initializes it as `tls.Server` would, using Node internals because there is no
+ * public API for that.
+ */
 function serverSocket(plain: Socket, options: ConstructorParameters<typeof TLSSocket>[1]): TLSSocket {
   const socket = new TLSSocket(plain, { ...options, isServer: true })
   const internals = socket as unknown as { _releaseControl(): void; secureConnecting: boolean }
   // Emit errors as 'error' events.
   internals._releaseControl()
-  // HTTP/2 waits while this is set.
+  // Clear `secureConnecting` after the handshake, because Node's HTTP/2 waits while it is set.
   return socket.once('secure', () => {
     internals.secureConnecting = false
   })

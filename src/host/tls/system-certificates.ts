@@ -30,7 +30,7 @@ const HASH_LINK = /^[0-9a-f]{8}\.\d+$/
  */
 export async function systemCertificates(env: NodeJS.ProcessEnv = process.env): Promise<string[]> {
   if (process.platform === 'darwin' || process.platform === 'win32') {
-    // Node before 22.15 lacks the function.
+    // Node before 22.15 lacks `getCACertificates`.
     return [...new Set(tls.getCACertificates?.('system'))]
   }
   const files = env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : FILES

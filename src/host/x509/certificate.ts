@@ -97,7 +97,7 @@ export async function makeCertificate(options: CertificateOptions): Promise<stri
 
 /**
  * Reissues a CA certificate under another issuer. Subject, key and extensions are preserved, because OpenSSL finds an
- * issuer by the key identifier in its leaves, however the CA computed it.
+ * issuer by the key identifier in the certificates it signed, and CAs compute that identifier in different ways.
  * @returns PEM
  */
 export async function reissue(
@@ -118,7 +118,7 @@ export async function reissue(
     signingAlgorithm: { ...algorithmOf(signer.key), hash: hashOf(signer.key) },
     extensions: [
       ...original.extensions.filter((each) => !(each instanceof AuthorityKeyIdentifierExtension)),
-      // A version 1 root has no extensions, but an intermediate needs this one.
+      // An X.509 version 1 root has no extensions, but an intermediate needs Basic Constraints.
       ...(original.extensions.length === 0 ? [new BasicConstraintsExtension(true, undefined, true)] : []),
       ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
     ],
@@ -148,7 +148,7 @@ function extensionsOf(
   ]
 }
 
-/** The library would interpret quotes and escapes in a plain string. */
+/** Builds the subject from typed parts, because @peculiar/x509 would interpret quotes and escapes in a plain string. */
 function subjectOf(commonName: string): Name {
   const kind = Name.isPrintableString(commonName) ? 'printableString' : 'utf8String'
   return new Name([{ CN: [{ [kind]: commonName }] }])

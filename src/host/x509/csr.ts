@@ -13,7 +13,10 @@ import {
 const SUBJECT_ALTERNATIVE_NAME = '2.5.29.17'
 const EXTENSION_REQUEST = '1.2.840.113549.1.9.14'
 const KINDS = new Set(['dns', 'ip', 'url', 'email'])
-/** Fits a thousand names. The library's PEM parser overflows the stack on a few megabytes. */
+/**
+ * Maximum CSR length, enough for a thousand SANs. The PEM parser of @peculiar/x509 overflows the stack on a few
+ * megabytes.
+ */
 const CSR_CHARS_MAX = 128 << 10
 
 export interface CsrOptions {
@@ -51,7 +54,8 @@ export async function readCsr(pem: string): Promise<CertificateRequest> {
   if (type !== 'CERTIFICATE REQUEST') throw new Error('first PEM-block should be CERTIFICATE REQUEST type')
   const request = new Pkcs10CertificateRequest(pem)
   if (!(await request.verify())) throw new Error('invalid CSR signature')
-  // An external CA might read the second list, whose names were not authorized.
+  // Reject duplicate extension lists: only the first is authorized, but an external CA might sign the names in the
+  // second.
   if (request.getAttributes(EXTENSION_REQUEST).flatMap(({ values }) => values).length > 1) {
     throw new Error('the certificate request lists its extensions more than once')
   }
