@@ -17,7 +17,7 @@ import { makeData, type NewData } from '../../host/disk/new-data.ts'
 import { encodeMeta } from '../../wire/archive/snapshot-meta.ts'
 import { type Registrations, readRegistrations } from './registrations.ts'
 
-/** Files with the same format in both, which are copied unchanged. */
+/** Files that have the same format in Consul and Proconsul, and are copied unchanged. */
 const FILES = [
   'node-id',
   'acl-tokens.json',
@@ -118,7 +118,8 @@ async function migrateState({
     throw new DiskError('corrupt', `"${snapshot.path}" exists, but its Raft log is missing`)
   }
   const covered = snapshot?.meta.index ?? 0
-  // After an installed snapshot, the remaining log may end before it.
+  // If the server installed a snapshot from the leader, its log may end before that snapshot. The log then counts as
+  // empty.
   const { hardState, first, last } = source.last < covered ? { ...source, first: covered + 1, last: covered } : source
   if (first > covered + 1) {
     const begins = `the Raft log begins with entry ${first}`

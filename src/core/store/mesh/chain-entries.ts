@@ -88,7 +88,8 @@ export function* entriesOf<K extends ConfigKind>(txn: ReadTxn, kind: K): Iterabl
 
 /** Returns the proposed entry as chain compilation sees it. */
 export function proposedEntry({ next, strict }: Proposal): ConfigEntry | undefined {
-  // `Protocol` is only filled in when the entry is stored, unless it was replicated from another datacenter.
+  // Take the protocol from the `Protocol` field, not from `Config`. That field is empty until the entry is stored,
+  // unless the entry was replicated from another datacenter.
   return next?.Kind === 'proxy-defaults' && !strict ? { ...next, Config: { protocol: next.Protocol } } : next
 }
 

@@ -97,7 +97,8 @@ function checkServices(txn: ReadTxn, proposal: Proposal): void {
     gateways = entriesReferencing(txn, 'ingress-gateway', name)
     intentions = intentionsToValidate(txn, proposal, exported)
   }
-  // Like Consul, validate the services with intentions for any proposal. Those without chain entries cannot fail.
+  // Like Consul, validate the chains of services that have intentions, whatever the proposal. A service without a
+  // router, splitter or resolver cannot fail and is skipped.
   for (const each of CHAIN_KINDS) {
     for (const { Name } of intentions)
       if (txn.get('config-entries', configKey(each, Name)) !== undefined) chains.add(Name)

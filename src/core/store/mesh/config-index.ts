@@ -112,7 +112,7 @@ function problemOf(txn: ReadTxn, entry: ServiceIntentions): Tables['chain-proble
     const { protocol } = summarizeChain(entry.Name, entries)
     if (!isHttpLike(protocol) && hasL7Permissions(entry)) return 'invalid'
   } catch {
-    // Validation compiles it again, and reports the error.
+    // The error can be dropped here: validation compiles the chain again and reports it.
     return 'invalid'
   }
   return crossingOf(entries) === undefined ? undefined : 'crossing'

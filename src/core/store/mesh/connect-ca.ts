@@ -12,7 +12,7 @@ const PROVIDER_INDEX_KEY = 'connect-ca-builtin'
 /** Holds the last certificate serial number, not a Raft index. */
 const SERIAL_KEY = 'connect-ca-builtin-serial'
 
-/** The index is the higher of the roots' and the configuration's. */
+/** Returns the CA roots and configuration, with the higher of their two indexes. */
 export function rootsAndConfig(txn: ReadTxn): { Index: Index; roots: CaRoot[]; config: CaConfiguration | undefined } {
   const config = txn.get('ca-config', CA_CONFIG_KEY)
   const Index = Math.max(txn.tableIndex(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0)
@@ -54,8 +54,8 @@ export function applyConnectCA(txn: WriteTxn, index: Index, body: CaRequest): Re
 }
 
 /**
- * Returns the Raft index, by which the proposer orders certificates. No table index is raised, because Consul 1.8.7
- * never commits that transaction.
+ * Returns the Raft index, which the proposer uses to order certificates. No table index is raised: Consul 1.8.7 raises
+ * one in a state store transaction that it never commits.
  */
 export function applyConnectCALeaf(index: Index, body: CaLeafRequest): Result {
   if (body.Op === 'increment-index') return { kind: 'number', value: index }
@@ -75,8 +75,9 @@ function setConfigCas(txn: WriteTxn, index: Index, config: CaConfiguration, know
 }
 
 /**
- * Returns the index that a CAS update of the configuration must name. Consul 1.8 servers add one if the roots were
- * written together with it. Later versions do not, and are recognized by having written system metadata.
+ * Returns the index that a CAS update of the CA configuration must specify. Consul 1.8 servers expect its `ModifyIndex`
+ * plus one if the roots were written by the same command. Later versions expect `ModifyIndex`; their clusters are
+ * recognized by having system metadata.
  */
 export function expectedIndex(txn: ReadTxn): Index {
   const ModifyIndex = txn.get('ca-config', CA_CONFIG_KEY)?.ModifyIndex ?? 0

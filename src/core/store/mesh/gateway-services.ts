@@ -112,7 +112,7 @@ function dropFromWildcards(txn: WriteTxn, index: Index, name: string, losesDesti
   }
 }
 
-/** Like Consul, updates only the service's first gateway mapping. */
+/** Sets `ServiceKind` in the service's first gateway mapping only, like Consul. */
 function setServiceKind(txn: WriteTxn, index: Index, name: string, ServiceKind: string): void {
   for (const row of gatewaysOf(txn, name)) {
     putMapping(txn, index, { ...row, Service: { Name: name }, ServiceKind })

@@ -56,7 +56,10 @@ function applyMutation(txn: WriteTxn, index: Index, Op: IntentionRequest['Op'], 
   return { kind: 'done' }
 }
 
-/** The leader proposes such changes as config entry writes instead (core/methods/intention.ts). */
+/**
+ * The error for a legacy row change to a destination that has a config entry. The leader proposes such changes as
+ * config entry writes instead (core/methods/intention.ts).
+ */
 function storedInEntryError(destination: string): string {
   return `intentions to "${destination}" are kept in their service-intentions entry`
 }

@@ -270,7 +270,8 @@ function cloneJwt(jwt: ServiceIntentions['JWT']): ServiceIntentions['JWT'] {
 }
 
 function finalize(entry: ServiceIntentions, sources: SourceIntention[], legacy: boolean) {
-  // Neither form can store the other's metadata.
+  // Refuse to lose metadata: a change by ID cannot keep the entry's `Meta`, and a change by name cannot keep the
+  // sources' `LegacyMeta`.
   const lost = legacy ? [entry.Meta] : sources.map(({ LegacyMeta }) => LegacyMeta)
   if (lost.some((meta) => Object.keys(meta ?? {}).length > 0)) {
     return { failed: `metadata of intentions to "${entry.Name}" would be lost` }

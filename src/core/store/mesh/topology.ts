@@ -37,10 +37,12 @@ const VIRTUAL_IP_INDEX_KEY = 'service-virtual-ips'
 /** The servers' own service, to which intentions do not apply. */
 const CONSUL_SERVICE = 'consul'
 const EXTERNAL_SOURCE = 'external-source'
-/** Weight of an instance, including its checks, in a time slice. */
+/** The size that `SliceCounter` assumes for one instance with its checks, when deciding when to yield. */
 const INSTANCE_BYTES = 4096
 
-/** Upstreams or downstreams by name, with the source of each link. */
+/**
+ * Upstreams or downstreams by name, each with the reason for the link (such as a proxy registration or an intention).
+ */
 type Links = Map<string, TopologySource>
 
 /** The inputs for authorizing connections in one direction. */
@@ -146,7 +148,9 @@ function virtualServices(txn: ReadTxn): string[] {
     .map(({ ServiceName }) => ServiceName.Name)
 }
 
-/** Adds the candidates that intentions allow, including those with L7 permissions. Existing links keep their source. */
+/**
+ * Adds the candidates that intentions allow, including those with L7 permissions. Existing links are left unchanged.
+ */
 function addAllowed(links: Links, service: string, candidates: Iterable<string>, rules: IntentionRules): void {
   for (const name of candidates) {
     if (links.has(name) || name === CONSUL_SERVICE || fold(name) === fold(service)) continue

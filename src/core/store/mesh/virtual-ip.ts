@@ -22,7 +22,7 @@ const INDEX_KEY = 'service-virtual-ips'
 export const VIRTUAL_TAG = 'consul-virtual'
 const WILDCARD = '*'
 
-/** Go's net.IP has 16 bytes, of which the last four hold the number. */
+/** Virtual IPs are stored as an offset into 240.0.0.0/4, in the last four of the 16 bytes of a Go net.IP. */
 const BYTES = 16
 const NUMBER_AT = 12
 const FIRST_OCTET = 240
@@ -143,7 +143,10 @@ function gatewayAddresses(txn: WriteTxn, index: Index, entry: TerminatingGateway
   )
 }
 
-/** Must be called before the entry and its gateway mappings are stored. */
+/**
+ * Assigns virtual IPs to the services that a config entry names. Must be called before the entry and its gateway
+ * mappings are stored.
+ */
 export function assignToEntry(txn: WriteTxn, index: Index, entry: ConfigEntry): void {
   if (entry.Kind === 'terminating-gateway') {
     if (isEnabledAtGateways(txn)) updateGatewayInstances(txn, index, entry)

@@ -28,8 +28,8 @@ const NEVER_IMPORTED: ReadonlySet<TableName | IndexName> = new Set([
   ...(['sessions', 'session-checks', 'coordinates', 'sessions-by-node', 'session-checks-by-session'] as const),
 ])
 /**
- * Gateways front only local services, so reads hide these tables. Writes see them, also for a peer's service of the
- * same name.
+ * Gateways front only local services, so a peer's read view hides these tables. Its write view does not, so a write for
+ * a peer's service sees the mappings of the local service with the same name.
  */
 const GATEWAYS: ReadonlySet<TableName | IndexName> = new Set([
   ...(['gateway-services', 'gateway-services-by-service'] as const),

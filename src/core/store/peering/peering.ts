@@ -158,8 +158,8 @@ export function applyPeeringSecrets(txn: WriteTxn, body: PeeringSecretsRequest):
 }
 
 /**
- * A peering token contains an establishment secret, which is exchanged for a stream secret. That stays pending until
- * the first stream uses it, and only then replaces the previous one.
+ * Stores a step of the secret exchange. A peering token contains an establishment secret, which is exchanged for a
+ * stream secret. The stream secret stays pending until a stream first uses it, and only then replaces the previous one.
  * @returns an error message, or undefined on success
  */
 function writeSecrets(txn: WriteTxn, request: PeeringSecretsRequest | null): string | undefined {
