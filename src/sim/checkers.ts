@@ -1,8 +1,8 @@
 /**
- * Invariant checkers for a simulated cluster. They observe every core's inputs and effects, the disks and the stores,
- * and check Raft's guarantees (paper, figure 3) independently of the scenario: one leader and one vote per term,
- * matching logs, committed entries that are durable on a quorum and never lost, and identical states. Everything
- * observed is also hashed into a digest, so that two runs can be compared.
+ * Invariant checkers for a simulated cluster. They observe the inputs and effects of every server's Raft core, the
+ * disks and the state stores, and check Raft's guarantees (Raft paper, figure 3) independently of the scenario: one
+ * leader and one vote per term, matching logs, committed entries that are durable on a quorum and never lost, and
+ * identical states. Everything observed is also hashed into a digest, so that two runs can be compared.
  */
 import type { Index, Term } from '../base/units.ts'
 import type { Entry, RaftEffect, RaftInput, SnapshotMeta } from '../core/raft/messages.ts'
@@ -40,7 +40,7 @@ interface ServerRecord {
   votes: Map<Term, string>
   /** Candidates of pending vote requests, by request ID. */
   voteRequests: Map<number, string>
-  /** The highest index that this incarnation has emitted as committed. */
+  /** The highest index that the server has emitted as committed since its last start. */
   committed: Index
   /** Digest of all changes applied to its state. */
   chain: number
@@ -73,14 +73,14 @@ export class Checkers implements ServerObserver {
   digest = 0
   /** Each key's values, with the index at which each was written. */
   readonly versions = new Map<string, { index: Index; value: Value }[]>()
-  /** By index; the first element represents the empty log. */
+  /** Committed entries by log index; element 0 represents the empty log. */
   private readonly committedLog: (Committed | undefined)[] = [undefined]
   /** Digest of the state after the command at each index. */
   private readonly chains: (number | undefined)[] = [0]
-  /** By index and term. */
+  /** Restored user-supplied snapshots, by index and term. */
   private readonly forks = new Map<string, Fork>()
   private readonly leaders = new Map<Term, string>()
-  /** By term and index: the entry and the term of its predecessor. */
+  /** Every log entry seen, with the term of its predecessor, by term and index. */
   private readonly entries = new Map<string, { entry: Entry; before: Term | undefined }>()
   private readonly known = new Map<string, ServerRecord>()
   private readonly halt: () => void
@@ -100,7 +100,7 @@ export class Checkers implements ServerObserver {
     this.halt()
   }
 
-  /** Wraps a core to observe its inputs and effects. */
+  /** Wraps a server's Raft core to observe its inputs and effects. */
   watch(server: SimServer, raft: Raft): Raft {
     return {
       ...raft,
@@ -197,7 +197,8 @@ export class Checkers implements ServerObserver {
     if (input.kind === 'request' && input.body.type === 'vote') {
       this.of(server).voteRequests.set(input.id, input.body.candidate)
     }
-    // Check only once persisted: a sole leader may withdraw an entry after a failed write and reuse its index.
+    // Check log matching only once the entries are persisted: the leader of a single-server cluster may withdraw an
+    // entry after a failed write and reuse its index.
     if (input.kind === 'persisted') this.checkLogMatching(this.of(server).writing)
     if (input.kind === 'snapshot-taken') this.snapshot(server, input.meta)
     if (input.kind === 'replaced' && input.ok) {

@@ -26,9 +26,9 @@ interface PendingRename {
   finish(): void
 }
 
-/** Small, so that a run spans many segments. */
+/** WAL segment size; small, so that a run spans many segments. */
 const SEGMENT_BYTES = 16 << 10
-/** The newest and one fallback, as on the real disk. */
+/** Keep the newest snapshot and one fallback, as on the real disk. */
 const SNAPSHOTS_RETAINED = 2
 
 export class SimDisk {
@@ -52,7 +52,7 @@ export class SimDisk {
   constructor(world: World, random: Random) {
     this.world = world
     this.random = random
-    // A separate generator, so that the log's draws do not affect the server.
+    // A separate random generator, so that the WAL's random draws do not affect the server's.
     this.logFiles = new SimLogFiles(world, seededRandom(random.int(2 ** 31)))
   }
 
@@ -98,7 +98,7 @@ export class SimDisk {
   /** Flips a bit in the log, or deletes its newest segments. */
   damageLog(): void {
     if (this.random.float() < 0.4) {
-      // The newest is usually the unused spare.
+      // Delete at least two segments, because the newest is usually an unused, preallocated one.
       this.repair = this.logFiles.delete(this.logFiles.segments().slice(-2 - this.random.int(2)))
       return
     }
@@ -122,7 +122,10 @@ export class SimDisk {
     return repair !== undefined
   }
 
-  /** Whether the vote floor covers this entry, so that the server rejects candidates that lack it. */
+  /**
+   * Whether the vote floor (the log position below which a server that may have lost entries refuses to vote) covers
+   * this entry, so that the server rejects candidates that lack it.
+   */
   floorCovers({ index, term }: LogEnd): boolean {
     const { floor } = this.walState.hardState
     return floor !== null && !endsBefore(floor, { index, term })

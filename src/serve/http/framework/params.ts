@@ -53,7 +53,7 @@ export class Params {
 export const NO_PARAMS = new Params([], [])
 
 /**
- * @param query the text after "?"; both `&` and `;` are separators, as in the Go version of Consul 1.8
+ * @param query the text after "?"; both `&` and `;` are separators, as in the Go release that Consul 1.8 was built with
  * @returns undefined for a malformed escape
  */
 export function parseQuery(query: string): Params | undefined {

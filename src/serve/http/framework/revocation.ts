@@ -3,7 +3,7 @@ import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { Exchange } from './exchange.ts'
 import { token } from './options.ts'
 
-/** Throws unless the token may have the response. */
+/** Throws unless the token is permitted to receive the response. */
 export type AccessCheck = (authorizer: Authorizer) => void
 
 /** For responses that need a valid token, but no particular permission. */
@@ -35,8 +35,8 @@ export function onRevoked(
 }
 
 /**
- * Waits for `wait`, unless access is revoked first: then it rejects with the reason.
- * @param wait its signal aborts on revocation, and when the client disconnects
+ * Runs `wait` and returns its result, but rejects with the authorization error if access is revoked first.
+ * @param wait receives a signal that aborts on revocation, and when the client disconnects
  */
 export function whileAuthorized<T>(
   exchange: Exchange,

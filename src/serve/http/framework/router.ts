@@ -15,7 +15,7 @@ export interface Router {
   wantsSlash(path: string): boolean
 }
 
-/** KV paths are checked first: they are the most frequent, and no longer pattern has this prefix. */
+/** KV paths are checked first: they are the most frequent, and no other pattern starts with this prefix. */
 const KV_PREFIX = '/v1/kv/'
 
 /** Group key: two characters after `/v1/` that distinguish the groups of routes. */

@@ -23,14 +23,17 @@ const WAIT = '30s'
  * reconnect.
  */
 const QUEUED_EVENTS_MAX = 64
-/** Rate limit per stream when an event interval is set: large events are spaced further apart. */
+/** Bandwidth limit of a throttled stream (one with `eventIntervalMs`): large events are spaced further apart. */
 const CHARS_PER_MS = 4000
 /** Maximum size of an event: each is buffered in full, and formatting it blocks the event loop. */
 const EVENT_CHARS_MAX = 4 << 20
 
 export const TOO_LARGE = 'the result is too large to be followed as events'
 
-/** The `Accept` header of follow-many.ts: the data of every result is then JSON on one line, also with `?raw` or `?pretty`. */
+/**
+ * The `Accept` header that `/v1/follow` (follow-many.ts) sends in its subrequests. It makes the data of every result
+ * single-line JSON, even with `?raw` or `?pretty`.
+ */
 export const JSON_EVENTS = 'text/event-stream;data=json'
 
 export function wantsEvents({ method, request }: Exchange, { endpoint }: Route): boolean {
@@ -44,7 +47,7 @@ const EVENT_STREAM = /(?:^|,)\s*text\/event-stream\s*(;[^,]*)?(?:,|$)/i
 const JSON_BODY = /(?:^|,)\s*application\/json\s*(;[^,]*)?(?:,|$)/i
 const QUALITY = /;\s*q\s*=\s*([\d.]+)/i
 
-/** Prefers JSON, Consul's behavior, if both types have the same quality. */
+/** Whether the Accept header ranks event streams above JSON. On a tie JSON wins, since that is what Consul returns. */
 function prefersEvents(accepted: string): boolean {
   const quality = (type: RegExp) => {
     const match = type.exec(accepted)

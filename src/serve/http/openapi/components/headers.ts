@@ -5,7 +5,7 @@ interface Header {
   name: string
   description: string
   schema: Schema
-  /** Present in every response that lists it. */
+  /** Whether the header is always present in the responses that declare it. */
   required: boolean
 }
 

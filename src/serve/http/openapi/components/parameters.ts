@@ -7,7 +7,7 @@ interface Parameter {
 }
 
 const parameter = (description: string, schema: Schema = string): Parameter => ({ description, schema })
-/** Only its presence matters; the value is ignored. */
+/** Declares a flag parameter: only its presence matters, and its value is ignored. */
 const present = (description: string): Parameter => ({ description, schema: { type: 'string', const: '' } })
 
 export const PARAMETERS = {

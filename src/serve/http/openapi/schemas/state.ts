@@ -101,7 +101,7 @@ export const STATE_SCHEMAS = {
     Failovers: integer,
     ...META,
   }),
-  /** As stored: `Checks` is null if the instance has none. */
+  /** A service instance as the state store returns it: `Checks` is null if it has none. */
   FoundInstance: object({ Node: ref('Node'), Service: ref('NodeService'), Checks: listOrNull(ref('HealthCheck')) }),
   PreparedQueryExplained: object({ Query: ref('PreparedQuery'), ...META }),
   NodeCoordinate: row(nodeCoordinate, { as: { Coord: orNull(ref('Coordinate')) } }),
