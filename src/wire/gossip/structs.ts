@@ -78,7 +78,7 @@ function within(codec: Codec<number>, max: number): Codec<number> {
 export const u8 = within(int, 0xff)
 export const u16 = within(int, 0xffff)
 export const u32 = within(int, 0xffff_ffff)
-/** Lamport times and lengths. Real values are far below the limit. */
+/** A non-negative integer below 2^53, for Lamport times and lengths. Real values are far below that limit. */
 export const count = within(int, Number.MAX_SAFE_INTEGER)
 
 export const name: Codec<string> = {

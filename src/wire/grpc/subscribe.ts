@@ -46,7 +46,7 @@ export const SUBSCRIBE_PATH = '/subscribe.StateChangeSubscription/Subscribe'
 
 const raftIndex = message<RaftIndex>({ CreateIndex: uint(1), ModifyIndex: uint(2) })
 
-/** A submessage that is empty in Consul's community edition. */
+/** The `EnterpriseMeta` submessage, which is empty in Consul's community edition. */
 const nothing = message<object>({})
 
 const locality = fullMessage<Locality>({ Region: text(1), Zone: text(2) })

@@ -31,7 +31,7 @@ function rootJson(root: CaRoot): string {
   return object(fields)
 }
 
-/** Omits the cluster ID, which is part of the trust domain. */
+/** Omits the cluster ID, which clients can read from the trust domain. */
 export function caConfigurationJson(config: CaConfiguration): string {
   return object({
     Provider: jsonText(config.Provider),

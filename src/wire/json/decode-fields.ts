@@ -33,7 +33,7 @@ import {
 export interface FieldDecoding<F> {
   /** The fields that are also accepted in snake case. */
   snakeCase?: readonly (keyof F & string)[]
-  /** Decoders of single fields. A `skipJson` field is accepted only if it has one. */
+  /** Custom decoders, by field name. A `skipJson` field is accepted only if it has one. */
   overrides?: { readonly [K in keyof Values<F>]?: Decode<Values<F>[K]> }
 }
 
@@ -54,7 +54,7 @@ export function decoderOf<F extends FieldTable, T>(shape: Struct<F, T>, options:
 
 type Row = Record<string, unknown>
 
-/** The two halves of `decoderOf`, for bodies that have more fields than their table. */
+/** The two steps of `decoderOf`, exposed separately for request bodies that have more fields than their field table. */
 export interface Decoding<T> {
   /** The decoders to pass to `struct`, including those of aliases. */
   decoders: Fields<T>
@@ -72,7 +72,7 @@ export function decodingOf<F extends FieldTable>(fields: F, options: FieldDecodi
         name,
         alias: options.snakeCase?.includes(name) ? hclName(name, field) : undefined,
         decode: field.sparse ? sparse(decode) : decode,
-        // Go cannot tell a scalar that is absent from one that is zero, so the alias replaces both.
+        // Go cannot tell an absent scalar from a zero one, so the snake case alias is used in both cases.
         unset: PLAIN_SCALARS.has(field.kind) ? zeroOf(field) : undefined,
       }
     })
@@ -80,7 +80,7 @@ export function decodingOf<F extends FieldTable>(fields: F, options: FieldDecodi
     ...slots.map(({ name, decode }) => [name, decode]),
     ...slots.filter(({ alias }) => alias !== undefined).map(({ alias, decode }) => [alias, decode]),
   ])
-  // Unlike the frozen original, a plain copy can be cloned on V8's fast path.
+  // Copies the frozen zero value, because V8 clones unfrozen objects on a faster path.
   const zero = { ...zeroOf<Row>({ kind: 'struct', name: '', fields }) }
   function build(given: Row): Row {
     const built = { ...zero }

@@ -241,7 +241,7 @@ function plainValue(value: Json): unknown {
   return decodeEntries(value, (output: Record<string, unknown>, name, item) => setOwn(output, name, plainValue(item)))
 }
 
-/** For fields that are stored only if they are not empty. */
+/** Wraps a decoder to return undefined for a zero value, for fields that are stored only if they are not empty. */
 export function sparse<T>(decode: Decode<T>): Decode<T> {
   return (value, at) => {
     const given = decode(value, at)
@@ -259,9 +259,15 @@ export interface StructOptions {
    * Ignore unknown fields, where Consul does not set DisallowUnknownFields. Otherwise they are rejected unless empty.
    */
   ignoreUnknown?: boolean
-  /** Fields that later Consul versions added, with the version, which the error then names. */
+  /**
+   * Maps fields that later Consul versions added to the version that added them, so that the "unknown field" error can
+   * name it.
+   */
   addedIn?: Readonly<Record<string, string>>
-  /** The Go type has a custom unmarshaler, so errors from within name only the field that contains it. */
+  /**
+   * Set if the Go type has a custom unmarshaler. As in Go, an error inside such a struct then names the enclosing field
+   * instead of the inner one.
+   */
   customUnmarshaler?: boolean
 }
 

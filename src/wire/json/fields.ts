@@ -23,7 +23,7 @@ const SCALARS: { [K in ScalarKind]: Write<never> } = {
 export interface JsonOptions<T> {
   /** Whether structs end with the unknown fields that they preserved (`others`). Default: true. */
   others?: boolean
-  /** Encoders of single fields of the outermost struct. They must be pure. */
+  /** Custom encoders for fields of the outermost struct, by field name. They must be pure. */
   overrides?: { readonly [K in keyof T]?: Write<T[K]> }
 }
 
@@ -70,7 +70,10 @@ type Row = Record<string, unknown>
 interface Slot {
   name: string
   write: Write<unknown>
-  /** Most fields of most rows are zero, so their JSON is prepared: undefined if the field is then omitted. */
+  /**
+   * The field's zero value and its precomputed JSON, because most fields of most rows are zero. `zeroJson` is undefined
+   * if a zero field is omitted.
+   */
   zero: unknown
   zeroJson: string | undefined
   /** Set if values other than `zero` are omitted too, such as empty lists. */

@@ -24,7 +24,10 @@ export class JsonError extends Error {
 /** The input decodes to too many values, however short its text. */
 export class JsonTooLarge extends JsonError {}
 
-/** Bytes decoded per window. A time slice covers one or more. Dense JSON of this size takes about 3 ms. */
+/**
+ * The parser decodes its input to text in windows of this many bytes, one or more per time slice. Parsing a window of
+ * dense JSON takes about 3 ms.
+ */
 export const WINDOW_BYTES = 32 << 10
 /** Minimum window size, so that every window holds at least one character. */
 const CHARACTER_BYTES_MAX = 4
@@ -120,7 +123,7 @@ export class JsonParser {
   }
 
   /**
-   * Parses about this many more windows.
+   * Continues parsing for roughly `windows` more input windows.
    * @returns whether the first value is complete. Throws `JsonError`.
    */
   step(windows = 1): boolean {

@@ -30,7 +30,10 @@ import {
 
 const NO_TEXTS: readonly string[] = []
 
-/** A KV entry. Both layouts are written by hand, because this is the most frequent response. */
+/**
+ * Encodes a KV entry. The compact and the pretty-printed layout are both written by hand, because this is the most
+ * frequent response.
+ */
 export function kvJson(entry: DirEntry, depth: Depth): string {
   const session = entry.Session === '' ? '' : jsonText(entry.Session)
   if (depth === 1) {
@@ -57,7 +60,7 @@ const metaJson = (meta: Record<string, string> | null): string => jsonTextMap(me
 
 export const nodeJson = fragments<Node>(jsonOf(node, KNOWN_FIELDS))
 
-/** A service instance. Null tags are `[]`, as in nearly all endpoints. */
+/** Encodes a service instance. Null tags are written as `[]`, as nearly all endpoints do. */
 export const nodeServiceJson = fragments<NodeService>(
   jsonOf(nodeService, { ...KNOWN_FIELDS, overrides: { Tags: tagsJson } }),
 )
@@ -120,7 +123,7 @@ export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: 
 
 const INSTANCES_IN_CHUNK = 64
 
-/** The same JSON in chunks, with the final newline of a pretty-printed response. */
+/** Like `checkServiceNodesJson`, but yields chunks. Pretty-printed output ends with a newline. */
 export function* checkServiceNodesChunks(rows: readonly CheckServiceNode[], depth: Depth): Generator<string> {
   const end = depth >= 0 ? `${lineBreak(depth)}]` : ']'
   for (let at = 0; at < rows.length; at += INSTANCES_IN_CHUNK) {
@@ -146,7 +149,10 @@ export function sessionJson(session: Session, depth: Depth): string {
   return atDepth(compact, depth)
 }
 
-/** The agent's responses omit what config entries add to a proxy, and have the catalog's order of namespace and partition. */
+/**
+ * The agent endpoints omit the proxy fields that come from config entries (`CentrallyConfigured`, `EnvoyExtensions`),
+ * and put an upstream's namespace before its partition, as the catalog does.
+ */
 const { DestinationType, DestinationNamespace, ...UPSTREAM_REST } = omit(apiUpstream.fields, 'CentrallyConfigured')
 const agentUpstream = plainStruct(apiUpstream.name, { DestinationType, DestinationNamespace, ...UPSTREAM_REST })
 const agentProxy = plainStruct(apiProxyConfig.name, {

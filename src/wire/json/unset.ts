@@ -4,7 +4,9 @@
  */
 import { JsonNumber } from './values.ts'
 
-/** Larger structures are never treated as unset, which bounds the search. */
+/**
+ * Objects with more fields or deeper nesting than this are never treated as unset, which bounds the cost of the check.
+ */
 const FIELDS_MAX = 64
 const DEPTH_MAX = 4
 

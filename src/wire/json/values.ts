@@ -8,6 +8,6 @@ export class JsonNumber {
   }
 }
 
-/** Objects are `Map`s, so that no key is special. */
+/** Objects are `Map`s, so that keys such as `__proto__` need no special handling. */
 export type Json = null | boolean | string | JsonNumber | Json[] | JsonObject
 export type JsonObject = Map<string, Json>

@@ -32,9 +32,12 @@ export const RAW = 1
 export const LIST = 2
 export const MAP = 3
 export const BAD = 0
-/** By first byte: `lengthBytes << 4 | kind`. */
+/**
+ * Indexed by a value's first byte: `lengthBytes << 4 | kind`, where `lengthBytes` is the size of its length field and
+ * `kind` is RAW, LIST or MAP. BAD for an invalid first byte.
+ */
 export const SHAPES = new Uint8Array(256).fill(RAW)
-/** By first byte: the length, for types that have no length field. */
+/** Indexed by a value's first byte: the value's length, for types that have no length field. */
 export const FIXED = new Uint8Array(256)
 
 for (let i = 0; i < 16; i++) {

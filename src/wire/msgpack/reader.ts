@@ -9,8 +9,8 @@ import { BAD, FIXED, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } f
  */
 export const DEPTH_MAX = 1100
 /**
- * A message may decode to this many fields, plus one per input byte. Real structs spell out their field names and stay
- * far below that; a malicious list of empty structs, one byte each, does not.
+ * Decoding budget: a message may decode to this many struct fields, plus one per input byte. Real messages include
+ * their field names and stay far below the budget. A malicious list of empty structs, one byte each, exceeds it.
  */
 export const FIELDS_FREE = 4096
 
@@ -390,7 +390,8 @@ export class Reader {
 
   #textAt(from: number, to: number): string {
     const text = this.#bytes.toString('utf8', from, to)
-    // A replacement character may be genuine or may indicate invalid UTF-8.
+    // U+FFFD may be in the input or may have replaced invalid UTF-8, so decode again with `textFromBytes`, which
+    // preserves invalid bytes.
     return text.includes('\ufffd') ? textFromBytes(this.#bytes.subarray(from, to)) : text
   }
 

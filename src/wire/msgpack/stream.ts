@@ -1,7 +1,7 @@
 /**
  * Finds the boundaries of MessagePack values in a chunked stream. Values have no length prefix, so the scanner counts
- * what is still missing: it keeps constant state, whatever the value's size or depth, and reads each byte once. A
- * complete value is then passed to a `Reader`.
+ * the nested values and payload bytes that are still missing. It keeps constant state, whatever the value's size or
+ * depth, and reads each byte once. A complete value is then passed to a `Reader`.
  */
 import { BAD, FIXED, LIST, MAP, MsgpackError, SHAPES } from './format.ts'
 

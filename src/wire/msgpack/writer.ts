@@ -12,15 +12,18 @@ const I64_MIN = -0x8000_0000_0000_0000n
 /** A buffer that has grown beyond this is released after use. */
 const REUSE_BYTES_MAX = 1 << 20
 /**
- * Size of the slabs for retained outputs, and the largest output allocated from one, which bounds the waste at a slab's
- * end.
+ * Size of the slabs that `takeRetained` allocates from, and the largest output allocated from a slab, which bounds the
+ * waste at a slab's end.
  */
 const SLAB_BYTES = 16 * 1024
 const SLAB_ITEM_BYTES_MAX = 2048
 /** Strings up to this length are copied in a loop, which is faster than a native call. */
 const SHORT_TEXT = 31
 
-/** `event` is for user event payloads, the only place where strings (`d9`) and bytes (`c4`) are distinguished. */
+/**
+ * The `event` dialect is for user event payloads, the only place where strings and bytes are distinguished: it also
+ * uses the str8 and bin types. `plain` writes both as raw.
+ */
 export type Dialect = 'plain' | 'event'
 
 /** Appends values to a growing buffer. */
