@@ -32,7 +32,10 @@ export interface ChannelOwner {
 
 /** Dials immediately. Requests are buffered until the connection is established. */
 export function makeChannel(host: Pick<Host, 'now' | 'wake' | 'dial'>, address: string, owner: ChannelOwner): Channel {
-  /** Outstanding requests. `after` is a pre-vote to send once the probe confirms support. */
+  /**
+   * Outstanding requests. For a pre-vote support probe, `after` is the pre-vote to send once the peer has confirmed
+   * support.
+   */
   const waiting: { id: number; type: RaftRequest['type']; sentAt: Instant; after?: PreVoteRequest }[] = []
   /** Tracked per connection, because a different server at the same address means a new connection. */
   let supportsPreVote = false

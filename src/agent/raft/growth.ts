@@ -16,7 +16,10 @@ import type { MemoryWatch, Pressure } from '../telemetry/memory.ts'
 import { freesSpace } from './frees-space.ts'
 import type { Replica } from './replica.ts'
 
-/** Their rows are few, and a leader needs them to take office and to sign certificates. */
+/**
+ * Commands that are always allowed: they write few rows, and a new leader needs them to establish leadership and to
+ * sign certificates.
+ */
 const BOOKKEEPING = new Set<CommandType>([
   'Autopilot',
   'ACLBootstrap',
@@ -27,7 +30,7 @@ const BOOKKEEPING = new Set<CommandType>([
   'SystemMetadata',
 ])
 
-/** A counter or a timestamp may gain a few digits. */
+/** How much an existing KV value may grow: a counter or a timestamp may gain a few digits. */
 const VALUE_GROWTH_BYTES_MAX = 64
 
 const REFUSAL = `${ERRORS['memory-full'].text} and refuses writes that grow the state: delete data, or give the servers more memory`

@@ -14,7 +14,7 @@ import type { RetainedSnapshots } from './open-state.ts'
 
 /** Maximum bytes received but not yet written to disk before the sender is paused. */
 const BUFFERED_BYTES_MAX = 4 << 20
-/** How long a state view created for a transfer is retained for the next attempt. */
+/** How long an in-memory snapshot taken for a transfer is retained for the next attempt. */
 const VIEW_TTL_MS = 30_000
 
 export interface OutgoingSnapshot {
@@ -93,7 +93,8 @@ export function makeSource(deps: InstallDeps): SnapshotSource {
     const found = await openStored(lastIndex)
     if (found !== null) return found
     const newest = await snapshots.open()
-    // If the newest is newer, the core will learn of it. If it is older, the one that the core knows is corrupt.
+    // The requested snapshot is not on disk. If the newest one there has a higher index, the Raft core will learn of
+    // it. If it has a lower one, the requested snapshot is corrupt, so take a new one in memory.
     if (newest === null || decodeMeta(newest.meta).index < lastIndex) {
       taking ??= takeView().finally(() => {
         taking = undefined
@@ -136,7 +137,7 @@ export function makeSink(
   const reader = new StateReader(replacement.txn)
   const pipe = makePipe(drained)
   const saving = snapshots.save(id, encodeMeta(meta, id, size), pipe.chunks, alone).finally(() => pipe.unwanted())
-  // `finish` reports the error.
+  // Avoids an unhandled rejection; `finish` reports the error.
   saving.catch(() => {})
   const startedAt = host.now()
   let abandoned = false

@@ -45,7 +45,7 @@ export async function recoverLostEntries({
   const { lost, entries, hardState } = loaded
   if (lost === undefined) return loaded
   if (snapshot !== null && entries.length === 0) {
-    // The snapshot's own last entry is not needed.
+    // The log need not contain the snapshot's own last entry, so try loading from the entry after it.
     const afterSnapshot = await disk.load(snapshot.index + 1)
     if (afterSnapshot.lost === undefined) return afterSnapshot
   }
@@ -85,7 +85,10 @@ export async function recoverLostEntries({
   return { hardState: restricted, entries, last: last.index }
 }
 
-/** Uses the newest surviving Raft configuration, or the agent's configuration if there is none. */
+/**
+ * Whether the cluster has other servers, according to the newest surviving Raft configuration, or to the agent's
+ * configuration if there is none.
+ */
 function hasPeers(entries: Entry[], snapshot: SnapshotMeta | null, self: LocalServer): boolean {
   const latest = entries.findLast(({ type }) => type === 'configuration')
   const configuration = latest ? decodeConfiguration(latest.data) : snapshot?.configuration

@@ -43,7 +43,9 @@ const DEV_TIMING: RaftTiming = {
   commitTimeoutMs: 50,
 }
 const APPEND_ENTRIES_MAX = 64
-/** Matches the old state database, its lock file and its open marker. */
+/**
+ * Matches the state database that older Proconsul versions kept in `raft/`, its lock file and its `.open` marker file.
+ */
 const OLD_ROWS = /^state(-\d+)?\.mdb(-lock|\.open)?$/
 
 const CONFIGURATION_CODEC: ConfigurationCodec = {
@@ -79,7 +81,8 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
   const self = { id: raftProtocol < 3 ? address : nodeId, address }
-  // Load eagerly: applying a query template compiles a regexp, and applying must not fail on a file read.
+  // Load the regexp engine now: applying a prepared query template compiles a regexp, and applying a log entry must not
+  // fail on a file read.
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = disposables.adopt(makeStore(rows), close)

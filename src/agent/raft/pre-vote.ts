@@ -28,7 +28,7 @@ export const PRE_VOTE_SUPPORTED: AppendReply = {
   noRetryBackoff: true,
 }
 
-/** No leader has term 0. */
+/** The probe is recognized by term 0, which no real leader has. */
 export function isPreVoteProbe(body: RaftRequest): boolean {
   return body.type === 'append' && body.term === 0
 }

@@ -101,7 +101,8 @@ async function rewrite(
   host: RecoveryDeps['host'],
 ): Promise<OpenedState['saved']> {
   const { snapshot } = saved
-  // The operator's decision overrides any vote floor.
+  // The operator's decision to recover lifts any voting restriction left by lost log entries (`floor`, see
+  // lost-log.ts).
   const hardState = { ...saved.hardState, floor: null }
   const entries = usableEntries(snapshot, saved.entries)
   if (snapshot === null && entries.length === 0) {
@@ -112,7 +113,7 @@ async function rewrite(
   const last = entries.at(-1)
   const index = Math.max(snapshot?.index ?? 0, last?.index ?? 0)
   const term = last !== undefined && last.index === index ? last.term : snapshot!.term
-  // As in hashicorp/raft, index 1 makes any later configuration newer.
+  // As in hashicorp/raft, the recovered configuration gets index 1, so that any later configuration is newer.
   const meta: SnapshotMeta = { index, term, configuration, configurationIndex: 1 }
   const id = snapshotId(meta, host.date())
   const { rows } = store.snapshot()

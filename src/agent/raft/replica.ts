@@ -35,7 +35,10 @@ import { writeErrorLogger } from './write-errors.ts'
 
 /** Time slice for applying entries before yielding to the event loop. */
 const APPLY_SLICE_MS = 4
-/** Maximum bytes of log that a stalled server keeps replicating for the quorum. */
+/**
+ * Maximum bytes of committed log that a stalled server (one that cannot apply an entry) keeps accepting, so that it
+ * still counts towards the quorum.
+ */
 const STALLED_BYTES_MAX = 512 << 20
 /** Number of entries applied between clock checks. */
 const APPLY_STRIDE = 32
@@ -125,7 +128,10 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   let stall: UnreadableEntry | undefined
   let bytesWhileStalled = 0
   const stallListeners: ((entry: UnreadableEntry | undefined) => void)[] = []
-  /** This server must not become leader while its log has this entry, since it would stall there. */
+  /**
+   * Index of an entry that this version cannot apply. This server must not become leader while its log has that entry,
+   * since it would stall there.
+   */
   let { unreadable } = deps
 
   let applied = { index: deps.restored?.index ?? 0, term: deps.restored?.term ?? 0 }
@@ -189,7 +195,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
         for (const listener of listeners) listener(current)
         return
       case 'log':
-        // The core reports each failed write too.
+        // The Raft core also logs each failed write, so rate-limit that message in the same way.
         if (writeError !== undefined && effect.fields?.error === lastDiskError)
           logWriteError(effect.message, writeError)
         else log[effect.level](effect.message, effect.fields)
@@ -229,7 +235,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
 
   function replaceAll(meta: SnapshotMeta, commit: () => void): void {
     commit()
-    // The core emits later entries again.
+    // Drop the unapplied entries: the Raft core emits those after the snapshot again.
     queue.length = 0
     applied = { index: meta.index, term: meta.term }
     snapshotIndex = meta.index
@@ -254,7 +260,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   function setStall(entry: UnreadableEntry | undefined): void {
     if (stall === entry) return
     stall = entry
-    // A stalled state must not be served as current.
+    // Abstain from leadership while stalled, so that the outdated state is not served as current.
     driven.send({ kind: 'abstain', on: entry !== undefined })
     for (const listener of stallListeners) listener(entry)
   }
@@ -324,7 +330,10 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     waiters.applied(entry, applyEntry(store, chunks, entry, applyMeter, deps.reading))
   }
 
-  /** Resolves when the core resolves the ticket or, for a proposal, when it is applied. */
+  /**
+   * Submits a request to the Raft core under a new ticket (request ID). Resolves when the core resolves the ticket or,
+   * for a proposal, when it is applied.
+   */
   function submit(make: (ticket: number) => RaftInput): Promise<Outcome> {
     if (stopped) return Promise.reject(new ConsulError('shutting-down'))
     return new Promise((resolve, reject) => driven.send(make(waiters.add({ resolve, reject }))))

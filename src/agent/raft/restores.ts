@@ -87,8 +87,8 @@ export class Restores {
   }
 
   /**
-   * Retries until it succeeds. The core accepts no entries meanwhile, because after a restart the snapshot would
-   * supersede them.
+   * Removes the snapshot from disk, retrying until that succeeds. The Raft core accepts no entries meanwhile, because
+   * after a restart the snapshot would supersede them.
    */
   async discard(snapshot: UserSnapshot): Promise<void> {
     const { host, log } = this.#deps

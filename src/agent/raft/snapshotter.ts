@@ -16,7 +16,7 @@ import type { Replica } from './replica.ts'
 const LOG_BYTES_MAX = 64 << 20
 /** Upper limit on the interval between threshold checks. Consul's `raft_snapshot_interval` is normally longer. */
 const CHECK_INTERVAL_MS_MAX = 5_000
-/** The limit while the disk is full, when writes are rejected until a snapshot succeeds. */
+/** The maximum interval between checks while the disk is full, when writes are rejected until a snapshot succeeds. */
 const DISK_FULL_CHECK_INTERVAL_MS_MAX = 1_000
 /** A failed snapshot is retried after this long, or sooner once new entries may have made the state smaller. */
 const RETRY_MS = 30_000
@@ -49,7 +49,10 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   let stopped = false
   let pauseMs = 0
   let failed: { entries: number; retryAt: number } | undefined
-  /** A snapshot has dropped the trailing entries since memory became full; another would free nothing. */
+  /**
+   * Whether a snapshot has dropped the trailing log entries since memory became full, in which case another would free
+   * nothing.
+   */
   let isTrimmed = false
 
   function due(): boolean {
@@ -109,7 +112,10 @@ interface TakeSnapshotDeps extends SnapshotterDeps {
   trailingLogs(): number | undefined
 }
 
-/** On a full disk nothing is retained that a restart can do without: no trailing entries, and no fallback snapshot. */
+/**
+ * Takes and saves a snapshot. On a full disk it retains only what a restart needs: no trailing entries, and no fallback
+ * snapshot.
+ */
 async function takeSnapshot(deps: TakeSnapshotDeps, isFull: boolean): Promise<void> {
   const { host, meters, store, replica, snapshots, retained, chunks, log } = deps
   const startedAt = host.now()

@@ -1,6 +1,6 @@
 /**
- * Tracks the callers waiting for Raft requests: by ticket until the request is resolved or rejected, and for an
- * accepted proposal also by log index until it is applied.
+ * Tracks the callers waiting for Raft requests: by ticket (request ID) until the request is resolved or rejected, and
+ * for an accepted proposal also by log index until it is applied.
  */
 
 import type { Index, Term } from '../../base/units.ts'

@@ -13,7 +13,7 @@ export const ARGUMENT_SIZE: Limit = {
     'rejected RPC request: its arguments are over the size limit of the method; check the token or CSR that the client sends',
 }
 
-/** These parse a CSR before they can tell which permission the caller needs. */
+/** Methods that parse a CSR before they can tell which permission the caller needs, so they get the small limit too. */
 const SIGNING: readonly Method[] = ['ConnectCA.Sign', 'ConnectCA.SignIntermediate', 'AutoEncrypt.Sign']
 
 const UNAUTHENTICATED = Object.entries(METHOD_PERMISSIONS).flatMap(([method, required]) =>

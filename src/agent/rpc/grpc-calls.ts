@@ -36,7 +36,7 @@ export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'w
       return pool.call(address, method, args, options).catch(async (rpcError: unknown) => {
         if (!(rpcError instanceof UnknownMethod)) throw rpcError
         return call(host, address, method, args, options).catch((error: unknown) => {
-          // Versions without gRPC close the connection.
+          // Server versions without gRPC close the connection; report the original net/rpc error in that case.
           throw error instanceof ConnectionLost ? rpcError : error
         })
       }) as never
