@@ -135,7 +135,10 @@ export function makeAcl(caller: Caller): Acl {
     decodeJson<T>(await send('GET', path, options))
   const idOf = async (response: Promise<{ ID: string }>): Promise<string> => (await response).ID
 
-  /** @param one the path segment for a single object, and `many` for the list */
+  /**
+   * @param one the path segment for a single object, such as `token`
+   * @param many the path segment for the list, such as `tokens`
+   */
   function resource<Item, Input, Listed>(one: string, many: string): AclResource<Item, Input, Listed> {
     const path = (id: string) => `${one}/${escapePath(id)}`
     return {

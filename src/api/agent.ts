@@ -90,7 +90,8 @@ export interface ServiceDefinition {
   Checks?: CheckDefinition[]
 }
 
-// A new field of a table in src/model must be added to the definitions above, or be listed here as not exposed.
+// Compile-time check: a new field of a struct in src/model must be added to the definitions above, or be listed here as
+// not exposed.
 true satisfies Covers<ServiceSettings, keyof ServiceDefinition | 'Service' | 'Locality'>
 true satisfies Covers<
   ConnectProxyConfig,

@@ -23,7 +23,7 @@ export interface ApiResponse {
   header(name: string): string | null
   /** Empty if the body is streamed in `chunks`. */
   body: Uint8Array
-  /** Throws if the body is cut off. */
+  /** The streamed body. Iterating throws if it is cut off. */
   chunks?: AsyncIterable<Uint8Array>
 }
 

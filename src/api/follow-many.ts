@@ -11,7 +11,7 @@ export interface FollowedRead {
    */
   Kind: 'value' | 'not-found' | 'failure' | 'too-large'
   Body: unknown
-  /** Pass it as `after` to resume from here. */
+  /** Position in the stream. Pass it as `after` to resume from here. */
   mark: string
 }
 

@@ -23,7 +23,7 @@ export interface PutOptions extends RequestOptions {
   flags?: bigint
   /** Write only if the key's ModifyIndex has this value, or with 0 if the key does not exist. */
   cas?: number | bigint
-  /** The session that acquires the key's lock. `release` releases it. */
+  /** The session that acquires the key's lock. `release` names the session that releases it. */
   acquire?: string
   release?: string
 }

@@ -43,7 +43,7 @@ export interface LockOptions extends RequestOptions {
 /** A held lock or semaphore slot. */
 export interface Held extends AsyncDisposable {
   readonly session: string
-  /** Aborted when it is lost or released. */
+  /** Aborted when the lock or slot is lost or released. */
   readonly lost: AbortSignal
   release(): Promise<void>
 }
@@ -149,7 +149,10 @@ export async function acquireSemaphore(
   })
 }
 
-/** Holders without a live session are dropped. @throws LockConflict */
+/**
+ * Reads a semaphore's holder list and its ModifyIndex (`at`), dropping holders without a live session.
+ * @throws LockConflict
+ */
 function readSlots(pairs: readonly KVPair[], root: string, limit: number): { slots: Slots; at: number } {
   const lock = pairs.find(({ Key }) => Key === root + LOCK_KEY)
   if (lock === undefined) return { slots: { Limit: limit, Holders: {} }, at: 0 }
@@ -213,7 +216,7 @@ async function hold(
   return { session, lost: lost.signal, release, [Symbol.asyncDispose]: release }
 }
 
-/** Monitors with blocking queries whether it is still held. */
+/** Monitors with blocking queries whether the lock or slot is still held. */
 async function watch(isHeld: Acquired['isHeld'], lost: AbortController, options: LockOptions): Promise<void> {
   const { datacenter, token, namespace, monitorRetries = 0 } = options
   let index = 0

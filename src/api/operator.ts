@@ -73,7 +73,7 @@ export interface AutopilotState {
   OptimisticFailureTolerance: number
   /** By server ID. */
   Servers: Record<string, AutopilotServer>
-  /** Server ID, as are `Voters`. */
+  /** The leader's server ID. `Voters` lists server IDs too. */
   Leader: string
   Voters: string[] | null
 }

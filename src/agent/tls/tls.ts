@@ -45,9 +45,9 @@ export interface AutoTlsMaterial {
 const NO_AUTO_TLS: AutoTlsMaterial = { roots: [], caPems: [], cert: '', key: '', verifyServerHostname: false }
 
 export interface AgentTls {
-  /** For the server RPC port. */
+  /** TLS handling of inbound connections on the server RPC port. */
   readonly port: PortTls
-  /** For HTTPS; call it for each connection. */
+  /** Returns the current TLS server for HTTPS. Call it for each connection, since a reload replaces it. */
   https(): TlsServer
   /**
    * Upgrades the connection to TLS if `verify_outgoing` is set.
