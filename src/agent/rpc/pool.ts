@@ -59,7 +59,7 @@ export interface Pool {
 }
 
 interface Stream {
-  /** One call at a time. */
+  /** Sends a call. A stream carries one call at a time. */
   call(method: Method, args: unknown, settle: Settle): void
   abort(reason: Error): void
 }

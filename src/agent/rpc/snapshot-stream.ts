@@ -134,7 +134,10 @@ async function readValue<T>(codec: Codec<T>, chunks: AsyncGenerator<Uint8Array>)
   }
 }
 
-/** Not `yield*`: a reader that stops early would close `rest`, and the remainder could not be drained. */
+/**
+ * Yields `first`, then the chunks of `rest`. It avoids `yield*`, with which a reader that stops early would close
+ * `rest`, so that the remainder could not be drained.
+ */
 async function* after(first: Uint8Array, rest: AsyncGenerator<Uint8Array>): AsyncGenerator<Uint8Array> {
   if (first.length > 0) yield first
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value
@@ -214,8 +217,8 @@ export async function requestSnapshot(
     const [response, first] = await readValue(snapshotResponse, chunks)
     const { Error: failure, ConsistencyLevel: _, ...meta } = response
     if (failure !== '') throw errorFromText(failure)
-    // A caller whose own client has disconnected never starts reading, and a paused connection does not see the
-    // server's FIN.
+    // Close the connection if the caller does not start reading the archive, as when its own client has disconnected.
+    // It would otherwise leak, since a paused connection does not see the server's FIN.
     if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
     return { meta, archive: closing(conn, after(first, chunks), () => cancelUnread?.()) }
   } catch (error) {

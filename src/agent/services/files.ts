@@ -70,7 +70,8 @@ export function localFiles(
         if (bytes === undefined) continue
         const stored: unknown = JSON.parse(Buffer.from(bytes).toString())
         const canonical = canonicalName(folder, stored) ?? file
-        // Move it to its canonical name, or a deregistered entry would come back at the next start.
+        // Move the file to its canonical name. Deregistration deletes only that name, so the entry would otherwise come
+        // back at the next start.
         if (canonical !== file) rename(file, canonical, bytes)
         values.set(canonical, stored)
       } catch (error) {
@@ -104,8 +105,8 @@ export function localFiles(
 }
 
 /**
- * Consul before 1.10 named the files with a shorter digest. If an ID has two files, the longer name wins. Source:
- * Consul's agent/agent.go (loadServices, loadChecks).
+ * Sorts shorter file names first. Consul before 1.10 named the files with a shorter digest; if an ID has two files, the
+ * longer name is read last and wins. Source: Consul's agent/agent.go (loadServices, loadChecks).
  */
 export function oldestFirst(names: readonly string[]): string[] {
   return [...names].sort((a, b) => a.length - b.length)

@@ -72,7 +72,10 @@ interface Waiter {
 export class Materializer {
   readonly #deps: MaterializerDeps
   #view: View | undefined
-  /** The view was replaced, so the indexes of waiting callers cannot be compared with the next one. */
+  /**
+   * True if the view was discarded. Waiting callers are then woken by the next view whatever its index, since their
+   * indexes refer to the old one.
+   */
   #replaced = false
   /** The highest index of the views that were replaced. */
   #replacedIndex: Index = 0
@@ -98,7 +101,8 @@ export class Materializer {
 
   /**
    * Returns the view once its index exceeds `above`, or at the deadline.
-   * @returns undefined if the caller must fall back to RPC: no server streams, or no snapshot arrived in time
+   * @returns undefined if the caller must fall back to RPC: no server supports streaming, or no snapshot arrived in
+   *   time
    */
   async next(above: Index, until: Instant, signal: CancelSignal | undefined): Promise<ViewResult | undefined> {
     const { host } = this.#deps
@@ -219,8 +223,8 @@ export class Materializer {
       if (!view.apply(event)) return
       if (incoming !== undefined) {
         const { index = 0 } = this.#view ?? {}
-        // The index may really be lower after a restore or a deregistration. Accept that once all servers have been
-        // tried.
+        // A snapshot older than the view suggests a lagging server, so try the next one. The index can also really go
+        // down, after a restore or a deregistration, so accept the snapshot once all servers have been tried.
         if (incoming.index < index && this.#behind < this.#deps.upstream.servers().length) {
           this.#behind += 1
           end('behind')

@@ -80,7 +80,8 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const aclChanges = new Map<string, Index>()
   let stopped = false
   replica.onReplaced(() => publisher.endAll(RESET))
-  // Send subscribers to other servers, which are further ahead.
+  // If this server stalls on a log entry that it cannot apply, end all subscriptions so that the subscribers move to
+  // servers that are further ahead.
   replica.onStalled((entry) => {
     if (entry !== undefined) publisher.endAll(BEHIND)
   })
@@ -94,7 +95,10 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     return !stopped
   }
 
-  /** As for any stale read: the age of the state is unknown until there has been contact with a leader. */
+  /**
+   * Subscriptions require this, like any stale read: the age of the state is unknown until this server has heard from a
+   * leader.
+   */
   const hadLeaderContact = () => replica.role().leader !== null || replica.status().lastContact !== null
 
   /** The leader's last log index. A subscriber's index beyond it is from before a restore or from another cluster. */

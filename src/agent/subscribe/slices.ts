@@ -4,11 +4,11 @@ import type { Host } from '../../host/host.ts'
 /** Length of a time slice. */
 const SLICE_MS = 3
 /**
- * Maximum steps per slice. A step's writes are flushed after the slice, so the clock misses their cost of about 40 µs
- * each.
+ * Maximum steps per slice. The time limit alone is not enough: a step's writes cost about 40 µs each, but are flushed
+ * only after the slice.
  */
 const STEPS_MAX = 32
-/** Maximum bytes sent per slice, for the same reason: a 16 KiB chunk costs about 200 µs. */
+/** Maximum bytes sent per slice, since they too are flushed only after it. A 16 KiB chunk costs about 200 µs. */
 const SENT_BYTES_MAX = 64 << 10
 /** Steps that a task runs before the next task gets its turn. */
 const STEPS_PER_TASK = 16

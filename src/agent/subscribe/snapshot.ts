@@ -22,7 +22,10 @@ export const eventFrame = (event: SubscribeEvent) => frame(encode(subscribeEvent
 interface Reader {
   /** Index of the next chunk to send. */
   at: number
-  /** Number of change batches that must be published first: those that were pending when it joined. */
+  /**
+   * The number of published change batches that must be reached before it gets `EndOfSnapshot`. This covers the batches
+   * that were pending when it joined.
+   */
   after: number
 }
 
@@ -93,7 +96,10 @@ export class Snapshot {
     return subscriber
   }
 
-  /** Encodes one instance per step. @param instances undefined for each instance that is filtered out */
+  /**
+   * Encodes the snapshot, one instance per step.
+   * @param instances has undefined in place of each instance that ACLs filter out
+   */
   *make(instances: Iterable<CheckServiceNode | undefined>): Generator<void> {
     const Index = this.#index
     let frames: Uint8Array[] = []

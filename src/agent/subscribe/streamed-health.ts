@@ -34,7 +34,7 @@ const SUBSCRIPTIONS: Limit = {
 }
 /** Minimum time for which blocking queries are used after streaming has failed. */
 const FALLBACK_MS: Millis = 5_000
-/** A server without streaming is tried again after this long, or when gossip reports a change of it. */
+/** A server without streaming is tried again after this long, or sooner if there is a gossip event about it. */
 const UNSUPPORTED_MS: Millis = 60_000
 
 export interface StreamedHealthDeps {
@@ -48,7 +48,10 @@ export interface StreamedHealthDeps {
 
 export interface StreamedHealth {
   caller: Caller
-  /** Reports a gossip event about a server. @param gone it has failed or left */
+  /**
+   * Reports a gossip event about a server.
+   * @param gone whether the server has failed or left
+   */
   onServerEvent(server: ServerInfo, gone: boolean): void
   stop(): void
 }

@@ -1,7 +1,8 @@
 /**
  * The kind, name and help text of every metric, for Prometheus. All are listed from the start, even before their first
- * value, so that dashboards and alerts can distinguish zero from missing. Names are Consul's, without the prefix. Names
- * that contain user input (routes, events, config entry kinds) follow their group. Durations are in milliseconds.
+ * value, so that dashboards and alerts can distinguish zero from missing. Names are Consul's, without the prefix.
+ * Metrics whose names contain user input (routes, events, config entry kinds) are described by the entry for their
+ * group. Durations are in milliseconds.
  */
 import type { Descriptions } from '../../base/metrics.ts'
 
