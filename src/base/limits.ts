@@ -5,7 +5,7 @@ import type { Instant, Millis } from './units.ts'
 
 export const LIMIT_LOG_INTERVAL_MS: Millis = 10_000
 
-/** Declared as a constant beside the code that enforces it. */
+/** A limit that can be reported. Each is declared as a constant beside the code that enforces it. */
 export interface Limit {
   /** The `limit` label of the `limit.reached` counter: the configuration key, if there is one. */
   readonly name: string
@@ -19,8 +19,8 @@ export type ReportLimit = (limit: Limit, fields?: Fields) => void
 export const IGNORE_LIMITS: ReportLimit = () => {}
 
 /**
- * Create one per component, not per connection or request: it holds the state of the rate limit. The `count` field of a
- * line is the number of occurrences since the previous line.
+ * Create one reporter per component, not per connection or request: it holds the state that rate-limits the log lines.
+ * The `count` field of a line is the number of occurrences since the previous line.
  */
 export function limitReporter(host: { now(): Instant; log: Log; metrics: Metrics }): ReportLimit {
   const states = new Map<string, { counter: Instrument; count: number; quietUntil: Instant }>()
@@ -36,7 +36,8 @@ export function limitReporter(host: { now(): Instant; log: Log; metrics: Metrics
     const now = host.now()
     if (now < state.quietUntil) return
     const { count } = state
-    // Before logging: the line itself may reach a limit, in the stream of `consul monitor`.
+    // Update the state before logging: the log line itself may reach a limit, in the stream of `consul monitor`, and
+    // re-enter this function.
     state.count = 0
     state.quietUntil = now + LIMIT_LOG_INTERVAL_MS
     host.log.warn(message, { limit: name, ...fields, count })

@@ -20,7 +20,10 @@ const WIDTH_MERGE = 16
 const HEAD_LENGTH = 6
 
 class Node<V> {
-  /** The map's epoch when this node was created. Snapshots of that epoch or later may reference the node. */
+  /**
+   * The map's epoch (its count of snapshots taken) when this node was created. Snapshots of that epoch or later may
+   * reference the node.
+   */
   readonly stamp: number
   readonly leaf: boolean
   /** Length of the prefix shared by all keys in this node and by any search key that reaches it. */
@@ -260,7 +263,7 @@ export class OrderedMap<V> extends OrderedView<V> {
       if (at >= 0 && node.keys[at] === key) {
         this.previous = node.items[at] as V
         node.items[at] = value
-        // The node may just have been copied, and cursors still point to the original.
+        // Make cursors seek again: the node may just have been copied, and they still point to the original.
         if (this.frozen >= 0) this.version += 1
         return undefined
       }
@@ -319,7 +322,8 @@ export class OrderedMap<V> extends OrderedView<V> {
       for (let at = first; at <= Math.min(first + 1, last); at++) {
         const child = this.writable(node.items[at] as Node<V>)
         node.items[at] = child
-        // Searching by heads is valid only within a node's fences, so drop a bound that lies outside the child.
+        // Searching by heads is valid only within a node's fence keys, so a range bound that lies outside the child is
+        // replaced with "unbounded".
         const left = at === first ? from : ''
         const right = at === first && last > first ? undefined : to
         this.prune(child, left, right, lowOf(node, at, low), highOf(node, at, high))

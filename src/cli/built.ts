@@ -9,7 +9,7 @@ import type * as main from './main.ts'
 const { readFileSync, statSync } = process.getBuiltinModule('node:fs')
 const { getRawAsset, isSea } = process.getBuiltinModule('node:sea')
 
-/** Read by bundles that Node.js loaded itself because they have no code cache. */
+/** The entry file's URL, imported by bundles that Node.js loaded itself because they have no code cache. */
 export const { href: url } = process.getBuiltinModule('node:url').pathToFileURL(__filename)
 
 /** The sources of a bundle, recorded in a checkout to detect a stale build. */

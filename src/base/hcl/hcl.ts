@@ -44,7 +44,8 @@ export function parseHcl(text: string, { commentsEndAtLf, onRepeatedKey }: HclOp
 }
 
 /**
- * The first token that `commentsEndAtLf` turns into part of a comment, if there is one.
+ * The position of the first token that follows a comment ending in a bare CR, and that `commentsEndAtLf` would
+ * therefore treat as part of that comment; undefined if there is none.
  * @throws HclError for characters that no HCL text may contain
  */
 export function hiddenAfterCr(text: string): Position | undefined {
