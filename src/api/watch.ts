@@ -31,7 +31,7 @@ export interface WatchPlan {
   type: string
   datacenter?: string
   token?: string
-  /** The extra parameters that the caller allowed. */
+  /** Parameters that the watch type does not use but the caller of `parseWatch` allowed, by name. */
   rest: Record<string, Plain>
   view: View
 }

@@ -9,7 +9,7 @@
 import { assert } from './assert.ts'
 
 const PAGE_BYTES = 1 << 20
-/** Alignment of slots, so that records can hold aligned numbers. */
+/** Size of a unit, the granularity and alignment of slots, so that records can hold aligned numbers. */
 const UNIT_BYTES = 16
 const UNITS_PER_PAGE = PAGE_BYTES / UNIT_BYTES
 /** Larger records get a dedicated page. */

@@ -77,8 +77,8 @@ export function codeOf(error: unknown): string | undefined {
 }
 
 /**
- * Whether a failure to spawn `program` means that the search of the PATH found nothing. `execvp` reports EACCES if it met
- * an unreadable directory or a file that is not executable; Go's `exec.LookPath` passes over both.
+ * Whether a failure to spawn `program` means that it was not found on the PATH. EACCES counts too: `execvp` reports it
+ * for an unreadable directory or a non-executable file, both of which Go's `exec.LookPath` skips.
  */
 export function isNotOnPath(program: string, code: unknown): boolean {
   return (code === 'ENOENT' || code === 'EACCES') && !program.includes('/')

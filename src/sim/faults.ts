@@ -16,7 +16,7 @@ export type Fault = { at: Millis } & (
   | { kind: 'bounce'; server: number }
   | { kind: 'restart'; server: number }
   | { kind: 'pause'; server: number; ms: Millis }
-  /** Separates the servers whose bits are set from the others. */
+  /** Separates the servers whose bits are set in `side` from the others. */
   | { kind: 'partition'; side: number }
   | { kind: 'isolate'; server: number }
   | { kind: 'cut'; from: number; to: number }
@@ -53,7 +53,7 @@ export const LEADER = -1
 /** Faults come in bursts: GAP_MS is the mean gap within one, and QUIET_MS the maximum between two. */
 const GAP_MS = 150
 const QUIET_MS = 4000
-/** Long enough for the others to elect a new leader. */
+/** Duration of a triggered pause: long enough for the other servers to elect a new leader. */
 const PAUSE_MS = 2600
 const RESTORE_AFTER_MS_MAX = 1500
 const SECLUDED_MS = 1800

@@ -14,7 +14,7 @@ interface State {
 }
 
 const ABSENT: Readonly<State> = { value: null, session: '' }
-/** Represents all values that no operation observed or expected. */
+/** Placeholder that stands for every value that no operation observed or expected. */
 const UNSEEN = '?'
 
 export type Verdict =
@@ -130,7 +130,10 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
   }
   return { kind: 'linearizable' }
 
-  /** The operations invoked before the next return. Completed ones come first, since they are mandatory. */
+  /**
+   * Returns the operations that could take effect next: those invoked before the earliest remaining return. Completed
+   * ones come first, since the order must include them.
+   */
   function candidates(): number[] {
     const answered: number[] = []
     const open: number[] = []
@@ -140,7 +143,8 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
       if (result !== undefined) answered.push(at.of)
       else if (action.kind !== 'put' || seen.has(action.value)) open.push(at.of)
       else if (!unseenPut) {
-        // One unobserved put represents all of them, since the others can still happen later.
+        // Try only one of the unknown-outcome puts whose value nobody observed: they are interchangeable, and the
+        // others can still happen later.
         unseenPut = true
         open.push(at.of)
       }
@@ -177,8 +181,8 @@ function checkKey(key: string, all: Operation[], stepsMax: number): Verdict {
 }
 
 /**
- * Filters out reads with an unknown outcome, and such writes if their value was never observed. The writes are retained
- * if any compare-and-set failed, since one of them may have caused that.
+ * Filters out reads with an unknown outcome, and writes with an unknown outcome whose value was never observed. Those
+ * writes are retained if any compare-and-set failed, since one of them may have caused the failure.
  */
 function isInformative(all: readonly Operation[], seen: ReadonlySet<Value>): (operation: Operation) => boolean {
   const mismatch = all.some(

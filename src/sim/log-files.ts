@@ -19,7 +19,7 @@ interface SimFile {
 }
 
 export class SimLogFiles {
-  /** Creating files fails with ENOSPC, but existing ones can be overwritten. */
+  /** Simulates a full disk: creating files fails with ENOSPC, but existing ones can be overwritten. */
   full = false
   /** Number of upcoming writes that fail partway. */
   failures = 0

@@ -28,7 +28,7 @@ export interface RunOptions {
   seed: number
   /** Replaces the schedule generated from the seed. */
   faults?: Fault[]
-  /** A core with an injected bug, to test the checkers. */
+  /** A Raft implementation with an injected bug, to test the checkers. */
   makeRaft?: typeof makeRaft
   /** Receives one line per event. */
   trace?: (line: string) => void
@@ -201,7 +201,8 @@ async function converge(cluster: Cluster): Promise<boolean> {
 }
 
 /**
- * A cluster of two voters needs both. If one lost entries that the other never had, only an operator can recover it.
+ * Whether a failure to converge is expected. A cluster of two voters needs both; if the one with the damaged log lost
+ * entries that the other never had, only an operator can recover the cluster.
  */
 function isExpectedOutage({ damagedServer, servers }: Cluster): boolean {
   if (damagedServer === undefined) return false

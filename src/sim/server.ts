@@ -71,7 +71,7 @@ export interface Settings {
 
 /** Observes everything that a server does (checkers.ts). */
 export interface ServerObserver {
-  /** Wraps a core to observe its inputs and effects. */
+  /** Wraps a server's Raft core to observe its inputs and effects. */
   watch(server: SimServer, raft: Raft): Raft
   started(server: SimServer, saved: PersistedState): void
   stopped(server: SimServer): void
@@ -86,7 +86,7 @@ export interface SimServerDeps {
   server: Server
   world: World
   network: Network
-  /** This server's own generator. */
+  /** This server's own random generator. */
   random: Random
   checkers: ServerObserver
   settings: Settings
@@ -124,7 +124,7 @@ export class SimServer {
   incarnation = 0
   /** Counts how often a snapshot replaced the state, after which reads may go back in time. */
   stateReplacements = 0
-  /** Speed of its clock relative to virtual time. */
+  /** Speed of this server's clock relative to virtual time. */
   rate = 1
   private clock: { at: Instant; reads: Instant }
   private paused = false

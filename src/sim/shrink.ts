@@ -5,7 +5,7 @@
 import type { Fault } from './faults.ts'
 import { type Outcome, type RunOptions, simulate } from './run.ts'
 
-/** Each attempt is a full run. */
+/** Maximum number of attempts; each is a full simulation run. */
 const ATTEMPTS_MAX = 400
 
 /** @returns the failing run with the fewest faults found, or the original run if it passes */

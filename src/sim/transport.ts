@@ -1,6 +1,7 @@
 /**
  * The simulated Raft transport, which replaces agent/raft/transport.ts and passes objects instead of bytes. It is
- * harsher than TCP: each message can be dropped, duplicated or reordered. Snapshots use the real source and sink.
+ * harsher than TCP: each message can be dropped, duplicated or reordered. Snapshot transfers use the production
+ * `SnapshotSource` and `SnapshotSink`.
  */
 
 import type { RaftHandle } from '../agent/raft/inbound.ts'

@@ -24,7 +24,10 @@ const TRIES = 3
 
 /** The outcome of an RPC. */
 type Outcome<T> = { kind: 'ok'; value: T } | Failure
-/** `no-session` occurs after a restore to a state from before the session. */
+/**
+ * `refused` means that the request definitely had no effect. `no-session` occurs when a snapshot restore has removed
+ * the client's session.
+ */
 type Failure = { kind: 'refused' } | { kind: 'no-session' } | { kind: 'unknown' }
 
 interface Read extends Seen {
