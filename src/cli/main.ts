@@ -8,8 +8,8 @@
 import type { Command, Io } from './command.ts'
 import { TABLE } from './table.ts'
 
-// Importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run time of `consul
-// version`.
+// Not an `import`: importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run
+// time of `consul version`.
 const { readSync, realpathSync, writeFileSync, writeSync } = process.getBuiltinModule('node:fs')
 
 const HELP = new Set(['-h', '-help', '--help'])

@@ -1,7 +1,8 @@
 /**
- * Arguments that are not valid UTF-8. A program receives bytes (execve(2)), but Node decodes them and silently replaces
- * invalid sequences. Commands that pass arguments on as bytes get the originals as Go strings (base/text.ts). Other
- * commands reject such an argument, because JSON encoding would change it.
+ * Handles arguments that are not valid UTF-8. A program receives bytes (execve(2)), but Node decodes them and silently
+ * replaces invalid sequences. Commands that pass arguments on as bytes get the originals, in strings that represent
+ * invalid bytes as lone surrogates (base/text.ts). Other commands reject such an argument, because JSON encoding would
+ * change it.
  */
 import { readFileSync } from 'node:fs'
 import { textFromBytes } from '../base/text.ts'

@@ -57,7 +57,7 @@ const DURATIONS = new Set(
     .filter(([, { kind }]) => kind === 'duration' || kind === 'nanos')
     .map(([name]) => name),
 )
-/** Defaults to true, so it is sent only for H2PING checks; Consul 1.8.7 does not know the field. */
+/** This field defaults to true, so it is sent only for H2PING checks: Consul 1.8.7 does not know it. */
 const ON_BY_DEFAULT = 'H2PingUseTLS'
 
 function apiCheck({ id, name, notes, status, run }: CheckDefinition): ApiCheck {

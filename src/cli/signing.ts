@@ -62,7 +62,7 @@ function keyOf(text: string): KeyObject {
 /** @returns the error with which agents that trust the CA would reject the certificate, if any */
 export function verificationError(signer: Signer, certificate: string, now: WallMs): string | undefined {
   try {
-    // Also rejects a certificate that expires right now.
+    // Verify at `now + 1`, so that a certificate that expires right now is rejected too.
     makeTrustStore([signer.certificate]).verify(certificatesIn(certificate), { usage: 'any', now: now + 1 })
     return undefined
   } catch (error) {

@@ -57,7 +57,8 @@ export async function runLifecycle(lifecycle: LifecycleDeps): Promise<number> {
 async function runUntilExit(lifecycle: LifecycleDeps, signals: Signals): Promise<number> {
   const { log } = lifecycle
   const starting = lifecycle.start()
-  // Startup and normal operation share one waiter: with two, the abandoned one could consume a signal.
+  // Startup and normal operation share one promise for the shutdown signal: with two, the abandoned one could consume a
+  // signal.
   let running: RunningAgent | undefined
   const shutdownSignal = nextShutdownSignal(lifecycle, signals, () => running)
   const first = await Promise.race([outcome(starting), shutdownSignal])

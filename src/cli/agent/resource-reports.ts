@@ -5,7 +5,8 @@ import type { Host } from '../../host/host.ts'
 import { trackResources } from '../../host/resource-tracker.ts'
 
 /**
- * Writes a line of JSON to the file descriptor: one at once, which shows that it is safe to signal, and one per SIGUSR2.
+ * Writes resource reports to the file descriptor as JSON lines: one immediately, which tells the harness that SIGUSR2
+ * is now handled, and one per SIGUSR2.
  * @returns the host to run the agent on
  */
 export function reportResources(host: Host, fd: number, metrics: () => Interval | undefined): Host {
