@@ -14,12 +14,15 @@ import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 /**
- * The default limit, and V8's heap limit in the command (bin/consul), as a fraction of the machine's or the cgroup's
- * memory.
+ * The default memory limit, as a fraction of the machine's or the cgroup's memory. The bin/consul launcher sets V8's
+ * heap limit to the same fraction.
  */
 export const MEMORY_SHARE = 0.75
 
-/** In rising order. `high` only warns; `full` refuses new rows; `critical` refuses updates too. */
+/**
+ * Memory pressure levels, in rising order. `high` only warns; `full` rejects writes that add rows to the state store;
+ * `critical` rejects updates too.
+ */
 export const PRESSURES = ['normal', 'high', 'full', 'critical'] as const
 export type Pressure = (typeof PRESSURES)[number]
 
@@ -28,7 +31,9 @@ const THRESHOLDS: Record<Pressure, number> = { normal: 0, high: 0.65, full: 0.8,
 /** A level ends this far below its threshold, so that it does not flap. */
 const HYSTERESIS = 0.03
 const POLL_MS: Millis = 1_000
-/** Dead buffers are freed on another thread, shortly after the collection. */
+/**
+ * Delay before measuring again after a collection, because V8 frees dead buffers on another thread shortly afterwards.
+ */
 const SWEEP_MS: Millis = 50
 const WARN_INTERVAL_MS: Millis = 300_000
 const RECLAIM_SLICE_MS: Millis = 2
@@ -91,7 +96,10 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
       log.error(`memory is full; whenever this server leads, it refuses writes that grow the state: ${advice}`, fields)
   }
 
-  /** Deleted key trees are normally freed by later writes, which are now refused. @returns whether more remain */
+  /**
+   * Frees deleted KV trees for one time slice. Later writes normally do that, but under memory pressure writes may be
+   * rejected. @returns whether more remain
+   */
   function reclaimSlice(): boolean {
     const end = host.now() + RECLAIM_SLICE_MS
     while (rows?.reclaim()) if (host.now() >= end) return true
@@ -138,7 +146,9 @@ export function isAtLeast(pressure: Pressure, level: Pressure): boolean {
   return PRESSURES.indexOf(pressure) >= PRESSURES.indexOf(level)
 }
 
-/** Every measurement is an upper bound on live memory. */
+/**
+ * Every measurement may include garbage and so is an upper bound on live memory; the lower one is the better estimate.
+ */
 function lowerOf(a: MemoryUsage, b: MemoryUsage): MemoryUsage {
   return { heapBytes: Math.min(a.heapBytes, b.heapBytes), bufferBytes: Math.min(a.bufferBytes, b.bufferBytes) }
 }

@@ -6,7 +6,7 @@ import { both, type Instrument, type Labels, type Metrics } from '../../base/met
 import type { Method } from '../../model/rpc.ts'
 import type { CachedMethod } from '../../serve/backend.ts'
 
-/** Metric names of the timed write and handler methods. */
+/** Metric names of the timed RPC methods, other than the reads in `READ_NAMES`. */
 const CALL_NAMES: Partial<Record<Method, string>> = {
   'ACL.TokenSet': 'acl.token.upsert',
   'ACL.TokenClone': 'acl.token.clone',
@@ -65,7 +65,7 @@ export interface DispatchMeters {
   /** Counts read requests. */
   query: Instrument
   consistentRead: Instrument
-  /** The timer of a write or handler method, if it has one. */
+  /** The timer of an RPC method other than a read, if it has one. */
   writeTimer(method: Method): Instrument | undefined
   crossDatacenter(datacenter: string): void
   /** The timer of a read method, if it has one. */

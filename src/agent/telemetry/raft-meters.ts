@@ -65,7 +65,7 @@ export interface ReplicaMeters {
 
 export function replicaMeters(host: Pick<Host, 'metrics' | 'now' | 'wake'>, raft: Raft): ReplicaMeters {
   const { metrics } = host
-  /** By type, then by operation. */
+  /** FSM apply timers by command type, then by operation. */
   const fsm = new Map<Command['type'], Map<string, Instrument>>()
   const applyAll = metrics.sample('raft.fsm.apply')
   const dispatched = metrics.sample('raft.leader.dispatchLog')

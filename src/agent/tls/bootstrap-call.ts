@@ -73,7 +73,10 @@ export async function bootstrapCall<M extends BootstrapMethod>(
 
 const isBootstrap = (method: string): method is BootstrapMethod => isBootstrapMethod(method)
 
-/** Routes bootstrap RPCs over bootstrap connections, since the leader too serves them only there. */
+/**
+ * Wraps a connection pool so that bootstrap RPCs use their own bootstrap connections. This applies to forwarding too,
+ * since the leader serves these RPCs only on such connections.
+ */
 export function withBootstrapCalls(pool: Pick<Pool, 'call'>, deps: BootstrapCallDeps): Pick<Pool, 'call'> {
   return {
     async call<M extends Method>(address: string, method: M, args: Args<M>, options?: CallOptions) {

@@ -17,7 +17,10 @@ const TEXT_LENGTH_MAX = 512
 
 export function makeHandshakeLog(host: Pick<Host, 'now' | 'log'>): HandshakeLog {
   const channels = new Map<string, { bucket: TokenBucket; suppressed: number }>()
-  /** Time of the last line per key, oldest first. Bounded by the buckets and `REPEAT_MS`. */
+  /**
+   * Time of the last log line per protocol, direction, host and reason, oldest first. The rate limit and `REPEAT_MS`
+   * bound its size.
+   */
   const logged = new Map<string, Instant>()
 
   return (protocol, direction, peer, error) => {

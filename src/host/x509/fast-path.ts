@@ -88,7 +88,7 @@ export async function request(options: {
   const attribute = der(SEQUENCE, der(OBJECT_ID, hex(REQUESTED_EXTENSIONS)), der(SET, der(SEQUENCE, names)))
   const info = der(SEQUENCE, hex('020100'), EMPTY, spki, der(0xa0, attribute))
   const csrPem = pem(REQUEST, await signed(info, privateKey))
-  // If this process is the leader, it need not verify a CSR that it generated itself.
+  // Cache the parsed form, so that if this process is the leader, it need not verify a CSR that it generated itself.
   cacheCsr(csrPem, Promise.resolve({ spki, names: [...options.names] }))
   return { request: csrPem, privateKey: pem('EC PRIVATE KEY', sec1) }
 }
@@ -205,7 +205,7 @@ async function tryParseRequest(text: string): Promise<ParsedCsr | undefined> {
   try {
     return parseRequest(fromPem(REQUEST, text) ?? Buffer.of())
   } catch {
-    // The library will report the error.
+    // Fall back to mesh.ts, which will report the error.
     return undefined
   }
 }
@@ -237,7 +237,7 @@ function exactly(count: number, value: Value | undefined, tag = SEQUENCE): Value
   return members
 }
 
-/** @returns undefined unless all are IPv4 addresses or printable ASCII */
+/** @returns undefined unless all SANs are IPv4 addresses or printable ASCII */
 function requestedNames(extension: Buffer): AlternativeName[] | undefined {
   const types = Object.entries(NAME_TAGS) as [AlternativeName['type'], number][]
   const read = membersOf(onlyValue(extension, 'SANs'), 'SANs').map(({ tag, body }) => {

@@ -11,7 +11,7 @@ export interface NameConstraints {
 
 /** Maximum number of name-to-constraint comparisons for one certificate and one CA. */
 const COMPARISONS_MAX = 250_000
-/** Without quoted local parts, which no CA issues. */
+/** An email address. Quoted local parts are not accepted, since no CA issues them. */
 const MAILBOX = /^([\w!#$%&'*+/=?^`{|}~-]+(?:\.[\w!#$%&'*+/=?^`{|}~-]+)*)@(.*)$/
 
 /** @throws DerError */
@@ -51,7 +51,7 @@ function areWellFormed({ dns, ip, uri, email }: GeneralNames): boolean {
 export function nameConstraintError({ permitted, excluded }: NameConstraints, names: GeneralNames): string | undefined {
   if (sizeOf(names) * (sizeOf(permitted) + sizeOf(excluded)) > COMPARISONS_MAX) return 'too many names and constraints'
   for (const address of names.ip) {
-    // It is valid for the IPv4 address, but would escape the IPv4 ranges.
+    // Reject an IPv4-mapped SAN: it would be valid for the IPv4 address, but bypass the IPv4 range constraints.
     if (address.length === 16 && isIP(ipText(address)) === 4 && permitted.ip.length + excluded.ip.length > 0) {
       return `IPv4-mapped address ${quoteGo(ipText(address))} cannot be matched against constraints`
     }
@@ -94,7 +94,9 @@ function domainError(type: string, name: string, domain: string, permitted: stri
   return base === undefined ? undefined : excludedBy(type, name, base)
 }
 
-/** @param base with a leading dot: subdomains only */
+/**
+ * @param base the constraint's domain, which matches itself and its subdomains; with a leading dot, only the subdomains
+ */
 function isInDomain(name: string, base: string): boolean {
   const [inner, outer] = [name.toLowerCase(), base.toLowerCase()]
   return outer === '' || inner === outer || inner.endsWith(outer.startsWith('.') ? outer : `.${outer}`)

@@ -4,12 +4,12 @@ import { isIP, SocketAddress } from 'node:net'
 import { DerError, membersOf, oidOf, SET, type Value } from './der.ts'
 
 export interface DistinguishedName {
-  /** The DER as a string: issuers are matched byte for byte. */
+  /** The name's DER as a Latin-1 string, for matching issuers to subjects byte for byte. */
   id: string
   commonName: string
 }
 
-/** SANs, or the bases of name constraints, in which an IP address is followed by its mask. */
+/** SANs, or the names in a name constraint. In a constraint, each IP address is followed by its mask. */
 export interface GeneralNames {
   dns: string[]
   ip: Buffer[]
@@ -85,7 +85,7 @@ export function parseAlternativeNames(value: Value): GeneralNames {
   return names
 }
 
-/** Printable ASCII without empty labels. The empty name passes. */
+/** Whether the name is printable ASCII without empty labels. The empty name is accepted. */
 export function isDomain(name: string): boolean {
   return name === '' || name.split('.').every((label) => /^[!-~]+$/.test(label))
 }

@@ -23,7 +23,7 @@ import { type NameConstraints, parseNameConstraints } from './name-constraints.t
 import { type DistinguishedName, type GeneralNames, parseAlternativeNames, parseDistinguishedName } from './names.ts'
 import { type PublicKey, parsePublicKey, parseSignatureAlgorithm, type Signed } from './signature.ts'
 
-/** Object identifiers are the hexadecimal form of their DER content. */
+/** A parsed certificate. Its OIDs are represented as the hex of their DER content. */
 export interface Certificate extends Signed, Extensions {
   der: Buffer
   version: number
@@ -39,7 +39,7 @@ export interface Certificate extends Signed, Extensions {
 interface Extensions {
   hasUnhandledCritical: boolean
   names: GeneralNames | undefined
-  /** The encoding of `names`. */
+  /** The DER of the SAN extension as a Latin-1 string, for comparing two certificates' SANs. */
   namesId?: string
   basicConstraints?: { isCa: boolean; pathLength: number }
   /** False if a key usage extension lacks keyCertSign. */
@@ -89,7 +89,10 @@ export function parseCertificate(der: Buffer): Certificate {
   }
 }
 
-/** `subject.id` without the cost of parsing the rest. @throws DerError */
+/**
+ * Returns the DER of the certificate's subject as a Latin-1 string, without the cost of parsing the other fields.
+ * @throws DerError
+ */
 export function subjectIdOf(der: Buffer): string {
   const fields = membersOf(membersOf(onlyValue(der, 'certificate'), 'certificate')[0], 'certificate')
   return fields[fields[0]?.tag === 0xa0 ? 5 : 4]?.raw.toString('latin1') ?? ''
@@ -119,7 +122,10 @@ function interpret(extensions: Map<string, Extension>): Extensions {
   return parsed
 }
 
-/** Subject and authority key identifier, authority info access. */
+/**
+ * OIDs of the extensions that must not be critical: subject key identifier, authority key identifier and authority info
+ * access.
+ */
 const NEVER_CRITICAL = new Set(['551d0e', '551d23', '2b06010505070101'])
 
 /** Extension parsers by OID. Each stores its result and returns whether it handled the extension completely. */

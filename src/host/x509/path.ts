@@ -37,7 +37,10 @@ export function findPath(leaf: Certificate, options: PathOptions): Certificate[]
   let [candidates, signatures] = [0, 0]
   const isExhausted = () => candidates > CANDIDATES_MAX || signatures > SIGNATURES_MAX
   const checked = new Map<Certificate, Map<Certificate, boolean>>()
-  /** The most specific reason wins: a complete path's, then an issuer's, then a signature's. */
+  /**
+   * The first error of each kind. The most specific is reported: a constraint violated by a complete path, then an
+   * invalid issuer, then a bad signature.
+   */
   const errors: { path?: string; issuer?: string; signature?: string } = {}
 
   function isSignedBy(child: Certificate, issuer: Certificate): boolean {
@@ -96,7 +99,10 @@ function timeText(time: WallMs): string {
   return `${new Date(time).toISOString().slice(0, 19)}Z`
 }
 
-/** Certificates before version 3 have no extensions, and can be trust anchors nevertheless. */
+/**
+ * Checks that a certificate may sign others. Those before version 3 have no extensions to mark them as a CA, but can be
+ * trust anchors nevertheless.
+ */
 function signerError({ version, basicConstraints, maySign }: Certificate): string | undefined {
   if ((basicConstraints?.isCa ?? version < 3) && maySign !== false) return undefined
   return 'x509: invalid signature: parent certificate cannot sign this kind of certificate'
@@ -115,7 +121,7 @@ function isSameEntity(a: Certificate, b: Certificate): boolean {
   return a.subject.id === b.subject.id && a.namesId === b.namesId && a.publicKey.spki.equals(b.publicKey.spki)
 }
 
-/** The constraints that a CA puts on everything below it. */
+/** Checks the constraints that each CA puts on the certificates below it: names, extended key usage and policies. */
 function pathError(path: readonly Certificate[], usage: Usage): string | undefined {
   for (const [at, { nameConstraints }] of path.entries()) {
     for (const { names } of path.slice(0, at)) {

@@ -94,7 +94,7 @@ export function parseSignatureAlgorithm(value: Value | undefined): SignatureAlgo
   try {
     return parsePss(parameters)
   } catch {
-    // Parameters left at their defaults mean SHA-1.
+    // PSS parameters that are left at their defaults mean SHA-1, which is unsupported.
     return undefined
   }
 }

@@ -48,7 +48,7 @@ export function makeCertSigner(): CertSigner {
     const [program, ...script] = isSea() ? [ownFile()] : [process.execPath, fileURLToPath(import.meta.url)]
     const started = spawn(program!, [...script, PROGRAM], {
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
-      // The user's NODE_* settings are meant for their own programs.
+      // Do not pass on the user's NODE_* variables, which are meant for their own programs.
       env: Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('NODE_'))),
     })
     const onExit = (reason: string) => {

@@ -59,7 +59,8 @@ export function makeTrustStore(bundles: readonly string[]): TrustStore {
       const error = certificateError(leaf, now) ?? (name === undefined ? undefined : hostnameError(leaf, name))
       if (error !== undefined) throw new CertificateError(error, leaf)
 
-      // A cached path is valid only while all of its certificates are; another path may outlast it.
+      // A cached path is valid only while all of its certificates are. Once one expires, search again, since another
+      // path may still be valid.
       const found = cached?.every((each) => certificateError(each, now) === undefined)
         ? cached
         : findPath(leaf, { intermediates: chain.slice(1).map(parsePresented), anchorsNamed, usage, now })
