@@ -26,7 +26,7 @@ export interface Message<T> {
   zero(): T
 }
 
-/** An optional property may have a field that reads as undefined. */
+/** The protobuf field for each property of `T`. The field of an optional property may read as undefined. */
 export type Fields<T> = { [K in keyof T]?: Field<Exclude<T[K], undefined>> | Field<T[K]> }
 
 /** A scalar type and its wire type. */
@@ -109,7 +109,10 @@ export function message<T extends object>(
   return makeMessage(fields, embedded, false)
 }
 
-/** A `message` that must number every field of `T` except `Skipped`, so that a new field does not compile without one. */
+/**
+ * Like `message`, but every property of `T` except `Skipped` needs a field number, so a property added to `T` does not
+ * compile until it has one.
+ */
 export function fullMessage<T extends object, Skipped extends keyof T = never>(
   fields: Fields<T> & Record<Exclude<keyof T, Skipped | keyof WithOthers>, unknown>,
   embedded: [number, Message<Partial<T>>][] = [],
@@ -146,7 +149,7 @@ function makeMessage<T extends object>(
       },
     })
   }
-  // Descending, because the writer works backwards.
+  // Sorted by descending field number, because the writer writes back to front.
   slots.sort((a, b) => b.number - a.number)
   const byNumber = new Map(slots.map((slot) => [slot.number, slot]))
   assert(byNumber.size === slots.length, 'two fields of a protobuf message have the same number')

@@ -81,7 +81,7 @@ export class Reader {
     return this.#at
   }
 
-  /** A copy of the bytes read since that offset. */
+  /** A copy of the bytes read since offset `at`. */
   since(at: number): Uint8Array {
     return new Uint8Array(this.#bytes.subarray(at, this.#at))
   }

@@ -1,6 +1,6 @@
 /**
  * Splits and reassembles large commands. A command longer than `CHUNK_BYTES` is stored as several Raft entries, each
- * with a small protobuf in its extensions that identifies the chunk (docs/internals/fsm-and-snapshots.md).
+ * with a small protobuf in its `Extensions` field that identifies the chunk (docs/internals/fsm-and-snapshots.md).
  */
 import { assert } from '../../base/assert.ts'
 import type { Term } from '../../base/units.ts'

@@ -46,7 +46,7 @@ import { serviceVirtualIp } from '../structs/virtual-ip.ts'
 /** A command of an unknown type. `data` is its body, without the type byte. */
 export interface OpaqueCommand {
   type: 'Opaque'
-  /** Consul's number, without the ignorable bit. */
+  /** Consul's message type number, without the `IGNORABLE` flag bit. */
   number: number
   ignorable: boolean
   data: Uint8Array
@@ -114,7 +114,7 @@ const COMMAND_BYTES_MAX = 128 << 20
 const writer = new Writer(4096, 'plain', COMMAND_BYTES_MAX)
 
 /**
- * @returns the command's bytes (see `Writer.take`)
+ * @returns the command's bytes (see `Writer.takeRetained`)
  * @throws MsgpackError (too-large)
  */
 export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {

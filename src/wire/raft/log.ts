@@ -19,8 +19,8 @@ import { type Codec, filled, int, list, struct, text } from '../schema.ts'
 import { crc32 } from '../zlib.ts'
 
 /**
- * Header, little-endian: u8 format, u8 type, u8 1 if there are extensions, u8 0, u32 checksum of all other bytes, f64
- * index, f64 term, u32 length of the extensions. Indexes and terms are integers below 2^53.
+ * Entry header, little-endian: u8 format, u8 entry type, u8 flag (1 if the entry has extensions), u8 zero, u32 checksum
+ * of all other bytes, f64 index, f64 term, u32 length of the extensions. Indexes and terms are integers below 2^53.
  */
 const HEADER_BYTES = 28
 const FORMAT = 1
@@ -84,8 +84,9 @@ export interface LogState {
 }
 
 /**
- * Little-endian: u8 format, 3 zero bytes, u32 checksum as above, f64 first, last, term, voted term, floor index and
- * floor term (0 for none), then the voted-for address. Format 1 omits the floor.
+ * Header size of an encoded `LogState`, by format. Little-endian: u8 format, 3 zero bytes, u32 checksum of all other
+ * bytes, then as f64 the first index, last index, term, voted term, and the index and term of `HardState.floor` (0 for
+ * none). The voted-for address follows. Format 1 omits the floor.
  */
 const STATE_BYTES = { 1: 40, 2: 56 }
 

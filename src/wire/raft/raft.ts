@@ -18,7 +18,7 @@ import { ValueScanner } from '../msgpack/stream.ts'
 import { bool, bytes, type Codec, int, keyOf, list, struct, text } from '../schema.ts'
 import { decodeConfiguration, encodeConfiguration, encodePeers } from './log.ts'
 
-/** Consul 1.8.7 does not know type 4, so it may only be sent to peers that support pre-vote. */
+/** Consul 1.8.7 does not know the pre-vote RPC (type 4), so it may only be sent to peers that support it. */
 const TYPE_BYTES = { append: 0, vote: 1, install: 2, 'timeout-now': 3, 'pre-vote': 4 } as const satisfies Record<
   WireType,
   number
@@ -30,7 +30,8 @@ const PROTOCOL = 3
 const PROTOCOL_MIN = 2
 const SNAPSHOT_VERSION = 1
 /**
- * Allows for 64 entries of the size of a large transaction or registration. Our own requests stay below one megabyte.
+ * Maximum request size. It allows a peer to send 64 entries, each as big as a large transaction or registration. Our
+ * own requests stay below one megabyte.
  */
 const REQUEST_BYTES_MAX = 256 << 20
 const REPLY_BYTES_MAX = 64 * 1024
@@ -56,7 +57,10 @@ const TERM = keyOf('Term')
 const TYPE = keyOf('Type')
 const FIELD_COUNT = 5
 
-/** Hand-written codec for the hottest struct. It handles the usual field order without field lookups. */
+/**
+ * Hand-written codec for log entries, the most frequently encoded struct. It handles the usual field order without
+ * field lookups.
+ */
 const entry: Codec<Entry> = {
   write(w, value) {
     const { index, term, type, data, extensions } = value!
@@ -317,7 +321,7 @@ export class RequestReader {
   #read(type: WireType, r: Reader, incoming: RaftIncoming[]): void {
     const { version, body } = readRequest(type, r)
     if (version < PROTOCOL_MIN || version > PROTOCOL) {
-      // The snapshot data would still follow, so the connection cannot continue.
+      // The snapshot data follows the request regardless, so the connection cannot be used for further requests.
       if (type === 'install')
         throw new MsgpackError('range', `snapshot with unsupported protocol version ${version}`, r.at)
       incoming.push({ kind: 'refused', error: WRONG_PROTOCOL })

@@ -117,7 +117,7 @@ const read = struct<QueryOptions>(QUERY_OPTIONS)
 const NODE_FILTER = { NodeMetaFilters: map(text), Source: querySource }
 const dcSpecific = struct<DCSpecificRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER })
 const catalogRequest = struct<CatalogRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, ...IMPORTED })
-/** `Kinds` was added in Consul 1.9, whose servers know more kinds than an older caller may. */
+/** `Kinds` was added in Consul 1.9 so that a server returns only the config entry kinds that the caller knows. */
 const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
   ['Kinds'],

@@ -61,7 +61,7 @@ export function encodeErrorResponse(seq: number, method: string, error: string):
 export interface Received<Header> {
   header: Header
   body: Reader
-  /** The limit that the body exceeded. It was then skipped, and `body` has nothing to read. */
+  /** Set to the size limit if the body exceeded it. The body was then skipped, and `body` has nothing to read. */
   exceededBytesMax?: number
 }
 
@@ -78,8 +78,8 @@ class PairReader<Header> {
   #limit = Number.POSITIVE_INFINITY
 
   /**
-   * @param bodyBytesMax a longer body fails the stream
-   * @param limitOf a longer body is skipped, and the stream continues
+   * @param bodyBytesMax hard limit: a longer body fails the stream
+   * @param limitOf returns the limit for one message: a longer body is skipped, and the stream continues
    */
   constructor(
     readHeader: (r: Reader) => Header,

@@ -59,7 +59,7 @@ function time(number: number): pb.Field<GoTime> {
   }
 }
 
-/** Informational only: values beyond 2^53 are rounded. */
+/** A certificate serial number. It is informational only, so values beyond 2^53 are rounded. */
 function serial(number: number): pb.Field<bigint> {
   const field = pb.uint<number>(number)
   return {

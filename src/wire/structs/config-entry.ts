@@ -1,7 +1,7 @@
 /**
- * Wire structs of config entries (docs/internals/rpc.md). A request or reply with an entry of any kind is encoded
- * inside one raw string, with the kind before the data that depends on it (docs/internals/msgpack.md). Unknown kinds
- * and fields are decoded, preserved and written back.
+ * Wire structs of config entries (docs/internals/rpc.md). A request or response that can hold any kind of entry is
+ * nested in one msgpack raw string, in which the kind precedes the entry so that the reader can choose a codec
+ * (docs/internals/msgpack.md). Unknown kinds and fields are decoded, preserved and written back.
  */
 
 import { envoyExtension, expose, meshGateway, transparentProxy } from '../../model/config-entries/common.ts'
@@ -47,8 +47,8 @@ import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './qu
 import { peeredServiceName } from './virtual-ip.ts'
 
 /**
- * Maximum list length, far above any real cluster's. The count is a plain integer, so it is not checked against the
- * input size.
+ * Maximum number of entries in a list response, far above any real cluster's. The count is sent as a plain integer
+ * rather than an array header, so the reader does not check it against the input size.
  */
 const ENTRIES_MAX = 1 << 20
 
@@ -103,7 +103,10 @@ export function emptyEntry(kind: string, name = ''): ConfigEntry {
   return withKind({ ...codecOfKind(kind).zero(), Name: name }, kind)
 }
 
-/** Sets the kind from the envelope, which takes precedence: some senders leave the entry's own `Kind` empty. */
+/**
+ * Sets `Kind` to the kind that preceded the entry on the wire. That one takes precedence, because some senders leave
+ * the entry's own `Kind` empty.
+ */
 function withKind(entry: ConfigEntry, kind: string): ConfigEntry {
   const Name = kind === 'mesh' ? MESH_NAME : entry.Name
   return entry.Kind === kind && entry.Name === Name ? entry : ({ ...entry, Kind: kind, Name } as ConfigEntry)

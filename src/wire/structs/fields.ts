@@ -109,7 +109,10 @@ function isNonZero(value: unknown): boolean {
   return value !== null && (Array.isArray(value) || Object.values(value).some(isNonZero))
 }
 
-/** Maximum number of cached field combinations per struct. Beyond that, all fields are written. */
+/**
+ * Maximum number of codec variants that `extendedStruct` caches per struct, one per combination of omitted fields. For
+ * further combinations, all fields are written.
+ */
 const VARIANTS_MAX = 64
 
 /**
@@ -143,7 +146,7 @@ export function extendedStruct<T extends object>(
 
 const serviceName = struct<{ Name: string }>({ Name: text })
 
-/** A map whose keys are structs with a name in them. */
+/** A map keyed by service name. On the wire, each key is a struct with a `Name` field. */
 function byServiceName<T>(element: Codec<T>): Codec<Record<string, T> | null> {
   const plain = map(element)
   return {
