@@ -98,7 +98,9 @@ function fail(io: Io, reason: string): number {
   return 1
 }
 
-/** Logs in without sending a token: the token file in the environment may be the sink that is about to be written. */
+/**
+ * Logs in without sending a token: CONSUL_HTTP_TOKEN_FILE may name the `-token-sink-file` that is about to be written.
+ */
 function logIn(
   io: Io,
   flags: HttpFlagValues,

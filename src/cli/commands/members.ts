@@ -78,7 +78,7 @@ function standard(members: AgentMember[]): string[][] {
     const start = [member.Name, addressOf(member), statusOf(member)]
     const type = { consul: 'server', node: 'client' }[tags.role ?? '']
     if (type === undefined) return [...start, 'unknown', '', '', '', '', '']
-    // The tag is "version:revision".
+    // The `build` tag has the form "version:revision".
     const build = tags.build ? tags.build.split(':')[0]! : '< 0.3'
     return [...start, type, build, tags.vsn ?? '', tags.dc ?? '', tags.segment ?? '', tags.ap ?? '']
   })

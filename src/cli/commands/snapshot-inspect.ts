@@ -14,7 +14,10 @@ import { oneFile } from './snapshot.ts'
 const DEPTH = 2
 /** The only snapshot version of hashicorp/raft. */
 const SNAPSHOT_VERSION = 1
-/** An unpacked snapshot in a data directory. Its metadata file has Consul's name or ours. */
+/**
+ * File name of the state of an unpacked snapshot in a data directory. The metadata file beside it is `meta.json`
+ * (Consul) or `meta` (Proconsul).
+ */
 const BARE_STATE = 'state.bin'
 const META_FILES = ['meta.json', 'meta']
 
@@ -75,7 +78,7 @@ async function ofState(file: string, grouping: KeyGrouping): Promise<Inspected> 
   const { inspectState } = await import('../../agent/raft/archive.ts')
   const { size } = await stat(file)
   const { meta, ...found } = await inspectState(await metaBeside(file), createReadStream(file), grouping)
-  // Our metadata is written before the size is known.
+  // Fall back to the file's size: Proconsul writes a snapshot's metadata before the size is known.
   return { ...found, meta: { ...meta, size: meta.size || size } }
 }
 
