@@ -16,7 +16,10 @@ const DESCRIPTION = stringFlag('description', 'Description of the policy.')
 const id = (what: string) => stringFlag('id', `ID of the policy to ${what}. A unique prefix is accepted.`)
 const MISSING_ID_OR_NAME = 'Must specify either the -id or -name parameters'
 
-/** @throws Failure */
+/**
+ * Resolves -id or -name to a policy ID.
+ * @throws CommandError
+ */
 async function idOf(consul: Consul, { id: prefix = '', name = '' }: { id?: string; name?: string }): Promise<string> {
   return withContext('Error determining policy ID', prefix === '' ? idByName(consul, name) : policyId(consul, prefix))
 }

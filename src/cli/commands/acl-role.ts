@@ -29,7 +29,10 @@ interface GrantValues {
   'node-identity'?: string[]
 }
 
-/** @throws Failure */
+/**
+ * Resolves the flags to the role's policies and identities.
+ * @throws CommandError
+ */
 async function granted(consul: Consul, flags: GrantValues) {
   return {
     Policies: await policyLinks(consul, flags['policy-name'], flags['policy-id']),

@@ -95,7 +95,7 @@ export const update = command({
 })
 
 /**
- * Rejects a flag that replaces a list together with its -append flag.
+ * Rejects combining a flag that replaces a list, such as -policy-id, with its -append counterpart.
  * @throws CommandError
  */
 function rejectConflictingFlags(flagValues: GrantFlags): void {

@@ -46,7 +46,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   if (io.env.PROCONSUL_RESOURCES_FD) {
     const { reportResources } = await import('../agent/resource-reports.ts')
     baseHost = reportResources(baseHost, Number(io.env.PROCONSUL_RESOURCES_FD), () => latestMetrics?.())
-    // Child processes do not inherit the descriptor.
+    // Unset the variable, since child processes do not inherit the file descriptor that it names.
     delete process.env.PROCONSUL_RESOURCES_FD
   }
   const host = {

@@ -15,7 +15,7 @@ import { InputError, readStdin } from '../input.ts'
 
 const KIND = stringFlag('kind', 'Kind of the config entry, such as service-defaults.')
 const NAME = stringFlag('name', 'Name of the config entry.')
-/** The typo is Consul's, in these commands only. */
+/** "Error connect" is Consul's own typo, which only its `config` commands have. */
 const CONNECT_ERROR = 'Error connect to Consul agent'
 
 const config = group(
@@ -71,7 +71,7 @@ const write = command({
   },
 })
 
-/** The mesh entry is a singleton whose file has no name. */
+/** Returns `kind/name`. The mesh entry is a singleton whose file has no name, so its fixed name is used. */
 function titleOf({ Kind, Name }: ConfigEntry): string {
   return `${Kind}/${Kind === 'mesh' ? MESH_NAME : Name}`
 }

@@ -106,7 +106,7 @@ async function runHcdiag(io: Io, since: string): Promise<number> {
 
 function checkTiming({ duration: total, interval }: DebugOptions): void {
   if (total < DURATION_MIN) throw new Error(`duration must be longer than ${formatGoDuration(DURATION_MIN)}`)
-  // Consul also names the minimum duration here, not the minimum interval.
+  // The message gives the minimum duration instead of the minimum interval, as Consul's does.
   if (interval < INTERVAL_MIN) throw new Error(`interval must be longer than ${formatGoDuration(DURATION_MIN)}`)
   if (total >= interval) return
   throw new Error(`duration (${formatGoDuration(total)}) must be longer than interval (${formatGoDuration(interval)})`)
@@ -335,7 +335,7 @@ function writeJson(path: string, value: unknown): void {
   writeFileSync(path, JSON.stringify(value, null, '\t'))
 }
 
-/** For example `2026-12-21T04-35-10Z`, always in UTC. */
+/** The name of an interval's directory, such as `2026-12-21T04-35-10Z`, always in UTC. */
 const folderName = (unixMs: number): string => `${new Date(unixMs).toISOString().slice(0, 19).replaceAll(':', '-')}Z`
 
 function formatTime(unixMs: number): string {
