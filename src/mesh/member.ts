@@ -82,7 +82,7 @@ function serve(
     ...meshContextOptions(identity.credentials(), options),
     // The client is verified by `admit`, instead of by OpenSSL.
     ...{ requestCert: true, rejectUnauthorized: false },
-    // A FIN during the handshake must close the socket; the caller's choice applies after it.
+    // A FIN during the handshake must close the socket; the caller's `allowHalfOpen` applies only after the handshake.
     allowHalfOpen: false,
   })
   const renew = (credentials: Credentials) => server.setSecureContext(meshContextOptions(credentials, options))
@@ -97,7 +97,7 @@ function serve(
   server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
     // Node leaves the socket open after a handshake timeout.
     socket.destroy()
-    // A client that disconnects was not rejected; every TCP health check does that.
+    // Do not report a client that just disconnects, as every TCP health check does.
     if (error.code !== 'ECONNRESET') report(new Error(`a connection was refused: ${error.message}`, { cause: error }))
   })
   server.on('secureConnection', (socket) => {
@@ -111,7 +111,7 @@ function serve(
         socket.off('error', onSocketError)
         const ended = socket.readableEnded
         onConnection(Object.assign(socket, { peerService: peer }))
-        // The FIN arrived during authorization, before the handler could listen for it.
+        // Emit 'end' again if the FIN arrived during authorization, before the handler could listen for it.
         if (ended) socket.emit('end')
       },
       (error: unknown) => {

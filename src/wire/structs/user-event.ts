@@ -1,6 +1,6 @@
 /**
- * The payload of Consul's user events. It uses short field names, omits empty fields, and is the only MessagePack that
- * distinguishes strings from bytes (docs/internals/serf.md).
+ * The payload of Consul's user events. It uses short field names, omits empty fields, and is Consul's only MessagePack
+ * message that encodes strings and bytes as different types (docs/internals/serf.md).
  */
 import type { UserEvent } from '../../model/event.ts'
 import { Reader, Writer } from '../msgpack/msgpack.ts'
