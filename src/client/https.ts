@@ -20,7 +20,10 @@ interface ClientOptions {
 const HTTPS_PORT = 443
 const http = process.getBuiltinModule('node:http')
 
-/** Per client, so that a connection is never reused under other credentials or trust anchors. */
+/**
+ * TLS options and connection pool of each client. Never shared, so that a connection is not reused under other
+ * credentials or CAs.
+ */
 const clients = new WeakMap<ClientOptions, { tls: Omit<TlsClientOptions, 'host'>; pool: Agent | undefined }>()
 
 /** @param socket an open connection to use, such as a tunnel through a proxy */

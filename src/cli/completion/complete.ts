@@ -12,7 +12,10 @@ export interface Commands {
   load(name: string): Promise<Command>
 }
 
-/** Looks up the values of a subject that start with `prefix`. */
+/**
+ * Looks up the candidates that start with `prefix`. The subject says where they come from: a word list, files or the
+ * agent.
+ */
 export type Find = (subject: Subject, prefix: string, flags: Readonly<Record<string, string>>) => Promise<string[]>
 
 const TOP_FLAGS = ['-autocomplete-install', '-autocomplete-uninstall', '-help', '-version']

@@ -59,7 +59,8 @@ function shellsOf(home: string, command: string): Shell[] {
   const found: Shell[] = []
   const bash = BASH_FILES.map((name) => join(home, name)).find(existsSync)
   const word = quoted(command)
-  // Quoted twice: the shell evaluates it when it reads the line, and again when it runs the completion.
+  // The command path is quoted twice: the shell evaluates it when it reads the line, and again when it runs the
+  // completion.
   const twice = quoted(word)
   if (bash !== undefined) found.push(lines(bash, `complete -C ${twice} consul`))
   const zsh = join(home, '.zshrc')
@@ -112,7 +113,10 @@ end
 complete -f -c consul -a "(__complete_consul)"
 `
 
-/** Prefers the link on the PATH, which stays valid across upgrades, to its target. */
+/**
+ * Returns the path for shells to call. Prefers a `consul` symlink on the PATH, which stays valid across upgrades, over
+ * the program's real path.
+ */
 function commandPath(path: string): string {
   const own = ownProgram()
   for (const folder of path.split(delimiter)) {

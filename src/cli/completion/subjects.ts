@@ -37,7 +37,7 @@ const CONFIG_KINDS = words(
   'terminating-gateway',
 )
 
-/** By flag name. `COMMAND -NAME` takes precedence over `NAME`. */
+/** Completions of flag values, by flag name. A key of the form `COMMAND -NAME` takes precedence over plain `NAME`. */
 const FLAGS: Readonly<Record<string, Subject>> = {
   datacenter: agent('datacenters'),
   'join-wan': words(),
@@ -93,7 +93,10 @@ const FLAGS: Readonly<Record<string, Subject>> = {
   'acl auth-method delete -name': agent('auth-methods'),
 }
 
-/** By command name, in argument order. The last entry applies to all further arguments. */
+/**
+ * Completions of positional arguments, by command name, in argument order. The last entry applies to all further
+ * arguments.
+ */
 const ARGUMENTS: Readonly<Record<string, readonly Subject[]>> = {
   'kv get': [agent('keys')],
   'kv put': [agent('keys'), words()],

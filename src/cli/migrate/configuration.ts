@@ -18,7 +18,10 @@ const DIFFERENCES: Readonly<Record<string, string>> = {
   raft_logstore: 'Proconsul has only one Raft log backend',
 }
 
-/** Features whose settings only enable them. Whether they are used is determined by the datacenter check. */
+/**
+ * Unsupported features that are merely enabled by their settings, not necessarily used. The check of the running
+ * datacenter (datacenter.ts) determines whether they are in use.
+ */
 const ENABLE_ONLY = new Set(['gRPC', 'cluster peering'])
 
 /**
@@ -45,7 +48,7 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
       if (given.some((each) => each === key || each.startsWith(`${key}.`)))
         findings.push({ standing: 'differs', subject, says })
     const { warnings } = loadConfig({ args, hostname: 'here', interfaces: interfaces(), given: PLACEHOLDERS })
-    // Consul prints the other warnings too.
+    // Report only Proconsul's own warnings; Consul prints the others too.
     const ours = warnings.filter((warning) => /^Proconsul does not/.test(warning))
     findings.push(...ours.map((says): Finding => ({ standing: 'missing', subject, says })))
     if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })

@@ -35,7 +35,8 @@ export function migrationSummary(
     ...unreadable.map(({ name, why: reason }) => ['left out', `${name}, which cannot be read: ${reason}`]),
     ...left.map((name) => ['left out', `${name}, which Proconsul does not use`]),
   ]
-  // The old directory lacks the writes that the server acknowledges later, and its later votes.
+  // Rolling back one server to its old directory is unsafe: that directory lacks the writes it acknowledges and the
+  // votes it casts after the migration.
   const rollbackNote =
     state === undefined
       ? ''

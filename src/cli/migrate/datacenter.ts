@@ -60,7 +60,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
 
   async 'service mesh'(consul) {
     const { value: services } = await consul.ui.services({ stale: true })
-    // Servers always register this service, so a token that cannot see it may be missing others too.
+    // Servers always register the `consul` service, so a token that cannot see it may be missing others too.
     if (!services.some(({ Name }) => Name === 'consul')) return finding('unseen', lacks('service:read'))
     const gateways = services.filter(({ Kind }) => Kind?.endsWith('-gateway'))
     const proxies = services.filter(({ Kind }) => Kind === 'connect-proxy')
@@ -124,7 +124,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
 }
 
-/** A check that fails is reported as `unseen`, with the reason. */
+/** Runs all checks. One that fails is reported as `unseen` (could not be checked), with the reason. */
 export async function checkDatacenter(consul: Consul): Promise<Finding[]> {
   const findings: Finding[] = []
   for (const [subject, check] of Object.entries(CHECKS)) {
@@ -134,7 +134,10 @@ export async function checkDatacenter(consul: Consul): Promise<Finding[]> {
   return findings
 }
 
-/** The list is ACL-filtered, so an empty one, without even the queried agent, means that the token lacks permission. */
+/**
+ * The member list is ACL-filtered and always includes the queried agent, so an empty list means that the token lacks
+ * permission.
+ */
 async function allMembers(consul: Consul): Promise<AgentMember[]> {
   const members = await consul.agent.members()
   if (members.length === 0) throw new Error(lacks('node:read'))

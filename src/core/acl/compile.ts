@@ -12,8 +12,8 @@ const CACHE_SIZE_MAX = 4_096
 export type Compile = (policies: readonly AclPolicy[], accessor: string) => Authorizer
 
 /**
- * @param warn called when rules that repeat a key are first used
- * @returns a function that throws ConsulError refused for rules that cannot be parsed
+ * @param warn called when a policy whose rules set the same HCL key twice is first compiled
+ * @returns a function that throws a `refused` ConsulError for rules that cannot be parsed
  */
 export function makeCompiler(defaultPolicy: DefaultPolicy, warn?: (message: string) => void): Compile {
   const rules = new LruCache<string, { id: number; rules: Rule[] }>()

@@ -25,8 +25,9 @@ export function demand(authorizer: Authorizer, resource: Resource, access: Acces
 }
 
 /**
- * `demand` for the name of a stored row that the request did not name. The error includes the name only if the token may
- * read it. Otherwise it includes nothing of the row, not even `resource`, which would reveal whether a check has a service.
+ * Like `demand`, but `segment` is a name taken from a stored row, not from the request. The error includes that name
+ * only if the token may read it. Otherwise it reveals nothing about the row, not even `resource`, which would show
+ * whether a check belongs to a service.
  * @param requested the part of the request that found the row, such as `service ID "db1"`
  * @throws ConsulError permission-denied
  */

@@ -19,14 +19,19 @@ export interface Override {
 }
 
 const CODE_EXTENSIONS = ['builtin/lua', 'builtin/wasm']
-/** Consul matches keys by Unicode case folding, and those of upstreams also as `EnvoyClusterJSON`. */
+/**
+ * Matches the escape-hatch keys that hold raw Envoy JSON, such as `envoy_cluster_json`. Consul matches keys by Unicode
+ * case folding, and in upstreams also accepts the form `EnvoyClusterJSON`.
+ */
 const RAW_KEY = /^envoy.*json/isu
 const ENVOY_KEY = /^envoy_/iu
 /** Other `envoy_` values are pasted into the bootstrap JSON unescaped, where these characters would end the string. */
 const ESCAPES_STRING = /["\\]/
 
 /**
- * @param approved overrides that are already in place for this service: its owner can keep writing the rest
+ * Requires `mesh:write` if `next` adds or changes an override.
+ * @param approved overrides already in place for this service, which its owner may resubmit unchanged while editing
+ *   other settings
  * @throws ConsulError permission-denied
  */
 export function demandOverrides(
@@ -82,7 +87,10 @@ function rawKeys(path: string, config: object | null | undefined): Override[] {
     .map(([key, value]) => ({ path: `${path}.${key}`, name: key.toLowerCase().replaceAll('_', ''), value }))
 }
 
-/** Consul decodes weakly: bytes, and lists of one string, count as strings. */
+/**
+ * Whether the value contains a character that would break out of a JSON string. Consul's decoding is weakly typed, so
+ * bytes and one-string lists count as strings.
+ */
 function escapes(value: unknown): boolean {
   if (value instanceof Uint8Array) return escapes(new TextDecoder().decode(value))
   return Array.isArray(value) ? value.some(escapes) : typeof value === 'string' && ESCAPES_STRING.test(value)

@@ -13,7 +13,7 @@ export type Permission = `${Resource}:${'read' | 'list' | 'write'}`
 export interface RequiredPermissions {
   /** The request is denied without these. If there are several, only those relevant to the request are checked. */
   refused?: readonly Permission[]
-  /** Results that these do not cover are filtered out. */
+  /** Results that the token lacks these permissions for are filtered out. */
   filtered?: readonly Permission[]
   /** Without these, token secrets are redacted in the response. */
   secrets?: readonly Permission[]

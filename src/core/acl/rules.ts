@@ -49,7 +49,8 @@ export function parseRules(text: string, onRepeatedKey?: (problem: string) => vo
 }
 
 /**
- * New rules must also be unambiguous; stored ones keep the meaning that `parseRules` gives them.
+ * Validates rules that are being written. Beyond parsing, it rejects ambiguous text: a repeated key, or text hidden in
+ * a comment after a bare CR. Rules that are already stored keep the meaning that `parseRules` gives them.
  * @throws ConsulError refused
  */
 export function validateNewRules(text: string): void {
@@ -73,7 +74,8 @@ export function repeatedKeyWarning(policyName: string, problem: string): string 
 function read(text: string, onRepeatedKey: ((problem: string) => void) | undefined): HclObject {
   return parsing(() =>
     parseHcl(text, {
-      // A stored policy must grant the same on every server, Consul's included.
+      // Only LF ends a comment, as in Consul's parser: a stored policy must grant the same on every server, Consul
+      // servers included.
       commentsEndAtLf: true,
       onRepeatedKey: (key, { line, column }) =>
         onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice with different values`),

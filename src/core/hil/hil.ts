@@ -279,7 +279,10 @@ function evaluate(expression: Expression, scope: Scope): Value {
   }
 }
 
-/** `a + b + c…` and `a[0][1]…` nest to the left without limit, so they are walked in a loop. */
+/**
+ * Evaluates `a + b + c…` and `a[0][1]…`. Their trees nest to the left with no depth limit, so they are walked in a loop
+ * instead of recursively.
+ */
 function evaluateChain(expression: Expression, scope: Scope): Value {
   const steps: Extract<Expression, { kind: 'index' | 'arithmetic' }>[] = []
   let first = expression
