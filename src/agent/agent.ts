@@ -162,7 +162,7 @@ async function bootstrapFromServers(
 /** Creates an agent's single shutdown path, which works at any stage of startup. */
 function makeLifecycle(config: RuntimeConfig, log: Log) {
   const kind = config.server ? 'server' : 'client'
-  const ends = new Disposables()
+  const disposables = new Disposables()
   let nodeStarted = false
   let node: RunningNode | undefined
   let stopping: Promise<void> | undefined
@@ -177,7 +177,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
     if (nodeStarted) log.named(kind).info(`shutting down ${kind}`)
     // Listeners wait for in-flight requests when they close, so end blocking queries first.
     node?.rejectRequests()
-    return ends.disposeAsync()
+    return disposables.disposeAsync()
   }
 
   async function shutdown(failure?: Error): Promise<void> {
@@ -194,7 +194,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
   }
 
   return {
-    ends,
+    ends: disposables,
     ended,
     end,
     /** Imports on demand, so that a client agent never loads server code. */

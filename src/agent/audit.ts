@@ -18,11 +18,11 @@ export interface AuditDeps {
 
 /** @returns the handler unchanged if there are no sinks. Rejects if a file cannot be opened. */
 export async function withAudit(handle: HttpHandler, deps: AuditDeps): Promise<HttpHandler> {
-  const { sinks, host, backend, ends, onReload } = deps
+  const { sinks, host, backend, ends: disposables, onReload } = deps
   const files: EventFile[] = []
   for (const sink of sinks) {
     const file = await openSink(sink, host)
-    if (file !== undefined) files.push(ends.adopt(file, close))
+    if (file !== undefined) files.push(disposables.adopt(file, close))
   }
   if (files.length === 0) return handle
   // Reopen the files on reload, for external log rotation.

@@ -4,7 +4,7 @@
  */
 
 import { formatGoDuration } from '../base/go-duration.ts'
-import { type CheckRun, checkRun } from '../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../model/check-run.ts'
 import { omit } from '../model/field-tables.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../model/fields.ts'
 import { SERVICE_SETTINGS } from '../model/service.ts'
@@ -28,8 +28,8 @@ export function debugCheck(check: ConfiguredCheck): DebugFields {
   }
 }
 
-function runFields(run: CheckRun): DebugFields {
-  return { ...debugFields(checkRun.fields, run), HTTP: redactValue(run.HTTP), Header: redactValue(run.Header ?? {}) }
+function runFields(run: CheckSettings): DebugFields {
+  return { ...debugFields(checkSettings.fields, run), HTTP: redactValue(run.HTTP), Header: redactValue(run.Header ?? {}) }
 }
 
 /** Every field of a table, including the empty ones. Strings whose name suggests a secret are redacted. */

@@ -39,7 +39,7 @@ export async function openHttp(
   host: Host,
   backend: Backend,
   tls: Pick<AgentTls, 'https'>,
-  ends: Disposables,
+  disposables: Disposables,
   onReload: OnReload,
 ): Promise<HttpListeners> {
   const options = {
@@ -64,7 +64,13 @@ export async function openHttp(
     subRequests: (request: HttpRequest) => handle(request),
   }
   const handler = makeHttpHandler(backend, options)
-  const handle: HttpHandler = await withAudit(handler, { sinks: config.audit, host, backend, ends, onReload })
+  const handle: HttpHandler = await withAudit(handler, {
+    sinks: config.audit,
+    host,
+    backend,
+    ends: disposables,
+    onReload,
+  })
   const limits = {
     connsPerClientMax: config.httpMaxConnsPerClient,
     headBytesMax: config.http.maxHeaderBytes,
@@ -84,7 +90,7 @@ export async function openHttp(
     const at = { host: address, port: path === undefined ? port : 0 }
     const listener = await withListenError(network, at, host.http(at, bodyBytesMax(options), handle, own))
     const logFields = { address: path ?? joinHostPort(listener.address.host, listener.address.port), network }
-    ends.defer(() => {
+    disposables.defer(() => {
       host.log.info('Stopping server', { protocol, ...logFields })
       return listener.close()
     })
@@ -142,7 +148,7 @@ export async function openDns(
   config: RuntimeConfig,
   host: Host,
   backend: Backend,
-  ends: Disposables,
+  disposables: Disposables,
   onReload: OnReload,
 ): Promise<Listener[]> {
   if (config.ports.dns < 0) return []
@@ -166,7 +172,7 @@ export async function openDns(
     const { udp, tcp } = await openUdpAndTcp(host, { host: address, port: config.ports.dns }, dns, limits)
     const boundAddress = joinHostPort(udp.address.host, udp.address.port)
     const opened = (network: 'udp' | 'tcp', listener: Listener) => {
-      ends.defer(() => {
+      disposables.defer(() => {
         host.log.info('Stopping server', { protocol: 'DNS', address: boundAddress, network })
         return listener.close()
       })

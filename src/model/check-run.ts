@@ -1,12 +1,12 @@
 /**
- * How an agent runs a check: the registered settings (`CheckRun`), and the probe that the host performs (`Probe`).
+ * How an agent runs a check: the registered settings (`CheckSettings`), and the probe that the host performs (`Probe`).
  * Source: agent/structs/check_type.go.
  */
 import type { Millis } from '../base/units.ts'
 import { boolean, defaultsTo, type Infer, integer, plainStruct, zeroOf } from './fields.ts'
 import { ADDED_CHECK_SETTINGS, BASE_CHECK_SETTINGS, type CheckStatus, type HealthCheckDefinition } from './health.ts'
 
-export const checkRun = plainStruct('CheckType', {
+export const checkSettings = plainStruct('CheckType', {
   ...BASE_CHECK_SETTINGS,
   /** Consecutive successes before a failing check passes; 0 means 1. */
   SuccessBeforePassing: integer,
@@ -17,10 +17,10 @@ export const checkRun = plainStruct('CheckType', {
   ...ADDED_CHECK_SETTINGS,
   H2PingUseTLS: defaultsTo(true, boolean),
 })
-export interface CheckRun extends Infer<typeof checkRun> {}
+export interface CheckSettings extends Infer<typeof checkSettings> {}
 
 /** The settings of a check that no agent runs. Frozen and shared. */
-export const NO_RUN: CheckRun = zeroOf(checkRun)
+export const NO_CHECK_SETTINGS: CheckSettings = zeroOf(checkSettings)
 
 /**
  * Returns the check's type, with the precedence of `Type` in Consul's agent/structs/check_type.go.

@@ -5,9 +5,9 @@
  */
 import { quoteGo } from '../base/go-quote.ts'
 import type { NodeService, Weights } from './catalog.ts'
-import type { CheckRun } from './check-run.ts'
+import type { CheckSettings } from './check-run.ts'
 
-export function checkRunError(run: CheckRun): string | undefined {
+export function checkRunError(run: CheckSettings): string | undefined {
   const targets = [run.HTTP, run.TCP, run.GRPC, run.UDP, run.H2PING, run.OSService]
   const timed = (run.ScriptArgs?.length ?? 0) > 0 || targets.some((target) => target !== '')
   const alias = run.AliasNode !== '' || run.AliasService !== ''

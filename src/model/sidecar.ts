@@ -7,12 +7,12 @@
 import { joinHostPort } from '../base/host-port.ts'
 import { NANOS_PER_SECOND } from '../base/units.ts'
 import type { NodeService } from './catalog.ts'
-import { type CheckRun, NO_RUN } from './check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from './check-run.ts'
 import { type HealthCheck, NO_CHECK } from './health.ts'
 
 export interface SidecarCheck {
   check: HealthCheck
-  run: CheckRun
+  run: CheckSettings
 }
 
 export interface Sidecar {
@@ -96,9 +96,9 @@ function noPortError({ min, max }: PortRange): string {
 function defaultChecks(service: NodeService, { ID, Port, Proxy: proxy }: NodeService): SidecarCheck[] {
   const host = proxy.LocalServiceAddress
   const target = joinHostPort(host, Port)
-  const named = (Name: string, run: Partial<CheckRun>) => ({
+  const named = (Name: string, run: Partial<CheckSettings>) => ({
     check: { ...NO_CHECK, Name, Status: 'critical', ServiceID: ID },
-    run: { ...NO_RUN, ...run },
+    run: { ...NO_CHECK_SETTINGS, ...run },
   })
   return [
     named('Connect Sidecar Listening', { TCP: target, Interval: 10 * NANOS_PER_SECOND }),

@@ -9,7 +9,7 @@ import type { Index, Instant, Millis, WallMs } from '../base/units.ts'
 import type { Authorizer } from '../core/acl/authorizer.ts'
 import type { Profiler } from '../host/host.ts'
 import type { NodeService } from '../model/catalog.ts'
-import type { CheckRun } from '../model/check-run.ts'
+import type { CheckSettings } from '../model/check-run.ts'
 import type { IssuedCert } from '../model/connect-ca.ts'
 import type { UserEvent } from '../model/event.ts'
 import type { HealthCheck } from '../model/health.ts'
@@ -55,7 +55,7 @@ export interface ServiceRegistration {
 /** A check registration: the check and how to run it. */
 export interface CheckRegistration {
   check: HealthCheck
-  run: CheckRun
+  run: CheckSettings
   token: string
 }
 

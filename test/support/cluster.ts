@@ -6,7 +6,7 @@
 import { seededRandom } from '../../src/base/random.ts'
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
 import { methods } from '../../src/core/methods/index.ts'
-import type { Env, Once, QueryContext, Read, Write } from '../../src/core/methods/table.ts'
+import type { Env, NonBlockingRead, QueryContext, Read, Write } from '../../src/core/methods/table.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { type Commit, makeStore, type Store, type WatchSet } from '../../src/core/store/store.ts'
 import type { NodeService, RegisterRequest } from '../../src/model/catalog.ts'
@@ -87,7 +87,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       if (definition.kind === 'once') {
         const { Token = '' } = args as { Token?: string }
         const authorize = (token: string) => (token === Token ? authorizer : allowAll)
-        const found = store.read((txn) => (definition as Once<M>).run(txn, args, authorizer, { ...context, authorize }))
+        const found = store.read((txn) => (definition as NonBlockingRead<M>).run(txn, args, authorizer, { ...context, authorize }))
         // Add the query metadata as the dispatcher does. A remote reply brings its own.
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
         return { ...meta, ...(finish(found, cluster) as object) } as Reply<M>

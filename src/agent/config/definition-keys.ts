@@ -1,5 +1,5 @@
 /** The keys of services and checks in configuration files. Source: agent/config/config.go (ServiceDefinition, CheckDefinition). */
-import { checkRun } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-run.ts'
 import { omit } from '../../model/field-tables.ts'
 import {
   connectProxyConfig,
@@ -14,7 +14,7 @@ import { shapeOf } from './definition-fields.ts'
 import { replaced } from './shapes.ts'
 
 export const CHECK = replaced(
-  shapeOf(checkRun.fields, {
+  shapeOf(checkSettings.fields, {
     id: 'string',
     name: 'string',
     notes: 'string',

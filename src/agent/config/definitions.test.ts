@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type CheckRun, checkType, NO_RUN } from '../../model/check-run.ts'
+import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/check-run.ts'
 import { checkRunError } from '../../model/registration-rules.ts'
 import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/decode/definitions.ts'
 import { decodeJson } from '../../wire/json/decode.ts'
@@ -12,7 +12,7 @@ import { load } from './build.testing.ts'
 type Fields = Record<string, string | number | boolean>
 
 /** For each kind: the fields in a file, the fields in a request, and the expected result. */
-const KINDS: Record<string, { file: Fields; http: Fields; run: Partial<CheckRun> }> = {
+const KINDS: Record<string, { file: Fields; http: Fields; run: Partial<CheckSettings> }> = {
   http: {
     file: { http: 'http://a/', method: 'POST', body: 'b', disable_redirects: true, tls_server_name: 's' },
     http: { HTTP: 'http://a/', Method: 'POST', Body: 'b', DisableRedirects: true, TLSServerName: 's' },
@@ -67,7 +67,7 @@ test('every kind of check decodes the same from every source', () => {
       ]),
     )
     const { disable_redirects: _, ...known } = spelled
-    const expected = { ...NO_RUN, ...run, Interval: 10e9, FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
+    const expected = { ...NO_CHECK_SETTINGS, ...run, Interval: 10e9, FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
     const requested = [
       decodeJson(bytes({ ...http, ...thresholds }), checkDefinitionBody)?.run,
       decodeJson(bytes({ ...spelled, ...thresholds }), checkDefinitionBody)?.run,
@@ -89,7 +89,7 @@ test('every kind of check decodes the same from every source', () => {
     )
   }
   assert.equal(
-    checkRunError({ ...NO_RUN, TCP: 'a:1', Interval: 1, FailuresBeforeWarning: 2, FailuresBeforeCritical: 1 }),
+    checkRunError({ ...NO_CHECK_SETTINGS, TCP: 'a:1', Interval: 1, FailuresBeforeWarning: 2, FailuresBeforeCritical: 1 }),
     "FailuresBeforeWarning can't be higher than FailuresBeforeCritical",
   )
 })

@@ -6,7 +6,7 @@
 
 import { quoteGo } from '../../base/go-quote.ts'
 import type { ConnectProxyConfig, NodeService, ServiceKind, Upstream } from '../../model/catalog.ts'
-import { checkRun } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-run.ts'
 import { connectProxyConfig, upstream } from '../../model/proxy.ts'
 import { serviceMetaError, weightsError } from '../../model/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'
@@ -37,7 +37,7 @@ const OUTPUT_MAX_SIZE = 4096
 function buildCheck(block: Settings, problems: string[]): ConfiguredCheck {
   const id = text(block.id)
   const run = fromSettings(
-    checkRun.fields,
+    checkSettings.fields,
     { output_max_size: OUTPUT_MAX_SIZE, ...block },
     { path: `check[${id}]`, problems },
   )

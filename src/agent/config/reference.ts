@@ -2,7 +2,7 @@
  * The key reference in docs/configuration.md, from the key declarations and the flags.
  * `node scripts/configuration-reference.ts` writes it; a test fails if it is stale.
  */
-import { checkRun } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-run.ts'
 import { type FieldTable, hclName } from '../../model/fields.ts'
 import { AGENT_FLAGS } from './flags.ts'
 import type { ConfigKey, DefaultValue, Inactive } from './keys/key.ts'
@@ -65,7 +65,7 @@ function statusOf(inactive: Inactive): string {
 
 /** The duration keys of a check, which its shape declares as strings. A service has durations only in its checks. */
 const DURATIONS = new Set(
-  Object.entries(checkRun.fields as FieldTable)
+  Object.entries(checkSettings.fields as FieldTable)
     .filter(([, { kind }]) => kind === 'duration' || kind === 'nanos')
     .map(([name, field]) => hclName(name, field)),
 )

@@ -1,6 +1,6 @@
 /** RPC handlers of the leader's Connect CA. Source: Consul's agent/consul/connect_ca_endpoint.go. */
 import { throwConnectDisabled } from '../../core/methods/connect-ca.ts'
-import { demand } from '../../core/methods/errors.ts'
+import { requirePermission } from '../../core/methods/errors.ts'
 import type { ConnectCaMethods } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
@@ -31,13 +31,13 @@ export function caHandlers({ config, authorize, ca }: CaHandlersDeps): CaHandler
     async 'ConnectCA.SignIntermediate'({ CSR, Token }) {
       if (!connect.enabled) throwConnectDisabled()
       if (datacenter !== primaryDatacenter) throw new ConsulError('refused', 'not the primary datacenter')
-      demand(await authorize(Token), 'operator', 'write', '')
+      requirePermission(await authorize(Token), 'operator', 'write', '')
       return ca().signIntermediate(CSR)
     },
 
     async 'ConnectCA.ConfigurationSet'({ Config, Token }) {
       if (!connect.enabled) throwConnectDisabled()
-      demand(await authorize(Token), 'operator', 'write', '')
+      requirePermission(await authorize(Token), 'operator', 'write', '')
       if (Config === null) throw new ConsulError('refused', 'missing CA configuration')
       await ca().configure(Config)
       return null

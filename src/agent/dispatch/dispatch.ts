@@ -7,12 +7,12 @@ import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { demand } from '../../core/acl/denied.ts'
+import { requirePermission } from '../../core/acl/denied.ts'
 import type {
   Env,
   FoundOnce,
   MethodTable,
-  Once,
+  NonBlockingRead,
   QueryContext,
   Read,
   RemoteQuery,
@@ -133,7 +133,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     const found = resolveRequestToken(args, definition)
     let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
-      const found = await reads.find(definition, args, requestToken.authorizer, context.signal)
+      const found = await reads.read(definition, args, requestToken.authorizer, context.signal)
       countLookup?.(args, found)
       return freshness.withMeta<M>(found)
     }
@@ -141,12 +141,12 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     const jitter = Math.floor(host.random.float() * WAIT_JITTER_STEPS) / WAIT_JITTER_STEPS
     const waitMs = Math.ceil((maxWait / NANOS_PER_MS) * (1 + jitter * WAIT_JITTER_FRACTION))
     const isNewer = (found: unknown) => exceedsMinIndex(found, options)
-    const wait = { fresh: isNewer, until: host.now() + waitMs, signal: context.signal }
+    const wait = { exceedsMinIndex: isNewer, until: host.now() + waitMs, signal: context.signal }
     const unblock = meters.startBlocking()
-    const { replaced } = store
+    const { lastRestore } = store
     try {
       for (;;) {
-        const found = await reads.findFresh(definition, args, requestToken, wait)
+        const found = await reads.blockingRead(definition, args, requestToken, wait)
         if (found !== undefined) {
           countLookup?.(args, found)
           return freshness.withMeta<M>(found)
@@ -155,8 +155,8 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
         const before = requestToken
         requestToken = await resolveRequestToken(args, definition)
         // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
-        if (requestToken.authorizer.rules !== before.authorizer.rules || store.replaced !== replaced)
-          wait.fresh = () => true
+        if (requestToken.authorizer.rules !== before.authorizer.rules || store.lastRestore !== lastRestore)
+          wait.exceedsMinIndex = () => true
       }
     } finally {
       unblock()
@@ -179,7 +179,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
    * Runs a non-blocking query, which may resolve further tokens that it reads. If one needs an RPC, the query restarts
    * once that token is resolved.
    */
-  async function runOnce<M extends Method>(definition: Once<M>, args: Args<M>): Promise<ReturnType<Once<M>['run']>> {
+  async function runOnce<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>): Promise<ReturnType<NonBlockingRead<M>['run']>> {
     const { authorizer } = await resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
     const authorize = (token: string) => resolved.get(token) ?? queryContext.authorize(token)
@@ -194,7 +194,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   }
 
   /** @returns undefined if a token must first be resolved by RPC */
-  function runOnceNow<M extends Method>(definition: Once<M>, args: Args<M>): ReturnType<Once<M>['run']> | undefined {
+  function runOnceNow<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>): ReturnType<NonBlockingRead<M>['run']> | undefined {
     const requestToken = resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     try {
@@ -206,7 +206,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   }
 
   /** Runs a non-blocking query and the calls to other datacenters that it yields. */
-  async function once<M extends Method>(definition: Once<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+  async function once<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     meters.query.add(1)
     if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
     const found = await runOnce(definition, args)
@@ -358,7 +358,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
 
   async function forwardToPrimary<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     const { primaryDatacenter: Datacenter } = config
-    demand((await resolveRequestToken(args)).authorizer, 'acl', 'write', '')
+    requirePermission((await resolveRequestToken(args)).authorizer, 'acl', 'write', '')
     return callRemote(Datacenter, method, { ...args, Datacenter }, context)
   }
 
@@ -457,7 +457,7 @@ class UnresolvedToken {
 }
 
 function isRemoteQuery<M extends Method>(
-  found: ReturnType<Once<M>['run']>,
+  found: ReturnType<NonBlockingRead<M>['run']>,
 ): found is RemoteQuery<M, 'PreparedQuery.ExecuteRemote'> {
   return typeof found === 'object' && found !== null && Symbol.iterator in found
 }

@@ -6,7 +6,7 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import { datacenterMaps, datacentersByDistance } from '../../core/gossip/servers.ts'
 import { coordinateUpdate } from '../../core/methods/coordinate.ts'
-import { demand } from '../../core/methods/errors.ts'
+import { requirePermission } from '../../core/methods/errors.ts'
 import { renewal } from '../../core/methods/session.ts'
 import type { Server } from '../../core/raft/messages.ts'
 import type { RaftStatus } from '../../core/raft/raft.ts'
@@ -97,7 +97,7 @@ export function serverHandlers(deps: HandlersDeps): Handlers {
       }
     },
     async 'Internal.EventFire'({ Name, Payload, Token }) {
-      demand(await authorize(Token), 'event', 'write', Name)
+      requirePermission(await authorize(Token), 'event', 'write', Name)
       await fireUserEvent(pools, Name, Payload ?? new Uint8Array(0))
       return { Index: 0, LastContact: 0, KnownLeader: replica.role().leader !== null }
     },

@@ -5,7 +5,7 @@
  */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { KeyOutcome } from '../../core/gossip/serf.ts'
-import { demand } from '../../core/methods/errors.ts'
+import { requirePermission } from '../../core/methods/errors.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { KeyringRequest, KeyringResponse, KeyringResponses } from '../../model/keyring.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -34,7 +34,7 @@ export async function keyringOperation(
     throw new ConsulError('refused', 'argument error: LocalOnly can only be used for List operations')
   }
   if (!OPERATIONS.includes(args.Operation)) throw new ConsulError('refused', 'Invalid keyring operation')
-  demand(authorizer, 'keyring', args.Operation === 'list' ? 'read' : 'write', '')
+  requirePermission(authorizer, 'keyring', args.Operation === 'list' ? 'read' : 'write', '')
 
   const queryPool = async (pool: PoolName): Promise<KeyringResponse> =>
     response(

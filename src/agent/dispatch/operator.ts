@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { type ServerIdentity, serverOf } from '../../core/leader/autopilot.ts'
 import { autopilotState } from '../../core/leader/autopilot-state.ts'
-import { demand } from '../../core/methods/errors.ts'
+import { requirePermission } from '../../core/methods/errors.ts'
 import type { Server } from '../../core/raft/messages.ts'
 import { nodeKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -62,7 +62,7 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
 
   return {
     async 'Operator.RaftGetConfiguration'({ Token }) {
-      demand(await authorize(Token), 'operator', 'read', '')
+      requirePermission(await authorize(Token), 'operator', 'read', '')
       const byAddress = new Map(members().map((member) => [serverOf(member, datacenter)?.address, member]))
       const { leader, leading } = replica.role()
       const lastIndexes = leading ? lastIndexesSeen() : new Map<string, number>()
@@ -83,27 +83,27 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
       }
     },
     async 'Operator.RaftRemovePeerByAddress'({ Address, Token }) {
-      demand(await authorize(Token), 'operator', 'write', '')
+      requirePermission(await authorize(Token), 'operator', 'write', '')
       const found = servers().find(({ address }) => address === Address)
       return remove(found, `address ${quoteGo(Address)}`, { peer: Address })
     },
     async 'Operator.RaftRemovePeerByID'({ ID, Token }) {
-      demand(await authorize(Token), 'operator', 'write', '')
+      requirePermission(await authorize(Token), 'operator', 'write', '')
       const found = servers().find(({ id }) => id === ID)
       return remove(found, `id ${quoteGo(ID)}`, { peer_id: ID })
     },
     async 'Operator.AutopilotGetConfiguration'({ Token }) {
-      demand(await authorize(Token), 'operator', 'read', '')
+      requirePermission(await authorize(Token), 'operator', 'read', '')
       const found = store.read((txn) => txn.get('autopilot', 'config'))
       if (found === undefined) throw new ConsulError('refused', 'autopilot config not initialized yet')
       return found
     },
     async 'Operator.ServerHealth'({ Token }) {
-      demand(await authorize(Token), 'operator', 'read', '')
+      requirePermission(await authorize(Token), 'operator', 'read', '')
       return health()
     },
     async 'Operator.AutopilotState'({ Token }) {
-      demand(await authorize(Token), 'operator', 'read', '')
+      requirePermission(await authorize(Token), 'operator', 'read', '')
       const found = health()
       if (found.Servers === null) throw new ConsulError('refused', 'Failed to get autopilot state: no state found')
       const identities = new Map<string, ServerIdentity>()
@@ -118,7 +118,7 @@ export function operatorHandlers(deps: OperatorDeps): OperatorHandlers {
       })
     },
     async 'Operator.TransferLeader'({ ID, Token }) {
-      demand(await authorize(Token), 'operator', 'write', '')
+      requirePermission(await authorize(Token), 'operator', 'write', '')
       if (ID !== '' && !servers().some(({ id }) => id === ID)) {
         throw new ConsulError('refused', `Could not find address for server id ${ID}`)
       }

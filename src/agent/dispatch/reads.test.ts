@@ -61,7 +61,7 @@ async function blockingRead<M extends Method>(
   args: Args<M>,
   wait: Wait<FoundOf<M>>,
 ): Promise<FoundOf<M>> {
-  return (await reads.findFresh(definition, args, UNRESTRICTED, wait)) as FoundOf<M>
+  return (await reads.blockingRead(definition, args, UNRESTRICTED, wait)) as FoundOf<M>
 }
 
 function set(store: Store, key: string, flags = 0n): void {
@@ -102,7 +102,7 @@ suite('a large read', () => {
     const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const before = listed(store)
-    const found = await turns.until(reads.find(LIST, all, allowAll), (tick) => {
+    const found = await turns.until(reads.read(LIST, all, allowAll), (tick) => {
       if (tick === 0) return
       assert.equal(snapshots(), 1)
       set(store, `k/0-${tick}`)
@@ -112,7 +112,7 @@ suite('a large read', () => {
     assert.deepEqual(found.value, before)
     assert.notDeepEqual(listed(store), before)
     assert.equal(snapshots(), 0)
-    const keys = await turns.until(reads.find(kvMethods['KVS.ListKeys'], { Prefix: 'k/', Seperator: '' }, allowAll))
+    const keys = await turns.until(reads.read(kvMethods['KVS.ListKeys'], { Prefix: 'k/', Seperator: '' }, allowAll))
     assert.deepEqual(
       keys.value,
       store.read((txn) => kvKeys(txn, 'k/', '')),
@@ -126,7 +126,7 @@ suite('a large read', () => {
     const reads = makeReads(turns.host, store)
     const abort = new AbortController()
     let last = 0
-    const found = turns.until(reads.find(LIST, all, allowAll, abort.signal), (tick) => {
+    const found = turns.until(reads.read(LIST, all, allowAll, abort.signal), (tick) => {
       last = tick
       if (tick === 3) abort.abort()
     })
@@ -139,9 +139,9 @@ suite('a large read', () => {
     const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
-    const fresh = (found: Found<IndexedDirEntries>) => found.Index > index
+    const exceedsMinIndex = (found: Found<IndexedDirEntries>) => found.Index > index
     const { value } = await turns.until(
-      blockingRead(reads, LIST, all, { fresh, until: 1e9 }),
+      blockingRead(reads, LIST, all, { exceedsMinIndex, until: 1e9 }),
       (tick) => void (tick === 5 && set(store, 'k/0', 7n)),
     )
     assert.deepEqual(value, listed(store))
@@ -154,8 +154,8 @@ suite('a large read', () => {
     const turns = makeLoop()
     const reads = makeReads(turns.host, store)
     const index = listed(store).Index
-    const fresh = (found: Found<IndexedDirEntries>) => found.Index > index
-    const wait = (until: number) => blockingRead(reads, LIST, all, { fresh, until })
+    const exceedsMinIndex = (found: Found<IndexedDirEntries>) => found.Index > index
+    const wait = (until: number) => blockingRead(reads, LIST, all, { exceedsMinIndex, until })
 
     const late = wait(1e6)
     await assert.rejects(turns.until(late), /still blocked/)
@@ -168,7 +168,7 @@ suite('a large read', () => {
     set(store, 'k/0', 1n)
     assert.equal((await turns.until(woken)).value.Index, index + 1)
 
-    const freed = blockingRead(reads, LIST, all, { fresh: () => false, until: 1e6 })
+    const freed = blockingRead(reads, LIST, all, { exceedsMinIndex: () => false, until: 1e6 })
     await assert.rejects(turns.until(freed), /still blocked/)
     reads.stop()
     await assert.rejects(freed, { code: 'shutting-down' })
@@ -189,7 +189,7 @@ suite('blocking queries on one key', () => {
     const signal = new AbortController()
     const wait = (until = 1e9, beyond = index, abort?: AbortSignal) =>
       blockingRead(reads, GET, args, {
-        fresh: ({ Index }) => Index > beyond,
+        exceedsMinIndex: ({ Index }) => Index > beyond,
         until,
         ...(abort && { signal: abort }),
       })
@@ -229,7 +229,7 @@ suite('blocking queries on one key', () => {
     const reads = makeReads(turns.host, counted)
     const { applied } = store
     const query = (asked: QueryOptions & { Key: string }) =>
-      blockingRead(reads, GET, asked, { fresh: ({ Index }) => Index > applied, until: 1e9 })
+      blockingRead(reads, GET, asked, { exceedsMinIndex: ({ Index }) => Index > applied, until: 1e9 })
     const asked = ['k/0', 'k/0', 'k/0', 'k/1', 'k/1'].map((Key, i) => query({ Key, MinQueryIndex: i + 1 }))
     const stale = query({ Key: 'k/1', AllowStale: true })
     runs = 0

@@ -29,14 +29,14 @@ export interface Reads {
   /** Runs the read synchronously; undefined if it needs more than one slice. */
   peek<M extends Method>(definition: Read<M>, args: Args<M>, authorizer: Authorizer): FoundOf<M> | undefined
   /** Reads the current state. @param signal aborts the read, which then rejects */
-  find<M extends Method>(
+  read<M extends Method>(
     definition: Read<M>,
     args: Args<M>,
     authorizer: Authorizer,
     signal?: CancelSignal,
   ): Promise<FoundOf<M>>
   /** Blocks until the result is `fresh` or the wait times out; undefined if the token was revoked. */
-  findFresh<M extends Method>(
+  blockingRead<M extends Method>(
     definition: Read<M>,
     args: Args<M>,
     resolved: ResolvedToken,
@@ -47,7 +47,7 @@ export interface Reads {
 }
 
 export interface Wait<F> {
-  fresh(found: F): boolean
+  exceedsMinIndex(found: F): boolean
   until: Instant
   signal?: CancelSignal | undefined
 }
@@ -61,7 +61,7 @@ interface TracedResult<F> {
 export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Store): Reads {
   let stopped = false
   /** Remembered so that the snapshot loaded at startup is not treated as a restore: no index goes backwards then. */
-  const replacedAtStart = store.replaced
+  const replacedAtStart = store.lastRestore
   const blocked = new Set<() => void>()
   /** Woken queries that have not been rerun yet. */
   let woken: { run(shares: boolean): void }[] = []
@@ -135,7 +135,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     }
   }
 
-  const find: Reads['find'] = async (definition, args, authorizer, signal) =>
+  const read: Reads['read'] = async (definition, args, authorizer, signal) =>
     store.read((txn) => runNow(definition, txn, args, authorizer)) ??
     (await inSlices(definition, args, authorizer, signal))
 
@@ -151,7 +151,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     readonly #wait: Wait<FoundOf<M>>
     readonly #resolve: (found: FoundOf<M> | undefined) => void
     readonly #reject: (error: unknown) => void
-    readonly #replaced = store.replaced
+    readonly #replaced = store.lastRestore
     #finished = false
     /** The next result is returned even if it is not fresh. */
     #last = false
@@ -164,7 +164,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     #unsubscribeToken: Cancel | undefined
 
     constructor(
-      [definition, args, resolved, wait]: Parameters<typeof findFresh<M>>,
+      [definition, args, resolved, wait]: Parameters<typeof blockingRead<M>>,
       resolve: (found: FoundOf<M> | undefined) => void,
       reject: (error: unknown) => void,
     ) {
@@ -185,10 +185,10 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
       if (this.#finished || this.#slicing) return
       // After a restore, return the next result unconditionally: the restored state may have lower indexes, which might
       // never reach the awaited one.
-      if (store.replaced !== this.#replaced) this.#last = true
+      if (store.lastRestore !== this.#replaced) this.#last = true
       try {
         const { value, watchSet } = shares ? this.#share() : this.#trace()
-        if (value !== undefined && (this.#last || this.#wait.fresh(value))) return this.#end(value)
+        if (value !== undefined && (this.#last || this.#wait.exceedsMinIndex(value))) return this.#end(value)
         // The watch set is complete after the first slice, so no change during the remaining slices is missed.
         if (!this.#last) this.#unwatch = store.watch(watchSet, () => this.#onChange())
         this.#block()
@@ -227,10 +227,10 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
 
     /** Shortens the wait of a query that arrives after a restore with an index from before it. */
     #shortenIfOutdated(found: FoundOf<M>): void {
-      const { replaced } = store
-      if (this.#finished || this.#shortened || replaced === undefined || replaced === replacedAtStart) return
+      const { lastRestore } = store
+      if (this.#finished || this.#shortened || lastRestore === undefined || lastRestore === replacedAtStart) return
       const { MinQueryIndex = 0 } = this.#args as QueryOptions
-      if (MinQueryIndex >= replaced.at || MinQueryIndex <= Math.max(1, (found as QueryMeta).Index)) return
+      if (MinQueryIndex >= lastRestore.at || MinQueryIndex <= Math.max(1, (found as QueryMeta).Index)) return
       this.#shortened = true
       this.#cancelTimer?.()
       this.#cancelTimer = host.wake(Math.min(this.#wait.until, host.now() + OUTDATED_INDEX_WAIT_MS), () =>
@@ -255,7 +255,7 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
         (found) => {
           this.#slicing = false
           if (this.#finished) return
-          if (this.#wait.fresh(found) || (this.#last && !this.#changed)) this.#end(found)
+          if (this.#wait.exceedsMinIndex(found) || (this.#last && !this.#changed)) this.#end(found)
           else if (this.#changed) {
             this.#changed = false
             this.run()
@@ -287,15 +287,15 @@ export function makeReads(host: Pick<Host, 'now' | 'wake' | 'soon'>, store: Stor
     }
   }
 
-  const findFresh: Reads['findFresh'] = (...params) =>
+  const blockingRead: Reads['blockingRead'] = (...params) =>
     new Promise((resolve, reject) => new BlockingQuery(params, resolve, reject).run())
 
   return {
     peek: (definition, args, authorizer) => store.read((txn) => runNow(definition, txn, args, authorizer)),
 
-    find,
+    read,
 
-    findFresh,
+    blockingRead,
 
     stop() {
       stopped = true

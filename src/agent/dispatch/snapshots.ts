@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import { demand } from '../../core/methods/errors.ts'
+import { requirePermission } from '../../core/methods/errors.ts'
 import type { StateReplacement, Store } from '../../core/store/store.ts'
 import type { Host, ReceivedState, SnapshotDisk } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -170,7 +170,7 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
       return requestSnapshot(host, leader.address, request, archive)
     }
     // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
-    demand(await deps.authorize(request.Token), 'acl', 'write', '')
+    requirePermission(await deps.authorize(request.Token), 'acl', 'write', '')
     if (Op === 'save') return save(AllowStale)
     if (AllowStale) throw new ConsulError('refused', 'stale not allowed for restore')
     log.info('restoring a snapshot')

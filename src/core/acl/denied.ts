@@ -19,7 +19,7 @@ function tokenName(accessor: string): string {
 }
 
 /** @throws ConsulError permission-denied */
-export function demand(authorizer: Authorizer, resource: Resource, access: Access, segment: string): void {
+export function requirePermission(authorizer: Authorizer, resource: Resource, access: Access, segment: string): void {
   if (!authorizer.all && !authorizer.allowed(resource, access, segment))
     throw denied(authorizer, resource, access, segment)
 }
@@ -31,7 +31,7 @@ export function demand(authorizer: Authorizer, resource: Resource, access: Acces
  * @param requested the part of the request that found the row, such as `service ID "db1"`
  * @throws ConsulError permission-denied
  */
-export function demandStored(
+export function requireStoredPermission(
   authorizer: Authorizer,
   resource: Resource,
   access: Access,

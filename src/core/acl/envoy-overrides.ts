@@ -34,7 +34,7 @@ const ESCAPES_STRING = /["\\]/
  *   other settings
  * @throws ConsulError permission-denied
  */
-export function demandOverrides(
+export function authorizeOverrides(
   authorizer: Authorizer,
   next: readonly Override[],
   approved: () => readonly Override[],

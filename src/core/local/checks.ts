@@ -8,7 +8,7 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import type { Random } from '../../base/random.ts'
 import { bytesFromText, textFromBytes } from '../../base/text.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { type CheckRun, checkType } from '../../model/check-run.ts'
+import { type CheckSettings, checkType } from '../../model/check-run.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../model/health.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
 import type { LocalContext } from './messages.ts'
@@ -160,7 +160,7 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
     ttls: () => ttlChecks.size,
   }
 
-  function reapAfter(id: string, run: CheckRun): Millis {
+  function reapAfter(id: string, run: CheckSettings): Millis {
     const configuredMs = run.DeregisterCriticalServiceAfter / NANOS_PER_MS
     if (configuredMs <= 0) return 0
     if (configuredMs >= REAP_AFTER_MS_MIN) return configuredMs
@@ -170,7 +170,7 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
 }
 
 /** The check as it is registered in the catalog, without its definition. */
-export function catalogCheck(check: HealthCheck, run: CheckRun, nodeName: string, discardOutput: boolean): HealthCheck {
+export function catalogCheck(check: HealthCheck, run: CheckSettings, nodeName: string, discardOutput: boolean): HealthCheck {
   return {
     ...check,
     Node: nodeName,

@@ -1,6 +1,6 @@
 /** The comparison step of anti-entropy (sync.ts): marks as dirty whatever differs between this node and the catalog. */
 import type { NodeService } from '../../model/catalog.ts'
-import { NO_RUN } from '../../model/check-run.ts'
+import { NO_CHECK_SETTINGS } from '../../model/check-run.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
@@ -54,7 +54,7 @@ export function compareChecks({ log }: LocalContext, state: LocalState, checks: 
 function remoteOnly(): CheckEntry {
   return {
     check: null,
-    run: NO_RUN,
+    run: NO_CHECK_SETTINGS,
     token: '',
     deleted: true,
     criticalSince: null,

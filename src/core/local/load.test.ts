@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CheckRun } from '../../model/check-run.ts'
+import type { CheckSettings } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { checkRegistration, service as fixture, PLAIN, ttl } from './local.testing.ts'
 import { type LocalDefinitions, type LocalEffect, type LocalServiceRegistration, makeLocal } from './local.ts'
@@ -12,7 +12,7 @@ function service(ID: string, more: Partial<NodeService> = {}): NodeService {
   return fixture(ID, { ID, ...more })
 }
 
-function check(id: string, run: Partial<CheckRun> = ttl(60), more: Partial<HealthCheck> = {}) {
+function check(id: string, run: Partial<CheckSettings> = ttl(60), more: Partial<HealthCheck> = {}) {
   return checkRegistration(id, run, more)
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { seededRandom } from '../../base/random.ts'
 import { NO_SERVICE, type Node, type NodeService } from '../../model/catalog.ts'
-import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-run.ts'
 import { type HealthCheck, NO_CHECK } from '../../model/health.ts'
 import type { Reply } from '../../model/rpc.ts'
 import {
@@ -53,15 +53,15 @@ export function checkRow(id: string, overrides: Partial<HealthCheck> = {}): Heal
 
 export function checkRegistration(
   id: string,
-  run: Partial<CheckRun> = {},
+  run: Partial<CheckSettings> = {},
   overrides: Partial<HealthCheck> = {},
   token = '',
 ): LocalCheckRegistration {
-  return { check: checkRow(id, overrides), run: { ...NO_RUN, ...run }, token }
+  return { check: checkRow(id, overrides), run: { ...NO_CHECK_SETTINGS, ...run }, token }
 }
 
-export const ttl = (seconds: number): Partial<CheckRun> => ({ TTL: seconds * 1e9 })
-export const unnamed = (run: Partial<CheckRun>): LocalCheckRegistration => checkRegistration('', run, { Name: '' })
+export const ttl = (seconds: number): Partial<CheckSettings> => ({ TTL: seconds * 1e9 })
+export const unnamed = (run: Partial<CheckSettings>): LocalCheckRegistration => checkRegistration('', run, { Name: '' })
 export const web = (overrides: Partial<LocalServiceRegistration> = {}): LocalServiceRegistration => ({
   service: service('web'),
   checks: [],

@@ -2,7 +2,7 @@
 import type { Fields, Level } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CheckRun, Probe, ProbeResult } from '../../model/check-run.ts'
+import type { CheckSettings, Probe, ProbeResult } from '../../model/check-run.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
@@ -45,7 +45,7 @@ export interface LocalSettings {
 export interface LocalCheckRegistration {
   /** For a service's check, an empty ID or name gets a default. */
   check: HealthCheck
-  run: CheckRun
+  run: CheckSettings
   token: string
 }
 

@@ -5,7 +5,7 @@
  */
 
 import type { WallMs } from '../../base/units.ts'
-import { type CheckRun, checkRun } from '../../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../../model/check-run.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { omit } from '../../model/field-tables.ts'
 import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
@@ -38,7 +38,7 @@ function withoutBigints(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, withoutBigints(each)]))
 }
 
-export function persistedCheck(check: HealthCheck, run: CheckRun, token: string): unknown {
+export function persistedCheck(check: HealthCheck, run: CheckSettings, token: string): unknown {
   return { Check: check, ChkType: run, Token: token, Source: SOURCE }
 }
 
@@ -68,11 +68,11 @@ const CHECK_SETTINGS = omit(
   'ModifyIndex',
 )
 
-export function readCheck(raw: unknown): { check: HealthCheck; run: CheckRun; token: string } | undefined {
+export function readCheck(raw: unknown): { check: HealthCheck; run: CheckSettings; token: string } | undefined {
   const file = readObject(raw)
   const settings = readFields(CHECK_SETTINGS, file?.Check)
   if (file === undefined || settings.CheckID === '') return undefined
-  return { token: readString(file.Token), run: readField(checkRun, file.ChkType), check: { ...NO_CHECK, ...settings } }
+  return { token: readString(file.Token), run: readField(checkSettings, file.ChkType), check: { ...NO_CHECK, ...settings } }
 }
 
 export function readDefaults(raw: unknown): { id: string; defaults: CentralDefaults } | undefined {

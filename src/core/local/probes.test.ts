@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { seededRandom } from '../../base/random.ts'
-import type { CheckRun, Probe } from '../../model/check-run.ts'
+import type { CheckSettings, Probe } from '../../model/check-run.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { checkRegistration, checkRow, PLAIN, service, web } from './local.testing.ts'
 import { type LocalEffect, type LocalInput, makeLocal } from './local.ts'
@@ -20,11 +20,11 @@ class Bench {
     this.effects.push(...this.#local.take())
   }
 
-  register(id: string, run: Partial<CheckRun>, overrides: Partial<HealthCheck> = {}): void {
+  register(id: string, run: Partial<CheckSettings>, overrides: Partial<HealthCheck> = {}): void {
     this.step({ kind: 'register-check', ticket: 1, registration: checkRegistration(id, run, overrides, 'secret') })
   }
 
-  service(name: string, checks: [id: string, run: Partial<CheckRun>, status?: string][] = []): void {
+  service(name: string, checks: [id: string, run: Partial<CheckSettings>, status?: string][] = []): void {
     const registration = web({
       service: service(name),
       checks: checks.map(([id, run, Status = '']) => checkRegistration(id, run, { Status })),
@@ -72,7 +72,7 @@ class Bench {
   }
 }
 
-const http = (overrides: Partial<CheckRun> = {}): Partial<CheckRun> => ({
+const http = (overrides: Partial<CheckSettings> = {}): Partial<CheckSettings> => ({
   HTTP: 'http://x/',
   Interval: 5 * SECOND,
   ...overrides,

@@ -7,7 +7,7 @@
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { type CheckRun, checkType, type Probe, type ProbeResult } from '../../model/check-run.ts'
+import { type CheckSettings, checkType, type Probe, type ProbeResult } from '../../model/check-run.ts'
 import type { LocalContext } from './messages.ts'
 
 /** Minimum interval, so that checks cannot overload the machine. */
@@ -19,7 +19,7 @@ const NETWORK_TIMEOUT_MS = 10_000
 interface Schedule {
   probe: Probe
   interval: Millis
-  run: CheckRun
+  run: CheckSettings
   /** Consecutive successes and failures, including the latest result. */
   successes: number
   failures: number
@@ -29,7 +29,7 @@ interface Schedule {
 
 export interface Probes {
   /** Starts running a check if it is an interval check, replacing any previous schedule. */
-  start(now: Instant, id: string, run: CheckRun): void
+  start(now: Instant, id: string, run: CheckSettings): void
   stop(id: string): void
   /** Handles the result of an attempt. */
   probed(now: Instant, attempt: number, result: ProbeResult): void
@@ -137,7 +137,7 @@ export function makeProbes(
 }
 
 /** @returns undefined if it is not an interval check */
-export function probeOf(run: CheckRun, outputMax: number): Probe | undefined {
+export function probeOf(run: CheckSettings, outputMax: number): Probe | undefined {
   const configured = run.Timeout / NANOS_PER_MS
   const timeout = configured > 0 ? configured : NETWORK_TIMEOUT_MS
   const tls = { skipVerify: run.TLSSkipVerify, serverName: run.TLSServerName }

@@ -6,7 +6,7 @@
 import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import { type CheckRun, NO_RUN } from '../../model/check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-run.ts'
 import {
   type CentralDefaults,
   centralConfigRequest,
@@ -205,7 +205,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   }
 
   /** Re-registering a check keeps its status, so that it does not flap, unless it now belongs to another service. */
-  function storeCheck(now: Instant, given: HealthCheck, how: { run: CheckRun; token: string }, origin: Origin): void {
+  function storeCheck(now: Instant, given: HealthCheck, how: { run: CheckSettings; token: string }, origin: Origin): void {
     const id = given.CheckID
     const replaced = state.check(id)
     undo.checks.track(id, replaced)
@@ -412,7 +412,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       Notes: reason || noReason(what),
       Type: 'maintenance',
     }
-    storeCheck(now, service === undefined ? check : ofService(check, service), { run: NO_RUN, token }, 'api')
+    storeCheck(now, service === undefined ? check : ofService(check, service), { run: NO_CHECK_SETTINGS, token }, 'api')
     log('info', `${what} entered maintenance mode`, id === '' ? {} : { service: id })
     return undefined
   }

@@ -5,7 +5,7 @@
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CheckRun } from '../../model/check-run.ts'
+import type { CheckSettings } from '../../model/check-run.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { HealthCheck } from '../../model/health.ts'
 
@@ -29,7 +29,7 @@ export interface CheckEntry {
    */
   check: HealthCheck | null
   /** How the check is run. */
-  run: CheckRun
+  run: CheckSettings
   token: string
   deleted: boolean
   /** Whether it comes from the configuration, on its own or as part of a service. */

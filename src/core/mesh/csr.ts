@@ -1,7 +1,7 @@
 /** Authorizes the names in a CSR. Source: Consul's agent/consul/leader_connect_ca.go (AuthorizeAndSignCertificate). */
 import { ConsulError } from '../../model/errors.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demand } from '../acl/denied.ts'
+import { requirePermission } from '../acl/denied.ts'
 import { type MeshId, meshIdText, parseMeshId } from './ids.ts'
 
 /** A subject alternative name. */
@@ -22,16 +22,16 @@ export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, dat
   const id = parseMeshId(ids[0]!.value)
   switch (id.kind) {
     case 'service':
-      demand(authorizer, 'service', 'write', id.service)
+      requirePermission(authorizer, 'service', 'write', id.service)
       break
     case 'agent':
-      demand(authorizer, 'node', 'write', id.agent)
+      requirePermission(authorizer, 'node', 'write', id.agent)
       return id
     case 'mesh-gateway':
-      demand(authorizer, 'mesh', 'write', '')
+      requirePermission(authorizer, 'mesh', 'write', '')
       break
     case 'server':
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       break
     case 'authority':
       throw refused('SPIFFE ID in CSR must be a service, mesh-gateway, or agent ID')

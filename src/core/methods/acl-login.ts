@@ -13,7 +13,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { vetId } from './acl-ids.ts'
 import { notFound, TOKEN_TTL_MIN } from './acl-token.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/
@@ -23,7 +23,7 @@ export const aclLoginMethods = {
   'ACL.BindingRuleRead': {
     kind: 'read',
     run(txn, { BindingRuleID }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       vetId('binding rule', BindingRuleID)
       return { Index: txn.tableIndex('acl-binding-rules'), BindingRule: rule(txn, BindingRuleID) ?? null }
     },
@@ -34,7 +34,7 @@ export const aclLoginMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply binding rule upsert request: ',
     propose(txn, { BindingRule: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       requireLocalTokens(env)
       return { command: { type: 'ACLBindingRuleSet', body: { BindingRules: [normalizeRule(txn, requested, env)] } } }
     },
@@ -50,7 +50,7 @@ export const aclLoginMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply binding rule delete request: ',
     propose(txn, { BindingRuleID }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       requireLocalTokens(env)
       vetId('binding rule', BindingRuleID)
       if (rule(txn, BindingRuleID) === undefined) throw notFound('binding rule does not exist')
@@ -62,7 +62,7 @@ export const aclLoginMethods = {
   'ACL.BindingRuleList': {
     kind: 'read',
     run(txn, { AuthMethod = '' }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       const all = [...txn.prefix('acl-binding-rules', '')]
       const BindingRules = all.filter((each) => AuthMethod === '' || fold(each.AuthMethod) === fold(AuthMethod))
       return { Index: txn.tableIndex('acl-binding-rules'), BindingRules }
@@ -72,7 +72,7 @@ export const aclLoginMethods = {
   'ACL.AuthMethodRead': {
     kind: 'read',
     run(txn, { AuthMethodName }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       return { Index: txn.tableIndex('acl-auth-methods'), AuthMethod: method(txn, AuthMethodName) ?? null }
     },
   },
@@ -82,14 +82,14 @@ export const aclLoginMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply auth method upsert request: ',
     async before(state, { AuthMethod: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       requireLocalTokens(env)
       const normalized = state.read((txn) => normalizeMethod(txn, requested, env))
       const problem = await env.validateAuthMethod?.(normalized)
       if (problem !== undefined) throw refused(`Invalid Auth Method: ${problem}`)
     },
     propose(txn, { AuthMethod: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       requireLocalTokens(env)
       return { command: { type: 'ACLAuthMethodSet', body: { AuthMethods: [normalizeMethod(txn, requested, env)] } } }
     },
@@ -105,7 +105,7 @@ export const aclLoginMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply auth method delete request: ',
     propose(txn, { AuthMethodName }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       requireLocalTokens(env)
       if (method(txn, AuthMethodName) === undefined) throw notFound('auth method does not exist')
       return { command: { type: 'ACLAuthMethodDelete', body: { AuthMethodNames: [AuthMethodName] } } }
@@ -116,7 +116,7 @@ export const aclLoginMethods = {
   'ACL.AuthMethodList': {
     kind: 'read',
     run(txn, _args, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       const AuthMethods = Array.from(txn.prefix('acl-auth-methods', ''), ({ Config: _config, ...rest }) => rest)
       return { Index: txn.tableIndex('acl-auth-methods'), AuthMethods }
     },

@@ -12,7 +12,7 @@ import { fold } from '../store/engine/tables.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
 import { notFound } from './acl-token.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const POLICY_NAME_MAX = 128
@@ -22,7 +22,7 @@ export const aclPolicyMethods = {
   'ACL.PolicyRead': {
     kind: 'read',
     run(txn, { PolicyID = '', PolicyName = '' }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       if (PolicyID !== '') vetId('policy', PolicyID)
       const Policy = PolicyID === '' ? policyByName(txn, PolicyName) : policy(txn, PolicyID)
       return { Index: txn.tableIndex('acl-policies'), Policy: Policy ?? null }
@@ -34,7 +34,7 @@ export const aclPolicyMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply policy upsert request: ',
     propose(txn, { Policy: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       const ID = vetPolicy(txn, requested, env)
       const unchanged = policy(txn, ID)?.Rules === requested.Rules
       const Rules = requested.Rules.replace(BYTE_ORDER_MARK, '')
@@ -55,7 +55,7 @@ export const aclPolicyMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply policy delete request: ',
     propose(txn, { PolicyID }, authorizer) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       vetId('policy', PolicyID)
       const row = policy(txn, PolicyID)
       if (row === undefined) throw notFound('policy does not exist')
@@ -69,7 +69,7 @@ export const aclPolicyMethods = {
   'ACL.PolicyList': {
     kind: 'read',
     run(txn, _args, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       const rows = txn.by('acl-policies-by-name', '')
       const Policies = Array.from(rows, ({ Rules: _rules, Syntax: _syntax, ...rest }) => rest)
       return { Index: txn.tableIndex('acl-policies'), Policies }
@@ -93,7 +93,7 @@ export const aclRoleMethods = {
   'ACL.RoleRead': {
     kind: 'read',
     run(txn, { RoleID = '', RoleName = '' }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       if (RoleID !== '') vetId('role', RoleID)
       const row = RoleID === '' ? roleByName(txn, RoleName) : role(txn, RoleID)
       return { Index: txn.tableIndex('acl-roles'), Role: row === undefined ? null : roleWithCurrentLinks(txn, row) }
@@ -105,7 +105,7 @@ export const aclRoleMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply role upsert request: ',
     propose(txn, { Role: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       const normalized = {
         ...requested,
         ID: vetRole(txn, requested, env),
@@ -130,7 +130,7 @@ export const aclRoleMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply role delete request: ',
     propose(txn, { RoleID }, authorizer) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       vetId('role', RoleID)
       const row = role(txn, RoleID)
       if (row === undefined) throw notFound('role does not exist')
@@ -142,7 +142,7 @@ export const aclRoleMethods = {
   'ACL.RoleList': {
     kind: 'read',
     run(txn, { Policy = '' }, authorizer) {
-      demand(authorizer, 'acl', 'read', '')
+      requirePermission(authorizer, 'acl', 'read', '')
       const has = ({ Policies }: AclRole) => Policies?.some(({ ID }) => fold(ID) === fold(Policy)) === true
       if (Policy !== '') vetId('role', Policy)
       const found = Policy === '' ? [...txn.by('acl-roles-by-name', '')] : [...txn.prefix('acl-roles', '')].filter(has)

@@ -23,7 +23,7 @@ import { fold } from '../store/engine/tables.ts'
 import type { Store } from '../store/store.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { type Env, type MethodTable, type Read, sliced } from './table.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */
@@ -43,7 +43,7 @@ export const aclTokenMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply token write request: ',
     propose(txn, { ACLToken, Create }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       const isNew = ACLToken.AccessorID === '' || Create === true
       if (isNew && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
       const token = isNew ? newToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
@@ -57,7 +57,7 @@ export const aclTokenMethods = {
     serialized: true,
     errorPrefix: 'Failed to apply token write request: ',
     propose(txn, { ACLToken: requested }, authorizer, env) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       vetId('token', requested.AccessorID)
       const token = tokenByAccessor(txn, requested.AccessorID)
       if (token === undefined) throw notFound('token does not exist')
@@ -74,7 +74,7 @@ export const aclTokenMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply token delete request: ',
     propose(txn, { TokenID, Token }, authorizer) {
-      demand(authorizer, 'acl', 'write', '')
+      requirePermission(authorizer, 'acl', 'write', '')
       if (uuidError(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
       if (TokenID === ANONYMOUS_TOKEN_ID) throw refused('Delete operation not permitted on the anonymous token')
       const token = tokenByAccessor(txn, TokenID)
@@ -117,7 +117,7 @@ export function tokenReadMethods(server: TokenReadContext) {
 
 function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
   return sliced(function* (txn, args, authorizer) {
-    demand(authorizer, 'acl', 'read', '')
+    requirePermission(authorizer, 'acl', 'read', '')
     const showSecrets = untracked(authorizer).allowed('acl', 'write', '')
     const matches = filterOf(args)
     const date = now()
@@ -140,7 +140,7 @@ function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
     run(txn, { TokenID, TokenIDType, Expanded }, authorizer) {
       const byAccessor = TokenIDType === 'accessor'
       if (byAccessor) {
-        demand(authorizer, 'acl', 'read', '')
+        requirePermission(authorizer, 'acl', 'read', '')
         vetId('token', TokenID)
       }
       const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)

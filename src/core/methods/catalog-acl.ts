@@ -8,14 +8,14 @@ import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../.
 import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
 import type { Imported } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demandStored } from '../acl/denied.ts'
-import { demandOverrides, entryOverrides, proxyOverrides } from '../acl/envoy-overrides.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
+import { authorizeOverrides, entryOverrides, proxyOverrides } from '../acl/envoy-overrides.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
 import { changesNode } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
 import { effectiveEntry } from '../store/mesh/config-entry.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 
 /**
  * Authorizes a registration. One that leaves the node unchanged needs no permission for the node. The caller has
@@ -25,19 +25,19 @@ import { demand, refused } from './errors.ts'
 export function vetRegistration(txn: ReadTxn, authorizer: Authorizer, body: RegisterRequest): void {
   for (const check of body.Checks ?? []) rejectForeignCheck(txn, body, check)
   if (authorizer.all) return
-  if (changesNode(body, txn.get('nodes', nodeKey(body.Node)))) demandNodeSet(txn, authorizer, body)
+  if (changesNode(body, txn.get('nodes', nodeKey(body.Node)))) authorizeNodeSet(txn, authorizer, body)
   const { Service: service } = body
-  if (service) demandStoredService(txn, authorizer, body.Node, service.ID)
+  if (service) authorizeStoredService(txn, authorizer, body.Node, service.ID)
   for (const check of body.Checks ?? []) {
     if (check.ServiceID !== '' && check.ServiceID !== service?.ID) {
-      demand(
+      requirePermission(
         authorizer,
         'service',
         'write',
         txn.get('services', serviceKey(body.Node, check.ServiceID))!.Service.Service,
       )
     }
-    demandCheckSet(txn, authorizer, check)
+    authorizeCheckSet(txn, authorizer, check)
   }
 }
 
@@ -57,24 +57,24 @@ function rejectForeignCheck(txn: ReadTxn, body: RegisterRequest, { Node, CheckID
  */
 export function vetDeregistration(txn: ReadTxn, authorizer: Authorizer, body: DeregisterRequest): void {
   if (authorizer.all) return
-  if (body.PeerName) return demandImported(authorizer, body)
+  if (body.PeerName) return authorizeImported(authorizer, body)
   if (authorizer.allowed('node', 'write', storedNodeName(txn, body.Node))) return
   if (body.ServiceID) {
     const row = txn.get('services', serviceKey(body.Node, body.ServiceID))
     if (row === undefined) throw refused(`Unknown service ID '${body.ServiceID}'`)
-    demand(authorizer, 'service', 'write', row.Service.Service)
+    requirePermission(authorizer, 'service', 'write', row.Service.Service)
   } else if (body.CheckID) {
     const check = txn.get('checks', checkKey(body.Node, body.CheckID))
     if (check === undefined) throw refused(`Unknown check ID '${body.CheckID}'`)
-    demand(authorizer, ...checkOwner(txn, check))
+    requirePermission(authorizer, ...checkOwner(txn, check))
   } else {
-    demand(authorizer, 'node', 'write', storedNodeName(txn, body.Node))
+    requirePermission(authorizer, 'node', 'write', storedNodeName(txn, body.Node))
   }
 }
 
 /** Requires `peering:write` for rows imported from a peer, because ACL rules can name only local nodes and services. */
-export function demandImported(authorizer: Authorizer, { PeerName }: Imported): void {
-  if (PeerName) demand(authorizer, 'peering', 'write', '')
+export function authorizeImported(authorizer: Authorizer, { PeerName }: Imported): void {
+  if (PeerName) requirePermission(authorizer, 'peering', 'write', '')
 }
 
 /**
@@ -86,53 +86,53 @@ export function storedNodeName(txn: ReadTxn, name: string): string {
 }
 
 /** Write permission on a node, as the request spells its name and as it is stored. */
-export function demandNode(txn: ReadTxn, authorizer: Authorizer, name: string): void {
-  demand(authorizer, 'node', 'write', name)
-  demandStored(authorizer, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
+export function authorizeNode(txn: ReadTxn, authorizer: Authorizer, name: string): void {
+  requirePermission(authorizer, 'node', 'write', name)
+  requireStoredPermission(authorizer, 'node', 'write', storedNodeName(txn, name), `node name ${quoteGo(name)}`)
 }
 
 /**
  * Authorizes a node write. An existing node ID with a new name is a rename, which deletes the old node and so needs
  * write permission on the old name too.
  */
-export function demandNodeSet(
+export function authorizeNodeSet(
   txn: ReadTxn,
   authorizer: Authorizer,
   { Node, ID }: { Node: string; ID?: Node['ID'] },
 ): void {
-  demandNode(txn, authorizer, Node)
+  authorizeNode(txn, authorizer, Node)
   const renamed = ID ? nodeById(txn, ID) : undefined
-  if (renamed !== undefined) demandStored(authorizer, 'node', 'write', renamed.Node, `node ID "${ID}"`)
+  if (renamed !== undefined) requireStoredPermission(authorizer, 'node', 'write', renamed.Node, `node ID "${ID}"`)
 }
 
 /** Write permission on the service instance with this ID, if there is one. */
-export function demandStoredService(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
+export function authorizeStoredService(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
   const stored = txn.get('services', serviceKey(node, id))
   if (stored === undefined || authorizer.all) return
-  demandStored(authorizer, 'service', 'write', stored.Service.Service, `service ID ${quoteGo(id)}`)
+  requireStoredPermission(authorizer, 'service', 'write', stored.Service.Service, `service ID ${quoteGo(id)}`)
 }
 
 /** Write permission on the check with this ID, if there is one. */
-export function demandStoredCheck(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
+export function authorizeStoredCheck(txn: ReadTxn, authorizer: Authorizer, node: string, id: string): void {
   const stored = txn.get('checks', checkKey(node, id))
   if (stored === undefined || authorizer.all) return
-  demandStored(authorizer, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
+  requireStoredPermission(authorizer, ...checkOwner(txn, stored), `check ID ${quoteGo(id)}`)
 }
 
 /**
  * Authorizes a check write. If the check's service is not stored yet, it is part of the same request and is authorized
  * separately.
  */
-export function demandCheckSet(txn: ReadTxn, authorizer: Authorizer, check: HealthCheck): void {
+export function authorizeCheckSet(txn: ReadTxn, authorizer: Authorizer, check: HealthCheck): void {
   const { Node, CheckID, ServiceID, ServiceName } = check
   // Writing `serfHealth` needs node permission, because the leader deregisters a node that has this check but is not a
   // gossip member.
-  if (ServiceID === '' || fold(CheckID) === fold(SERF_HEALTH)) demandNode(txn, authorizer, Node)
-  if (ServiceID !== '') demandStoredService(txn, authorizer, Node, ServiceID)
+  if (ServiceID === '' || fold(CheckID) === fold(SERF_HEALTH)) authorizeNode(txn, authorizer, Node)
+  if (ServiceID !== '') authorizeStoredService(txn, authorizer, Node, ServiceID)
   // A node check keeps the request's `ServiceName` and is listed among that service's checks, so it needs write
   // permission on that service.
-  else if (ServiceName !== '') demand(authorizer, 'service', 'write', ServiceName)
-  demandStoredCheck(txn, authorizer, Node, CheckID)
+  else if (ServiceName !== '') requirePermission(authorizer, 'service', 'write', ServiceName)
+  authorizeStoredCheck(txn, authorizer, Node, CheckID)
 }
 
 /** A check belongs to its service, whose name may have changed since the check was written, or else to its node. */
@@ -146,9 +146,9 @@ function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'wri
  * Authorizes a proxy's Envoy overrides. Those already in the stored service, proxy-defaults or service-defaults count
  * as approved, because agents register a proxy with these defaults merged in.
  */
-export function demandProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node: string, service: NodeService): void {
+export function authorizeProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node: string, service: NodeService): void {
   if (authorizer.all) return
-  demandOverrides(authorizer, proxyOverrides(service.Proxy), () => [
+  authorizeOverrides(authorizer, proxyOverrides(service.Proxy), () => [
     ...proxyOverrides(txn.get('services', serviceKey(node, service.ID))?.Service.Proxy),
     ...entryOverrides(effectiveEntry(txn, 'proxy-defaults', 'global')),
     ...entryOverrides(effectiveEntry(txn, 'service-defaults', defaultsName(service))),

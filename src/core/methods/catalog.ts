@@ -34,14 +34,14 @@ import {
 import type { ReadTxn } from '../store/engine/rows.ts'
 import type { Slices } from '../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
-import { demandProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
+import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
-import { demandServiceRead } from './stored-names.ts'
+import { authorizeServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
@@ -55,7 +55,7 @@ export const catalogMethods = withPeerReads({
       const body = registration(args, authorizer, env.datacenter)
       vetRegistration(txn, authorizer, body)
       if (body.Service && !env.envoyOverridesUnrestricted)
-        demandProxyOverrides(txn, authorizer, body.Node, body.Service)
+        authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
       return { command: { type: 'Register', body } }
     },
     reply: () => DONE,
@@ -152,7 +152,7 @@ export const catalogMethods = withPeerReads({
   'Catalog.GatewayServices': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demandServiceRead(txn, authorizer, args.ServiceName)
+      authorizeServiceRead(txn, authorizer, args.ServiceName)
       const found = gatewayServices(txn, args.ServiceName)
       // Consul agents pass this list on to HTTP clients, which never get null.
       const Services = found.Services ?? []
@@ -236,8 +236,8 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
  */
 export function authorizeService(requested: NodeService, authorizer: Authorizer): NodeService {
   const service = vetService(requested)
-  demand(authorizer, 'service', 'write', service.Service)
-  if (service.Kind === 'connect-proxy') demand(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
+  requirePermission(authorizer, 'service', 'write', service.Service)
+  if (service.Kind === 'connect-proxy') requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
   return service
 }
 

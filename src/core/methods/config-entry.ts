@@ -13,8 +13,8 @@ import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'
 import { trackVisibility } from '../acl/denial-tracker.ts'
-import { demandStored } from '../acl/denied.ts'
-import { demandOverrides, entryOverrides } from '../acl/envoy-overrides.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
+import { authorizeOverrides, entryOverrides } from '../acl/envoy-overrides.ts'
 import { filterSyntaxError, makeFilter, SERVICE_DEFAULTS_FIELDS } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -22,9 +22,9 @@ import { relatedServices } from '../store/mesh/chain-entries.ts'
 import { configEntries, configIndex, effectiveEntry, hasEntries, storedEntry } from '../store/mesh/config-entry.ts'
 import { checkGraph } from '../store/mesh/config-graph.ts'
 import { allServiceIntentions, intentionsTo, withPreservedIds } from '../store/mesh/service-intentions.ts'
-import { demand, denied, refused, requireUpgradedServers } from './errors.ts'
+import { requirePermission, denied, refused, requireUpgradedServers } from './errors.ts'
 import { serviceConfig } from './service-config.ts'
-import { demandIntentions, demandServiceRead } from './stored-names.ts'
+import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
 export const configEntryMethods = {
@@ -44,7 +44,7 @@ export const configEntryMethods = {
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = effectiveEntry(txn, normalized.Kind, normalized.Name)
       if (!env.envoyOverridesUnrestricted)
-        demandOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
+        authorizeOverrides(authorizer, entryOverrides(normalized), () => entryOverrides(before))
       const Entry =
         normalized.Kind === 'service-intentions'
           ? withPreservedIds(normalized, before as ServiceIntentions | undefined, timeOf(env.now))
@@ -142,7 +142,7 @@ export const configEntryMethods = {
   'ConfigEntry.ResolveServiceConfig': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demandServiceRead(txn, authorizer, args.Name)
+      authorizeServiceRead(txn, authorizer, args.Name)
       return serviceConfig(txn, args)
     },
   },
@@ -206,17 +206,17 @@ function visible(entries: ConfigEntry[], authorizer: Authorizer): ConfigEntry[] 
 function demandWrite(txn: ReadTxn, authorizer: Authorizer, entry: ConfigEntry): void {
   switch (entry.Kind) {
     case 'service-intentions':
-      demandIntentions(txn, authorizer, 'write', entry.Name)
+      authorizeIntentions(txn, authorizer, 'write', entry.Name)
       return
     case 'service-defaults':
     case 'service-router':
     case 'service-splitter':
     case 'service-resolver':
-      demand(authorizer, 'service', 'write', entry.Name)
-      demandStored(authorizer, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
-      for (const name of relatedServices(entry)) if (name !== entry.Name) demand(authorizer, 'service', 'read', name)
+      requirePermission(authorizer, 'service', 'write', entry.Name)
+      requireStoredPermission(authorizer, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
+      for (const name of relatedServices(entry)) if (name !== entry.Name) requirePermission(authorizer, 'service', 'read', name)
       return
     default:
-      demand(authorizer, 'mesh', 'write', '')
+      requirePermission(authorizer, 'mesh', 'write', '')
   }
 }

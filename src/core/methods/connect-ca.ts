@@ -3,7 +3,7 @@
 import type { CaRoot } from '../../model/connect-ca.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { rootsAndConfig } from '../store/mesh/connect-ca.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 export const connectCaMethods = {
@@ -26,7 +26,7 @@ export const connectCaMethods = {
     kind: 'read',
     run(txn, _args, authorizer) {
       // Requires write permission because the provider configuration contains secrets.
-      demand(authorizer, 'operator', 'write', '')
+      requirePermission(authorizer, 'operator', 'write', '')
       const { config } = rootsAndConfig(txn)
       if (config === undefined) throw refused('CA has not finished initializing')
       return config

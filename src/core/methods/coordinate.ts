@@ -1,11 +1,11 @@
 /** RPC methods for network coordinates. Source: Consul's agent/consul/coordinate_endpoint.go. */
 import type { Coordinate, CoordinateUpdateRequest, NodeCoordinate } from '../../model/coordinate.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demandStored } from '../acl/denied.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
 import { coordinateList, nodeCoordinates } from '../store/catalog/coordinate.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { demandNode, storedNodeName } from './catalog-acl.ts'
-import { demand, refused } from './errors.ts'
+import { authorizeNode, storedNodeName } from './catalog-acl.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 export const coordinateMethods = {
@@ -25,8 +25,8 @@ export const coordinateMethods = {
   'Coordinate.Node': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demand(authorizer, 'node', 'read', args.Node)
-      demandStored(authorizer, 'node', 'read', storedNodeName(txn, args.Node))
+      requirePermission(authorizer, 'node', 'read', args.Node)
+      requireStoredPermission(authorizer, 'node', 'read', storedNodeName(txn, args.Node))
       return nodeCoordinates(txn, args.Node)
     },
   },
@@ -46,7 +46,7 @@ export function coordinateUpdate(
   const { Node, Segment, Coord } = args
   if (Coord === null || !isValid(Coord)) throw refused('invalid coordinate')
   if (Coord.Vec?.length !== own.Vec?.length) throw refused('incompatible coordinate')
-  demandNode(txn, authorizer, Node)
+  authorizeNode(txn, authorizer, Node)
   return { Node, Segment: Segment ?? '', Coord }
 }
 

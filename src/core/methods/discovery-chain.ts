@@ -6,7 +6,7 @@ import { chainEntries } from '../store/mesh/chain-entries.ts'
 import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { refused } from './errors.ts'
-import { demandServiceRead } from './stored-names.ts'
+import { authorizeServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 
 /**
@@ -25,7 +25,7 @@ export const discoveryChainMethods = {
   'DiscoveryChain.Get': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demandServiceRead(txn, authorizer, args.Name)
+      authorizeServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
       const Index = txn.tableIndex(CONFIG_INDEX_KEY)
       const datacenter = args.Datacenter || DEFAULT_DATACENTER

@@ -5,7 +5,7 @@
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { isZeroTime, timeOf } from '../../model/time.ts'
 import { federationState, federationStates } from '../store/mesh/federation-state.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { mayReadInstance } from './health.ts'
 import type { MethodTable } from './table.ts'
 
@@ -13,7 +13,7 @@ export const federationStateMethods = {
   'FederationState.Apply': {
     kind: 'write',
     propose(_txn, args, authorizer, env) {
-      demand(authorizer, 'operator', 'write', '')
+      requirePermission(authorizer, 'operator', 'write', '')
       const { Op, State } = args
       if (State === null || State.Datacenter === '') {
         throw refused('invalid request: missing federation state datacenter')
@@ -28,7 +28,7 @@ export const federationStateMethods = {
   'FederationState.Get': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demand(authorizer, 'operator', 'read', '')
+      requirePermission(authorizer, 'operator', 'read', '')
       return federationState(txn, args.Datacenter)
     },
   },
@@ -36,7 +36,7 @@ export const federationStateMethods = {
   'FederationState.List': {
     kind: 'read',
     run(txn, _args, authorizer) {
-      demand(authorizer, 'operator', 'read', '')
+      requirePermission(authorizer, 'operator', 'read', '')
       return federationStates(txn)
     },
   },

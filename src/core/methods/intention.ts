@@ -28,7 +28,7 @@ import { intentionError, isDefaultNamespace, NO_NAMESPACES, precedenceOf } from 
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { trackVisibility, untracked } from '../acl/denial-tracker.ts'
-import { demandStored } from '../acl/denied.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
 import { INTENTION_FIELDS, makeFilter } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -47,8 +47,8 @@ import {
   sourceOf,
   storedIntentions,
 } from '../store/mesh/service-intentions.ts'
-import { demand, refused, requireUpgradedServers } from './errors.ts'
-import { demandIntentions } from './stored-names.ts'
+import { requirePermission, refused, requireUpgradedServers } from './errors.ts'
+import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const DEFAULT_NAMESPACE = 'default'
@@ -101,7 +101,7 @@ export const intentionMethods = {
     run(txn, { Match }, authorizer) {
       if (Match === null || Match === undefined) throw refused('Match must be specified on args')
       for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
-      for (const { Name } of Match.Entries ?? []) if (Name !== '') demandIntentions(txn, authorizer, 'read', Name)
+      for (const { Name } of Match.Entries ?? []) if (Name !== '') authorizeIntentions(txn, authorizer, 'read', Name)
       const found = matchingIntentions(txn, Match)
       if (authorizer.all) return found
       // An intention that matched by wildcard is covered by the permission check above. Any other may differ in case
@@ -118,10 +118,10 @@ export const intentionMethods = {
       if (Check === null || Check === undefined) throw refused('Check must be specified on args')
       const check = withNamespaces(Check)
       if (Check.SourceType !== CONSUL_SOURCE) throw refused(`unsupported SourceType: ${quoteGo(Check.SourceType)}`)
-      if (Check.DestinationName !== '') demand(authorizer, 'service', 'read', Check.DestinationName)
+      if (Check.DestinationName !== '') requirePermission(authorizer, 'service', 'read', Check.DestinationName)
       for (const row of authorizer.all ? [] : intentionsTo(txn, Check.DestinationName)) {
         if (row.DestinationName !== Check.DestinationName)
-          demandStored(authorizer, 'service', 'read', row.DestinationName)
+          requireStoredPermission(authorizer, 'service', 'read', row.DestinationName)
       }
       return { Allowed: allowed(txn, check, authorizer.intentionDefaultAllow !== false) }
     },
@@ -360,5 +360,5 @@ export function mayReadIntention(
 /** An intention without a destination is always denied. */
 function demandWrite(txn: ReadTxn, authorizer: Authorizer, { DestinationName }: Intention): void {
   if (DestinationName === '') throw new ConsulError('permission-denied')
-  demandIntentions(txn, authorizer, 'write', DestinationName)
+  authorizeIntentions(txn, authorizer, 'write', DestinationName)
 }

@@ -12,11 +12,11 @@ import { matchingIntentions } from '../store/mesh/intention.ts'
 import { serviceTopology } from '../store/mesh/topology.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import { PEERING_INDEX_KEY, peeringNames } from '../store/peering/peering.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { mayReadInstance } from './health.ts'
 import { importedAuthorizer, withPeerReads } from './imported.ts'
 import { mayReadIntention } from './intention.ts'
-import { demandServiceRead } from './stored-names.ts'
+import { authorizeServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const internalMethods = {
@@ -74,7 +74,7 @@ export const internalMethods = {
   }),
 
   'Internal.CatalogOverview': sliced<'Internal.CatalogOverview'>(function* (txn, _args, authorizer) {
-    demand(authorizer, 'operator', 'read', '')
+    requirePermission(authorizer, 'operator', 'read', '')
     return yield* catalogOverview(txn)
   }),
 
@@ -85,7 +85,7 @@ export const internalMethods = {
       if (gateway === undefined || extra.length > 0) {
         throw refused(`Expected 1 gateway name, got ${gateway === undefined ? 0 : extra.length + 1}`)
       }
-      demandServiceRead(txn, authorizer, gateway.Name)
+      authorizeServiceRead(txn, authorizer, gateway.Name)
       const { Index: listed, Services } = gatewayServices(txn, gateway.Name)
       const Entries = (Services ?? []).map(({ Service }) => ({ Namespace: gateway.Namespace, Name: Service.Name }))
       const { Index, Matches } = matchingIntentions(txn, { Type: 'destination', Entries })
@@ -102,7 +102,7 @@ export const internalMethods = {
     authorizer,
   ) {
     if (ServiceName === '') throw refused('Must provide a service name')
-    demandServiceRead(txn, authorizer, ServiceName)
+    authorizeServiceRead(txn, authorizer, ServiceName)
     if (!TOPOLOGY_KINDS.includes(ServiceKind)) throw refused(`unsupported kind ${quoteGo(ServiceKind)}`)
     const found = yield* serviceTopology(txn, ServiceName, ServiceKind, authorizer.intentionDefaultAllow !== false)
     const visibleRows = authorizer.all ? found.ServiceTopology : visibleTopology(found.ServiceTopology, authorizer)
@@ -117,7 +117,7 @@ export const internalMethods = {
     kind: 'read',
     run(txn, args, authorizer) {
       if (args.ServiceName === '') throw refused('Must provide gateway name')
-      demandServiceRead(txn, authorizer, args.ServiceName)
+      authorizeServiceRead(txn, authorizer, args.ServiceName)
       const found = gatewayInstances(txn, args.ServiceName)
       if (authorizer.all || found.Dump === null) return found
       const visibleRows = found.Dump.filter(

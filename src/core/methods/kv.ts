@@ -5,7 +5,7 @@
 import type { KVOp } from '../../model/kv.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { kvGet, kvKeysSlices, kvListSlices } from '../store/kv/kv.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 const OPS: Record<KVOp, true> = {
@@ -26,7 +26,7 @@ export const kvMethods = {
       const key = args.DirEnt.Key
       if (key === '' && args.Op !== 'delete-tree') throw refused('Must provide key')
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
-      demand(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
+      requirePermission(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
       return { command: { type: 'KVS', body: args } }
     },
@@ -36,7 +36,7 @@ export const kvMethods = {
   'KVS.Get': {
     kind: 'read',
     run(txn, args, authorizer) {
-      demand(authorizer, 'key', 'read', args.Key)
+      requirePermission(authorizer, 'key', 'read', args.Key)
       return kvGet(txn, args.Key)
     },
   },
@@ -51,11 +51,11 @@ export const kvMethods = {
 /** Replaces the list methods when listing requires `key:list` (acl.enable_key_list_policy). */
 export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'> = {
   'KVS.List': sliced<'KVS.List'>((txn, args, authorizer) => {
-    demand(authorizer, 'key', 'list', args.Key)
+    requirePermission(authorizer, 'key', 'list', args.Key)
     return kvMethods['KVS.List'].slices!(txn, args, authorizer)
   }),
   'KVS.ListKeys': sliced<'KVS.ListKeys'>((txn, args, authorizer) => {
-    demand(authorizer, 'key', 'list', args.Prefix)
+    requirePermission(authorizer, 'key', 'list', args.Prefix)
     return kvMethods['KVS.ListKeys'].slices!(txn, args, authorizer)
   }),
 }

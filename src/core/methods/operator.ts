@@ -4,7 +4,7 @@
  */
 
 import { serviceUsage } from '../store/catalog/usage.ts'
-import { demand } from './errors.ts'
+import { requirePermission } from './errors.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 export const operatorMethods = {
@@ -16,7 +16,7 @@ export const operatorMethods = {
     kind: 'write',
     errorPrefix: 'raft apply failed: ',
     propose(_txn, args, authorizer) {
-      demand(authorizer, 'operator', 'write', '')
+      requirePermission(authorizer, 'operator', 'write', '')
       return { command: { type: 'Autopilot', body: args } }
     },
     // Only a CAS update returns true.
@@ -27,7 +27,7 @@ export const operatorMethods = {
   'Operator.TransferLeader': { kind: 'handler' },
   // Usage of this datacenter only. The dispatcher queries the others.
   'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
-    demand(authorizer, 'operator', 'read', '')
+    requirePermission(authorizer, 'operator', 'read', '')
     const { index, usage } = yield* serviceUsage(txn)
     return { Index: index, Usage: { [args.Datacenter ?? '']: usage } }
   }),

@@ -5,7 +5,7 @@
 import type { Empty } from '../../model/catalog.ts'
 import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
 import { PEERING_INDEX_KEY, peeringByName } from '../store/peering/peering.ts'
-import { demand } from './errors.ts'
+import { requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 const DONE: Empty = {}
@@ -22,7 +22,7 @@ export const peeringMethods = {
   'Peering.List': {
     kind: 'read',
     run(txn, _, authorizer) {
-      demand(authorizer, 'peering', 'read', '')
+      requirePermission(authorizer, 'peering', 'read', '')
       return {
         Index: txn.tableIndex(PEERING_INDEX_KEY),
         Peerings: Array.from(txn.by('peerings-by-name', ''), withStreamStatus),
@@ -33,7 +33,7 @@ export const peeringMethods = {
   'Peering.Read': {
     kind: 'read',
     run(txn, { Name }, authorizer) {
-      demand(authorizer, 'peering', 'read', '')
+      requirePermission(authorizer, 'peering', 'read', '')
       const index = txn.tableIndex(PEERING_INDEX_KEY)
       const row = peeringByName(txn, Name)
       return { Index: row?.ModifyIndex ?? index, Peering: row === undefined ? null : withStreamStatus(row) }
@@ -43,7 +43,7 @@ export const peeringMethods = {
   'Peering.Delete': {
     kind: 'write',
     propose(txn, { Name }, authorizer, env) {
-      demand(authorizer, 'peering', 'write', '')
+      requirePermission(authorizer, 'peering', 'write', '')
       const before = peeringByName(txn, Name)
       if (before === undefined || before.State === DELETING) return { response: DONE }
       const DeletedAt = {

@@ -26,7 +26,7 @@ import { queryGet, queryList, resolveQuery } from '../store/catalog/prepared-que
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { connectInstances } from '../store/mesh/connect-reads.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { sortByDistance } from './near.ts'
 import type { Env, FoundOnce, MethodTable, QueryContext, RemoteQuery } from './table.ts'
@@ -158,7 +158,7 @@ function prefixOf({ Name, Template }: PreparedQuery): string | undefined {
 
 function demandWrite(query: PreparedQuery, authorizer: Authorizer): void {
   const prefix = prefixOf(query)
-  if (prefix !== undefined) demand(authorizer, 'query', 'write', prefix)
+  if (prefix !== undefined) requirePermission(authorizer, 'query', 'write', prefix)
 }
 
 function visible(queries: readonly PreparedQuery[], authorizer: Authorizer): PreparedQuery[] {

@@ -9,11 +9,11 @@ import { NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { Found } from '../../model/query.ts'
 import type { IndexedSessions, Session, SessionRequest, SessionSpecificRequest } from '../../model/session.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demandStored } from '../acl/denied.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { nodeSessions, sessionGet, sessionList } from '../store/kv/session.ts'
 import { storedNodeName } from './catalog-acl.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 /** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */
@@ -34,7 +34,7 @@ export const sessionMethods = {
           if (!authorizer.all) {
             const session = sessionGet(txn, ID).Sessions?.[0]
             if (session === undefined) return { response: '' }
-            demand(authorizer, 'session', 'write', session.Node)
+            requirePermission(authorizer, 'session', 'write', session.Node)
           }
           return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
         }
@@ -63,14 +63,14 @@ export const sessionMethods = {
  */
 export function renewal(txn: ReadTxn, args: SessionSpecificRequest, authorizer: Authorizer): Found<IndexedSessions> {
   const found = sessionGet(txn, args.SessionID || args.Session || '')
-  for (const session of found.Sessions ?? []) demand(authorizer, 'session', 'write', session.Node)
+  for (const session of found.Sessions ?? []) requirePermission(authorizer, 'session', 'write', session.Node)
   return found
 }
 
 function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, env: Env): SessionRequest {
   if (args.Session.Node === '') throw refused('Must provide Node')
-  demand(authorizer, 'session', 'write', args.Session.Node)
-  demandStored(
+  requirePermission(authorizer, 'session', 'write', args.Session.Node)
+  requireStoredPermission(
     authorizer,
     'session',
     'write',

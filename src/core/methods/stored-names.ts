@@ -3,7 +3,7 @@
  * spells a name differently must also be authorized for the stored spelling.
  */
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demand, demandStored } from '../acl/denied.ts'
+import { requirePermission, requireStoredPermission } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { configKey } from '../store/engine/tables.ts'
 import { CHAIN_KINDS } from '../store/mesh/chain-entries.ts'
@@ -16,12 +16,12 @@ const SERVICE_KINDS = ['service-defaults', ...CHAIN_KINDS, 'ingress-gateway', 't
  * reads derived from those entries.
  * @throws ConsulError permission-denied
  */
-export function demandServiceRead(txn: ReadTxn, authorizer: Authorizer, name: string): void {
+export function authorizeServiceRead(txn: ReadTxn, authorizer: Authorizer, name: string): void {
   if (authorizer.all) return
-  demand(authorizer, 'service', 'read', name)
+  requirePermission(authorizer, 'service', 'read', name)
   for (const kind of SERVICE_KINDS) {
     const stored = txn.get('config-entries', configKey(kind, name))
-    if (stored !== undefined) demandStored(authorizer, 'service', 'read', stored.Name)
+    if (stored !== undefined) requireStoredPermission(authorizer, 'service', 'read', stored.Name)
   }
 }
 
@@ -29,15 +29,15 @@ export function demandServiceRead(txn: ReadTxn, authorizer: Authorizer, name: st
  * Requires access to the intentions of a destination service, under the requested name and the stored one.
  * @throws ConsulError permission-denied
  */
-export function demandIntentions(
+export function authorizeIntentions(
   txn: ReadTxn,
   authorizer: Authorizer,
   access: 'read' | 'write',
   destination: string,
 ): void {
   if (authorizer.all) return
-  demand(authorizer, 'intention', access, destination)
+  requirePermission(authorizer, 'intention', access, destination)
   const entry = storedIntentions(txn, destination)
   const names = entry === undefined ? intentionsTo(txn, destination).map((row) => row.DestinationName) : [entry.Name]
-  for (const name of names) demandStored(authorizer, 'intention', access, name)
+  for (const name of names) requireStoredPermission(authorizer, 'intention', access, name)
 }

@@ -121,7 +121,7 @@ export type RemoteQuery<M extends Method, R extends Method> = Generator<
 >
 
 /** A non-blocking query: it runs once, and its reply has no index. */
-export type Once<M extends Method> = {
+export type NonBlockingRead<M extends Method> = {
   kind: 'once'
   /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
@@ -137,5 +137,5 @@ export type Once<M extends Method> = {
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
 export type Handler = { kind: 'handler' }
 
-export type MethodDefinition<M extends Method> = Read<M> | Once<M> | Write<M> | Handler
+export type MethodDefinition<M extends Method> = Read<M> | NonBlockingRead<M> | Write<M> | Handler
 export type MethodTable = { [M in Method]: MethodDefinition<M> }

@@ -12,25 +12,25 @@ import type { HealthCheck } from '../../model/health.ts'
 import type { IntentionRequest } from '../../model/intention.ts'
 import type { TxnError, TxnKVOp, TxnOp, TxnResponse, TxnResult } from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { demandStored } from '../acl/denied.ts'
+import { requireStoredPermission } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { sessionGet } from '../store/kv/session.ts'
 import { intentionById } from '../store/mesh/intention.ts'
 import { readTxn } from '../store/txn.ts'
 import { authorizeService } from './catalog.ts'
 import {
-  demandCheckSet,
-  demandImported,
-  demandNode,
-  demandNodeSet,
-  demandProxyOverrides,
-  demandStoredCheck,
-  demandStoredService,
+  authorizeCheckSet,
+  authorizeImported,
+  authorizeNode,
+  authorizeNodeSet,
+  authorizeProxyOverrides,
+  authorizeStoredCheck,
+  authorizeStoredService,
   storedNodeName,
 } from './catalog-acl.ts'
-import { demand, refused, requireUpgradedServers } from './errors.ts'
+import { requirePermission, refused, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
-import { demandIntentions } from './stored-names.ts'
+import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 import { isDelete } from './write-scope.ts'
 
@@ -104,30 +104,30 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     if (Node === '') throw refused('Must provide node')
     const problem = ID === '' ? undefined : uuidError(ID)
     if (problem !== undefined) throw refused(`Bad node ID: ${problem}`)
-    if (isDelete(op.Node.Verb)) demandNode(txn, authorizer, Node)
-    else demandNodeSet(txn, authorizer, op.Node.Node)
-    demandImported(authorizer, op.Node.Node)
+    if (isDelete(op.Node.Verb)) authorizeNode(txn, authorizer, Node)
+    else authorizeNodeSet(txn, authorizer, op.Node.Node)
+    authorizeImported(authorizer, op.Node.Node)
   } else if (op.Service !== null) {
     if (op.Service.Verb === 'get') return op
     const Service: NodeService = authorizeService(op.Service.Service, authorizer)
-    demandStoredService(txn, authorizer, op.Service.Node, Service.ID)
-    demandImported(authorizer, Service)
+    authorizeStoredService(txn, authorizer, op.Service.Node, Service.ID)
+    authorizeImported(authorizer, Service)
     if (!isDelete(op.Service.Verb) && !env.envoyOverridesUnrestricted) {
-      demandProxyOverrides(txn, authorizer, op.Service.Node, Service)
+      authorizeProxyOverrides(txn, authorizer, op.Service.Node, Service)
     }
     return { ...op, Service: { ...op.Service, Service } }
   } else if (op.Check !== null) {
     if (op.Check.Verb === 'get') return op
     const Check: HealthCheck = { ...op.Check.Check, CheckID: op.Check.Check.CheckID || op.Check.Check.Name }
-    if (Check.ServiceID === '') demand(authorizer, 'node', 'write', Check.Node)
-    else demand(authorizer, 'service', 'write', Check.ServiceName)
-    if (isDelete(op.Check.Verb)) demandStoredCheck(txn, authorizer, Check.Node, Check.CheckID)
-    else demandCheckSet(txn, authorizer, Check)
-    demandImported(authorizer, Check)
+    if (Check.ServiceID === '') requirePermission(authorizer, 'node', 'write', Check.Node)
+    else requirePermission(authorizer, 'service', 'write', Check.ServiceName)
+    if (isDelete(op.Check.Verb)) authorizeStoredCheck(txn, authorizer, Check.Node, Check.CheckID)
+    else authorizeCheckSet(txn, authorizer, Check)
+    authorizeImported(authorizer, Check)
     return { ...op, Check: { ...op.Check, Check } }
   } else if (op.Session !== null) {
     for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? [])
-      demand(authorizer, 'session', 'write', Node)
+      requirePermission(authorizer, 'session', 'write', Node)
   }
   return op
 }
@@ -135,10 +135,10 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
 function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionRequest, authorizer: Authorizer): void {
   if (Mutation) throw refused('intention mutations are not allowed in a transaction: use Intention.Apply')
   const { ID = '', DestinationName = '' } = Intention ?? {}
-  if (Op !== 'delete' || DestinationName !== '') demandIntentions(txn, authorizer, 'write', DestinationName)
+  if (Op !== 'delete' || DestinationName !== '') authorizeIntentions(txn, authorizer, 'write', DestinationName)
   const stored = intentionById(txn, ID).Intention
   if (stored !== undefined)
-    demandStored(authorizer, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
+    requireStoredPermission(authorizer, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
 }
 
 function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, authorizer: Authorizer, env: TxnEnv): void {
@@ -151,13 +151,13 @@ function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, authorizer: Authorizer, env:
       break
     case 'check-session':
     case 'check-index':
-      demand(authorizer, 'key', 'read', Key)
+      requirePermission(authorizer, 'key', 'read', Key)
       break
     case 'delete-tree':
-      demand(authorizer, 'key', 'write-prefix', Key)
+      requirePermission(authorizer, 'key', 'write-prefix', Key)
       break
     default:
-      demand(authorizer, 'key', 'write', Key)
+      requirePermission(authorizer, 'key', 'write', Key)
   }
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }

@@ -4,7 +4,7 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { addressOf, manualVirtualIpHolders, virtualIp } from '../store/mesh/virtual-ip.ts'
-import { demand, refused } from './errors.ts'
+import { requirePermission, refused } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 /** Maximum number of manual virtual IPs per service. */
@@ -15,7 +15,7 @@ export const virtualIpMethods = {
   'Catalog.VirtualIPForService': {
     kind: 'read',
     run(txn, { ServiceName, PeerName = '' }, authorizer) {
-      demand(authorizer, 'service', 'read', ServiceName)
+      requirePermission(authorizer, 'service', 'read', ServiceName)
       const row = virtualIp(txn, ServiceName, PeerName)
       return row === undefined ? '' : addressOf(row)
     },
@@ -25,7 +25,7 @@ export const virtualIpMethods = {
     kind: 'write',
     serialized: true,
     propose(txn, { Service, ManualVIPs }, authorizer, env) {
-      demand(authorizer, 'mesh', 'write', '')
+      requirePermission(authorizer, 'mesh', 'write', '')
       const addresses = ManualVIPs ?? []
       if (addresses.length > MANUAL_MAX) {
         throw refused(`cannot associate more than ${MANUAL_MAX} manual virtual IPs with the same service`)

@@ -24,7 +24,7 @@ export interface Store {
   /** Index of the last command applied. */
   readonly applied: Index
   /** The latest restore of the whole state: a new object for each restore, undefined before the first. */
-  readonly replaced: { readonly at: Index } | undefined
+  readonly lastRestore: { readonly at: Index } | undefined
   /** Does not throw on an invalid command: it returns a failed result and changes only `applied`. */
   apply(index: Index, command: Command): Commit
   /** Advances `applied` past log entries that have no command (no-op, configuration). */
@@ -77,7 +77,7 @@ class RowsStore implements Store {
   private readonly watches = new Watches()
   private readonly listeners = new Set<(commit: Commit) => void>()
   private readonly replaceListeners = new Set<() => void>()
-  replaced: Store['replaced']
+  lastRestore: Store['lastRestore']
   private appliedIndex: Index = 0
   private batchDepth = 0
 
@@ -178,7 +178,7 @@ class RowsStore implements Store {
       commit: (applied) => {
         replacement.commit()
         this.appliedIndex = applied
-        this.replaced = { at: applied }
+        this.lastRestore = { at: applied }
         for (const listener of this.replaceListeners) listener()
         this.watches.touchAll()
         this.watches.wake(true)

@@ -6,7 +6,7 @@
 
 import { formatGoDuration } from '../../../base/go-duration.ts'
 import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog.ts'
-import { type CheckRun, checkRun } from '../../../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../../../model/check-run.ts'
 import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
@@ -22,7 +22,7 @@ import { LATER_SERVICE_FIELDS } from './bodies.ts'
 import { proxy } from './proxy-bodies.ts'
 
 /** The fields that embedded and standalone checks have in common. */
-interface CheckFields extends CheckRun {
+interface CheckFields extends CheckSettings {
   Name: string
   Notes: string
   Status: string
@@ -41,10 +41,10 @@ const SNAKE_CASE = [
   'GRPCUseTLS',
   'H2PingUseTLS',
 ] as const
-const embeddedRun = decodingOf(checkRun.fields, { snakeCase: SNAKE_CASE })
-const standaloneRun = decodingOf(checkRun.fields, { snakeCase: [...SNAKE_CASE, 'DisableRedirects'] })
+const embeddedRun = decodingOf(checkSettings.fields, { snakeCase: SNAKE_CASE })
+const standaloneRun = decodingOf(checkSettings.fields, { snakeCase: [...SNAKE_CASE, 'DisableRedirects'] })
 
-function checkFields({ decoders }: Decoding<CheckRun>): Fields<CheckFields> {
+function checkFields({ decoders }: Decoding<CheckSettings>): Fields<CheckFields> {
   return {
     Name: text,
     Notes: text,
@@ -76,12 +76,12 @@ export interface CheckDefinition {
   /** "" if not set. */
   status: string
   serviceId: string
-  run: CheckRun
+  run: CheckSettings
   /** True if no field of the definition is set. */
   empty: boolean
 }
 
-function checkDefinition(decoded: Partial<CheckFields>, id: string, { build }: Decoding<CheckRun>): CheckDefinition {
+function checkDefinition(decoded: Partial<CheckFields>, id: string, { build }: Decoding<CheckSettings>): CheckDefinition {
   const run = build(decoded)
   run.ScriptArgs = [decoded.ScriptArgs, decoded.args, decoded.script_args].find((args) => args?.length) ?? null
   return {

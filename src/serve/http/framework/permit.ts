@@ -4,10 +4,10 @@
  */
 import { quoteGo } from '../../../base/go-quote.ts'
 import type { Authorizer, Resource } from '../../../core/acl/authorizer.ts'
-import { demand } from '../../../core/acl/denied.ts'
+import { requirePermission } from '../../../core/acl/denied.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { HealthCheck } from '../../../model/health.ts'
-import { demandCheckIds, demandServiceId } from '../endpoints/agent/permit-local.ts'
+import { authorizeCheckIds, authorizeServiceId } from '../endpoints/agent/permit-local.ts'
 import type { Exchange } from './exchange.ts'
 import { token } from './options.ts'
 
@@ -25,7 +25,7 @@ export async function permit(
   segment = '',
 ): Promise<Authorizer> {
   const resolved = await authorizer(exchange)
-  demand(resolved, resource, access, segment)
+  requirePermission(resolved, resource, access, segment)
   return resolved
 }
 
@@ -47,7 +47,7 @@ export function vetServiceUpdate(authorizer: Authorizer, exchange: Exchange, id:
   if (authorizer.all) return
   const { self } = exchange.backend
   if (!self.services().some(({ service }) => service.ID === id)) throw unknownService(id)
-  demandServiceId(authorizer, self, id)
+  authorizeServiceId(authorizer, self, id)
 }
 
 /** Requires that the check is registered and that the token may update it. */
@@ -55,7 +55,7 @@ export function vetCheckUpdate(authorizer: Authorizer, exchange: Exchange, id: s
   if (authorizer.all) return
   const { self } = exchange.backend
   if (!self.checks().some(({ check }) => check.CheckID === id)) throw unknownCheck(id)
-  demandCheckIds(authorizer, self, [id])
+  authorizeCheckIds(authorizer, self, [id])
 }
 
 export function unknownService(id: string): ConsulError {

@@ -1,6 +1,6 @@
 /** Streaming responses: chunks are sent as they are produced, until either side ends the stream. */
 import { type Limit, limitReporter, type ReportLimit } from '../../../base/limits.ts'
-import { demand } from '../../../core/acl/denied.ts'
+import { requirePermission } from '../../../core/acl/denied.ts'
 import type { Backend } from '../../backend.ts'
 import type { Exchange } from './exchange.ts'
 import { onRevoked } from './revocation.ts'
@@ -37,7 +37,7 @@ function reportBacklog({ backend, request }: Exchange): void {
 export function openAgentStream(exchange: Exchange, queuedMax: number): Stream {
   const stream = openStream(exchange, queuedMax)
   const { nodeName } = exchange.backend.self
-  onRevoked(exchange, (authorizer) => demand(authorizer, 'agent', 'read', nodeName), stream.signal, stream.end)
+  onRevoked(exchange, (authorizer) => requirePermission(authorizer, 'agent', 'read', nodeName), stream.signal, stream.end)
   return stream
 }
 

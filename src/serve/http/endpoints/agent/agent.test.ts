@@ -6,25 +6,25 @@ import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 /** An authorizer that denies everything and records the checks. */
 function denying() {
   const checks: string[] = []
-  const can: Authorizer = {
+  const authorizer: Authorizer = {
     all: false,
     allowed(resource, access, segment) {
       checks.push(`${resource}:${access}:${segment}`)
       return false
     },
   }
-  return { can, checks }
+  return { can: authorizer, checks }
 }
 
 suite('the agent endpoints', () => {
   test("authorize with the caller's token before reading or changing anything", async () => {
-    const { can, checks } = denying()
+    const { can: authorizer, checks } = denying()
     const tokens: string[] = []
     let open = true
     const api = makeTestHttpApi({
       authorize: (token) => {
         tokens.push(token)
-        return open ? { all: true, allowed: () => true } : can
+        return open ? { all: true, allowed: () => true } : authorizer
       },
     })
     await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web","Check":{"TTL":"1h"}}' })

@@ -41,7 +41,7 @@ import {
   vetCheckUpdate,
   vetServiceUpdate,
 } from '../../framework/permit.ts'
-import { demandCheckRegistration, demandLocalOverrides, demandServiceRegistration } from './permit-local.ts'
+import { authorizeCheckRegistration, authorizeLocalOverrides, authorizeServiceRegistration } from './permit-local.ts'
 
 /** Sections of the response that are Go structs and keep their field order. The others are maps with sorted keys. */
 const STRUCT_SECTIONS = new Set(['Config', 'Coord', 'Member'])
@@ -169,8 +169,8 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   const can = await authorizer(exchange)
   const authorize = () => {
     for (const each of registrations) {
-      demandServiceRegistration(can, backend.self, each)
-      if (!context.acl.envoyOverridesUnrestricted) demandLocalOverrides(can, backend.self, each.service)
+      authorizeServiceRegistration(can, backend.self, each)
+      if (!context.acl.envoyOverridesUnrestricted) authorizeLocalOverrides(can, backend.self, each.service)
     }
   }
   authorize()
@@ -193,7 +193,7 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   const { scriptsAllowed } = exchange.context
   const registration = standaloneCheckRegistration(definition, token(exchange), { scriptsAllowed })
   const { self } = exchange.backend
-  demandCheckRegistration(await authorizer(exchange), self, registration.check)
+  authorizeCheckRegistration(await authorizer(exchange), self, registration.check)
   await self.registerCheck(registration).catch((error: unknown) => {
     const { ServiceID } = registration.check
     const known = ServiceID === '' || self.services().some(({ service }) => service.ID === ServiceID)

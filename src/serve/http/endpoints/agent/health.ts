@@ -3,7 +3,7 @@
  * passing, 429 warning, 503 critical or in maintenance, 404 unknown (agent/agent_endpoint.go).
  */
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
-import { demand } from '../../../../core/acl/denied.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog.ts'
 import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/health.ts'
@@ -38,7 +38,7 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
     const response = wantsText(exchange) ? text(NOT_FOUND, reason) : jsonCompact(exchange, unknown, NOT_FOUND)
     return withReason(response, reason)
   }
-  demand(can, 'service', 'read', found.service.Service)
+  requirePermission(can, 'service', 'read', found.service.Service)
   const { code, status, json } = healthOf(backend.self, can, found.service)
   return withReason(wantsText(exchange) ? text(code, status) : jsonCompact(exchange, json, code), status)
 }
@@ -47,13 +47,13 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   const { rest, backend } = exchange
   if (rest === '') throw new HttpError(500, 'Missing service Name')
   refuseNamespace(exchange)
-  const can = await permit(exchange, 'service', 'read', rest)
+  const authorizer = await permit(exchange, 'service', 'read', rest)
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
   const bodies: string[] = []
   for (const { service } of backend.self.services()) {
     if (service.Service !== rest) continue
-    const health = healthOf(backend.self, can, service)
+    const health = healthOf(backend.self, authorizer, service)
     bodies.push(health.json)
     // The worst instance wins; higher codes are worse.
     if (code === NOT_FOUND || code < health.code) {
@@ -85,14 +85,14 @@ function withReason(response: HttpResponse, reason: string): HttpResponse {
 /**
  * Aggregates the service's checks and the node's. Node checks always affect the status but are listed only if readable.
  */
-function healthOf(self: Self, can: Authorizer, service: NodeService): ServiceHealth {
+function healthOf(self: Self, authorizer: Authorizer, service: NodeService): ServiceHealth {
   const checks = self
     .checks()
     .map(({ check }) => check)
     .filter(({ ServiceID }) => ServiceID === service.ID || ServiceID === '')
   const status = aggregate(checks)
   const code = STATUS_CODES[status] ?? UNHEALTHY
-  const readable = checks.filter((check) => mayRead(can, check, self.nodeName))
+  const readable = checks.filter((check) => mayRead(authorizer, check, self.nodeName))
   const list = `[${readable.map(agentHealthCheckJson).join(',')}]`
   return {
     code,

@@ -9,7 +9,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
 import { token } from '../../framework/options.ts'
 import { authorizer, permitAgent, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
-import { demandCheckIds } from './permit-local.ts'
+import { authorizeCheckIds } from './permit-local.ts'
 
 export async function reload(exchange: Exchange): Promise<HttpResponse> {
   const { backend } = exchange
@@ -20,7 +20,7 @@ export async function reload(exchange: Exchange): Promise<HttpResponse> {
 
 export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse> {
   const enable = readEnable(exchange)
-  demandCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
+  authorizeCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
   return maintain(exchange, '', enable)
 }
 
@@ -31,7 +31,7 @@ export async function serviceMaintenance(exchange: Exchange): Promise<HttpRespon
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
   vetServiceUpdate(can, exchange, id)
-  demandCheckIds(can, backend.self, [SERVICE_MAINTENANCE_PREFIX + id])
+  authorizeCheckIds(can, backend.self, [SERVICE_MAINTENANCE_PREFIX + id])
   if (!backend.self.services().some(({ service }) => service.ID === id)) {
     throw unknownService(id)
   }

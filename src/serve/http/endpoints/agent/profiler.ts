@@ -4,7 +4,7 @@
  * Node lacks return 501 with a reason.
  */
 import { messageOf } from '../../../../base/message-of.ts'
-import { demand } from '../../../../core/acl/denied.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse, ProfileRequest, Profiler } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { HttpError } from '../../framework/errors.ts'
@@ -57,7 +57,7 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
     }
     if (wantsText(params.get('debug'))) return failed(400, 'seconds and debug params are incompatible')
   }
-  const check: AccessCheck = (can) => demand(can, 'operator', 'read', '')
+  const check: AccessCheck = (authorizer) => requirePermission(authorizer, 'operator', 'read', '')
   return whileAuthorized(exchange, check, (signal) => takeProfile(exchange, source, name, signal))
 }
 

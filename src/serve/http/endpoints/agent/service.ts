@@ -3,7 +3,7 @@
  * changes, which is how proxies watch their registration (agent/agent.go, LocalBlockingQuery).
  */
 import { NANOS_PER_MS } from '../../../../base/units.ts'
-import { demand } from '../../../../core/acl/denied.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
@@ -22,9 +22,9 @@ const WAIT_JITTER_FRACTION = 1 / 16
 
 export function localService(exchange: Exchange): Promise<HttpResponse> {
   if (exchange.params.get('hash') === '') return readService(exchange, undefined)
-  const check: AccessCheck = (can) => {
+  const check: AccessCheck = (authorizer) => {
     const found = findService(exchange)
-    if (found !== undefined) demand(can, 'service', 'read', found.Service)
+    if (found !== undefined) requirePermission(authorizer, 'service', 'read', found.Service)
   }
   return whileAuthorized(exchange, check, (signal) => readService(exchange, signal))
 }
@@ -49,7 +49,7 @@ async function readService(exchange: Exchange, signal: AbortSignal | undefined):
     const can = await authorizer(exchange)
     const found = findService(exchange)
     if (found === undefined) throw new HttpError(404, `unknown service ID: ${rest}`)
-    demand(can, 'service', 'read', found.Service)
+    requirePermission(can, 'service', 'read', found.Service)
     const hash = hashOf(found)
     const leftMs = until - backend.now()
     if (known === hash && leftMs > 0 && signal?.aborted === false) {

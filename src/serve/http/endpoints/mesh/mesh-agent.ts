@@ -4,7 +4,7 @@
  */
 
 import { NANOS_PER_MS } from '../../../../base/units.ts'
-import { demand } from '../../../../core/acl/denied.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import { parseMeshId } from '../../../../core/mesh/ids.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { WILDCARD } from '../../../../model/config-entries/config-entry.ts'
@@ -27,7 +27,7 @@ export async function leaf(exchange: Exchange): Promise<HttpResponse> {
   const { backend, rest: service } = exchange
   const { MinQueryIndex: index = 0, MaxQueryTime = 0, Token = '' } = readOptions(exchange)
   // Check on every request, so that a cached certificate is not returned after the token has lost its permission.
-  const check: AccessCheck = (authz) => demand(authz, 'service', 'write', service)
+  const check: AccessCheck = (authz) => requirePermission(authz, 'service', 'write', service)
   check(await authorizer(exchange))
   const request = { service, names: [], token: Token, index, waitMs: MaxQueryTime / NANOS_PER_MS }
   const { issued, hit } = await whileAuthorized(exchange, check, (signal) => backend.leaf(request, { signal }))
@@ -57,7 +57,7 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
   const { Target = '', ClientCertURI = '' } = body ?? {}
   if (Target === '') throw badRequest('Target service must be specified')
   const source = serviceOf(ClientCertURI)
-  demand(await authorizer(exchange), 'service', 'write', Target)
+  requirePermission(await authorizer(exchange), 'service', 'write', Target)
   if (source.partition !== 'default') {
     return authorizeResponse(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
   }

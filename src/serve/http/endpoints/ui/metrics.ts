@@ -3,7 +3,7 @@
  * be read, and the client's ACL token is never forwarded (agent/ui_endpoint.go, `UIMetricsProxy`).
  */
 import type { Millis } from '../../../../base/units.ts'
-import { demand } from '../../../../core/acl/denied.ts'
+import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, plain } from '../../framework/exchange.ts'
@@ -34,8 +34,8 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
   }
   // Take the ACL token only from the headers: a `token` query parameter may be meant for the metrics backend.
   const authorizer = await backend.authorize(headerToken(request))
-  demand(authorizer, 'node', 'read-all', '')
-  demand(authorizer, 'service', 'read-all', '')
+  requirePermission(authorizer, 'node', 'read-all', '')
+  requirePermission(authorizer, 'service', 'read-all', '')
 
   const [, query] = /^[^?]*\?(.*)$/s.exec(request.url) ?? []
   const target = targetOf(metrics, exchange.rest)

@@ -1,5 +1,5 @@
 /** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
-import { checkRun } from '../../../../model/check-run.ts'
+import { checkSettings } from '../../../../model/check-run.ts'
 import { omit } from '../../../../model/field-tables.ts'
 import { type Infer, plainStruct } from '../../../../model/fields.ts'
 import { apiHealthCheck } from '../../../../model/health.ts'
@@ -44,7 +44,7 @@ const summary = {
 
 const check = {
   ...{ Name: string, Notes: string, Status: string, ServiceID: string, Args: listOrNull(string) },
-  ...propertiesOf(bodyOf(checkRun, { Header: mapOrNull(list(string)) })),
+  ...propertiesOf(bodyOf(checkSettings, { Header: mapOrNull(list(string)) })),
 }
 
 const service = {
