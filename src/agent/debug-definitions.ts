@@ -29,7 +29,11 @@ export function debugCheck(check: ConfiguredCheck): DebugFields {
 }
 
 function runFields(run: CheckSettings): DebugFields {
-  return { ...debugFields(checkSettings.fields, run), HTTP: redactValue(run.HTTP), Header: redactValue(run.Header ?? {}) }
+  return {
+    ...debugFields(checkSettings.fields, run),
+    HTTP: redactValue(run.HTTP),
+    Header: redactValue(run.Header ?? {}),
+  }
 }
 
 /** Every field of a table, including the empty ones. Strings whose name suggests a secret are redacted. */

@@ -87,7 +87,9 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       if (definition.kind === 'once') {
         const { Token = '' } = args as { Token?: string }
         const authorize = (token: string) => (token === Token ? authorizer : allowAll)
-        const found = store.read((txn) => (definition as NonBlockingRead<M>).run(txn, args, authorizer, { ...context, authorize }))
+        const found = store.read((txn) =>
+          (definition as NonBlockingRead<M>).run(txn, args, authorizer, { ...context, authorize }),
+        )
         // Add the query metadata as the dispatcher does. A remote reply brings its own.
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
         return { ...meta, ...(finish(found, cluster) as object) } as Reply<M>

@@ -67,7 +67,13 @@ test('every kind of check decodes the same from every source', () => {
       ]),
     )
     const { disable_redirects: _, ...known } = spelled
-    const expected = { ...NO_CHECK_SETTINGS, ...run, Interval: 10e9, FailuresBeforeWarning: 1, FailuresBeforeCritical: 2 }
+    const expected = {
+      ...NO_CHECK_SETTINGS,
+      ...run,
+      Interval: 10e9,
+      FailuresBeforeWarning: 1,
+      FailuresBeforeCritical: 2,
+    }
     const requested = [
       decodeJson(bytes({ ...http, ...thresholds }), checkDefinitionBody)?.run,
       decodeJson(bytes({ ...spelled, ...thresholds }), checkDefinitionBody)?.run,
@@ -89,7 +95,13 @@ test('every kind of check decodes the same from every source', () => {
     )
   }
   assert.equal(
-    checkRunError({ ...NO_CHECK_SETTINGS, TCP: 'a:1', Interval: 1, FailuresBeforeWarning: 2, FailuresBeforeCritical: 1 }),
+    checkRunError({
+      ...NO_CHECK_SETTINGS,
+      TCP: 'a:1',
+      Interval: 1,
+      FailuresBeforeWarning: 2,
+      FailuresBeforeCritical: 1,
+    }),
     "FailuresBeforeWarning can't be higher than FailuresBeforeCritical",
   )
 })

@@ -179,7 +179,10 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
    * Runs a non-blocking query, which may resolve further tokens that it reads. If one needs an RPC, the query restarts
    * once that token is resolved.
    */
-  async function runOnce<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>): Promise<ReturnType<NonBlockingRead<M>['run']>> {
+  async function runOnce<M extends Method>(
+    definition: NonBlockingRead<M>,
+    args: Args<M>,
+  ): Promise<ReturnType<NonBlockingRead<M>['run']>> {
     const { authorizer } = await resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
     const authorize = (token: string) => resolved.get(token) ?? queryContext.authorize(token)
@@ -194,7 +197,10 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   }
 
   /** @returns undefined if a token must first be resolved by RPC */
-  function runOnceNow<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>): ReturnType<NonBlockingRead<M>['run']> | undefined {
+  function runOnceNow<M extends Method>(
+    definition: NonBlockingRead<M>,
+    args: Args<M>,
+  ): ReturnType<NonBlockingRead<M>['run']> | undefined {
     const requestToken = resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     try {
@@ -206,7 +212,11 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   }
 
   /** Runs a non-blocking query and the calls to other datacenters that it yields. */
-  async function once<M extends Method>(definition: NonBlockingRead<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+  async function once<M extends Method>(
+    definition: NonBlockingRead<M>,
+    args: Args<M>,
+    context: CallContext,
+  ): Promise<Reply<M>> {
     meters.query.add(1)
     if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
     const found = await runOnce(definition, args)

@@ -170,7 +170,12 @@ export function makeChecks(context: LocalContext, state: LocalState, random: Ran
 }
 
 /** The check as it is registered in the catalog, without its definition. */
-export function catalogCheck(check: HealthCheck, run: CheckSettings, nodeName: string, discardOutput: boolean): HealthCheck {
+export function catalogCheck(
+  check: HealthCheck,
+  run: CheckSettings,
+  nodeName: string,
+  discardOutput: boolean,
+): HealthCheck {
   return {
     ...check,
     Node: nodeName,

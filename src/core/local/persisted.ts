@@ -72,7 +72,11 @@ export function readCheck(raw: unknown): { check: HealthCheck; run: CheckSetting
   const file = readObject(raw)
   const settings = readFields(CHECK_SETTINGS, file?.Check)
   if (file === undefined || settings.CheckID === '') return undefined
-  return { token: readString(file.Token), run: readField(checkSettings, file.ChkType), check: { ...NO_CHECK, ...settings } }
+  return {
+    token: readString(file.Token),
+    run: readField(checkSettings, file.ChkType),
+    check: { ...NO_CHECK, ...settings },
+  }
 }
 
 export function readDefaults(raw: unknown): { id: string; defaults: CentralDefaults } | undefined {

@@ -205,7 +205,12 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
   }
 
   /** Re-registering a check keeps its status, so that it does not flap, unless it now belongs to another service. */
-  function storeCheck(now: Instant, given: HealthCheck, how: { run: CheckSettings; token: string }, origin: Origin): void {
+  function storeCheck(
+    now: Instant,
+    given: HealthCheck,
+    how: { run: CheckSettings; token: string },
+    origin: Origin,
+  ): void {
     const id = given.CheckID
     const replaced = state.check(id)
     undo.checks.track(id, replaced)

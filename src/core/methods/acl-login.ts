@@ -13,7 +13,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { vetId } from './acl-ids.ts'
 import { notFound, TOKEN_TTL_MIN } from './acl-token.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/

@@ -12,7 +12,7 @@ import { fold } from '../store/engine/tables.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
 import { notFound } from './acl-token.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const POLICY_NAME_MAX = 128

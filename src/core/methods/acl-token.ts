@@ -23,7 +23,7 @@ import { fold } from '../store/engine/tables.ts'
 import type { Store } from '../store/store.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
 import { vetId } from './acl-ids.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { type Env, type MethodTable, type Read, sliced } from './table.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */

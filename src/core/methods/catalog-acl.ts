@@ -15,7 +15,7 @@ import { changesNode } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
 import { effectiveEntry } from '../store/mesh/config-entry.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 
 /**
  * Authorizes a registration. One that leaves the node unchanged needs no permission for the node. The caller has
@@ -146,7 +146,12 @@ function checkOwner(txn: ReadTxn, check: HealthCheck): ['node' | 'service', 'wri
  * Authorizes a proxy's Envoy overrides. Those already in the stored service, proxy-defaults or service-defaults count
  * as approved, because agents register a proxy with these defaults merged in.
  */
-export function authorizeProxyOverrides(txn: ReadTxn, authorizer: Authorizer, node: string, service: NodeService): void {
+export function authorizeProxyOverrides(
+  txn: ReadTxn,
+  authorizer: Authorizer,
+  node: string,
+  service: NodeService,
+): void {
   if (authorizer.all) return
   authorizeOverrides(authorizer, proxyOverrides(service.Proxy), () => [
     ...proxyOverrides(txn.get('services', serviceKey(node, service.ID))?.Service.Proxy),

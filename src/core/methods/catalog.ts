@@ -36,7 +36,7 @@ import type { Slices } from '../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
@@ -237,7 +237,8 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
 export function authorizeService(requested: NodeService, authorizer: Authorizer): NodeService {
   const service = vetService(requested)
   requirePermission(authorizer, 'service', 'write', service.Service)
-  if (service.Kind === 'connect-proxy') requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
+  if (service.Kind === 'connect-proxy')
+    requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
   return service
 }
 

@@ -22,7 +22,7 @@ import { relatedServices } from '../store/mesh/chain-entries.ts'
 import { configEntries, configIndex, effectiveEntry, hasEntries, storedEntry } from '../store/mesh/config-entry.ts'
 import { checkGraph } from '../store/mesh/config-graph.ts'
 import { allServiceIntentions, intentionsTo, withPreservedIds } from '../store/mesh/service-intentions.ts'
-import { requirePermission, denied, refused, requireUpgradedServers } from './errors.ts'
+import { denied, refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { serviceConfig } from './service-config.ts'
 import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
@@ -214,7 +214,8 @@ function demandWrite(txn: ReadTxn, authorizer: Authorizer, entry: ConfigEntry): 
     case 'service-resolver':
       requirePermission(authorizer, 'service', 'write', entry.Name)
       requireStoredPermission(authorizer, 'service', 'write', storedEntry(txn, entry)?.Name ?? entry.Name)
-      for (const name of relatedServices(entry)) if (name !== entry.Name) requirePermission(authorizer, 'service', 'read', name)
+      for (const name of relatedServices(entry))
+        if (name !== entry.Name) requirePermission(authorizer, 'service', 'read', name)
       return
     default:
       requirePermission(authorizer, 'mesh', 'write', '')

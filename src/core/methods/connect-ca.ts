@@ -3,7 +3,7 @@
 import type { CaRoot } from '../../model/connect-ca.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { rootsAndConfig } from '../store/mesh/connect-ca.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 export const connectCaMethods = {

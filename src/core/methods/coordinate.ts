@@ -5,7 +5,7 @@ import { requireStoredPermission } from '../acl/denied.ts'
 import { coordinateList, nodeCoordinates } from '../store/catalog/coordinate.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { authorizeNode, storedNodeName } from './catalog-acl.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 export const coordinateMethods = {

@@ -2,7 +2,7 @@
 import { ConsulError } from '../../model/errors.ts'
 import type { Env } from './table.ts'
 
-export { requirePermission, denied } from '../acl/denied.ts'
+export { denied, requirePermission } from '../acl/denied.ts'
 
 /** An error for invalid arguments. The message is returned to the caller. */
 export function refused(message: string): ConsulError {

@@ -5,7 +5,7 @@
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { isZeroTime, timeOf } from '../../model/time.ts'
 import { federationState, federationStates } from '../store/mesh/federation-state.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { mayReadInstance } from './health.ts'
 import type { MethodTable } from './table.ts'
 

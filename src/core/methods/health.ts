@@ -11,7 +11,7 @@ import { drain } from '../store/engine/slices.ts'
 import { serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectInstances, ingressInstances } from '../store/mesh/connect-reads.ts'
 import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
@@ -51,7 +51,8 @@ export const healthMethods = withPeerReads({
     kind: 'read',
     run(txn, args, authorizer) {
       if (args.ServiceName === '') throw refused('Must provide service name')
-      if (args.Connect === true || args.Ingress === true) requirePermission(authorizer, 'service', 'read', args.ServiceName)
+      if (args.Connect === true || args.Ingress === true)
+        requirePermission(authorizer, 'service', 'read', args.ServiceName)
       const filter = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
       const found = instancesFor(txn, args)
       if (args.TagFilter || hasMeta(args)) {

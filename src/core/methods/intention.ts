@@ -47,7 +47,7 @@ import {
   sourceOf,
   storedIntentions,
 } from '../store/mesh/service-intentions.ts'
-import { requirePermission, refused, requireUpgradedServers } from './errors.ts'
+import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 

@@ -5,7 +5,7 @@
 import type { KVOp } from '../../model/kv.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { kvGet, kvKeysSlices, kvListSlices } from '../store/kv/kv.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 const OPS: Record<KVOp, true> = {

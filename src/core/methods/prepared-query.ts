@@ -26,7 +26,7 @@ import { queryGet, queryList, resolveQuery } from '../store/catalog/prepared-que
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { connectInstances } from '../store/mesh/connect-reads.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { sortByDistance } from './near.ts'
 import type { Env, FoundOnce, MethodTable, QueryContext, RemoteQuery } from './table.ts'

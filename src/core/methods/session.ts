@@ -13,7 +13,7 @@ import { requireStoredPermission } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { nodeSessions, sessionGet, sessionList } from '../store/kv/session.ts'
 import { storedNodeName } from './catalog-acl.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { Env, MethodTable } from './table.ts'
 
 /** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */

@@ -28,7 +28,7 @@ import {
   authorizeStoredService,
   storedNodeName,
 } from './catalog-acl.ts'
-import { requirePermission, refused, requireUpgradedServers } from './errors.ts'
+import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'

@@ -4,7 +4,7 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import { addressOf, manualVirtualIpHolders, virtualIp } from '../store/mesh/virtual-ip.ts'
-import { requirePermission, refused } from './errors.ts'
+import { refused, requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 /** Maximum number of manual virtual IPs per service. */

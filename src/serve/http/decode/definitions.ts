@@ -81,7 +81,11 @@ export interface CheckDefinition {
   empty: boolean
 }
 
-function checkDefinition(decoded: Partial<CheckFields>, id: string, { build }: Decoding<CheckSettings>): CheckDefinition {
+function checkDefinition(
+  decoded: Partial<CheckFields>,
+  id: string,
+  { build }: Decoding<CheckSettings>,
+): CheckDefinition {
   const run = build(decoded)
   run.ScriptArgs = [decoded.ScriptArgs, decoded.args, decoded.script_args].find((args) => args?.length) ?? null
   return {

@@ -37,7 +37,12 @@ function reportBacklog({ backend, request }: Exchange): void {
 export function openAgentStream(exchange: Exchange, queuedMax: number): Stream {
   const stream = openStream(exchange, queuedMax)
   const { nodeName } = exchange.backend.self
-  onRevoked(exchange, (authorizer) => requirePermission(authorizer, 'agent', 'read', nodeName), stream.signal, stream.end)
+  onRevoked(
+    exchange,
+    (authorizer) => requirePermission(authorizer, 'agent', 'read', nodeName),
+    stream.signal,
+    stream.end,
+  )
   return stream
 }
 
