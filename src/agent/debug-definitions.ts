@@ -4,7 +4,7 @@
  */
 
 import { formatGoDuration } from '../base/go-duration.ts'
-import { type CheckSettings, checkSettings } from '../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../model/check-settings.ts'
 import { omit } from '../model/field-tables.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../model/fields.ts'
 import { SERVICE_SETTINGS } from '../model/service.ts'

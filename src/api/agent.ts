@@ -2,7 +2,7 @@
 
 import type { Millis } from '../base/units.ts'
 import type { NodeService, ServiceAddress, Weights } from '../model/catalog.ts'
-import type { CheckSettings } from '../model/check-run.ts'
+import type { CheckSettings } from '../model/check-settings.ts'
 import type { Covers } from '../model/field-tables.ts'
 import type { CheckStatus, HealthCheck } from '../model/health.ts'
 import type { ConnectProxyConfig, Upstream } from '../model/proxy.ts'

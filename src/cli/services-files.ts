@@ -10,7 +10,7 @@ import { deepEqual } from '../base/deep-equal.ts'
 import { formatGoDuration } from '../base/go-duration.ts'
 import { makeLog } from '../base/log.ts'
 import { nodeHost } from '../host/node.ts'
-import { checkSettings } from '../model/check-run.ts'
+import { checkSettings } from '../model/check-settings.ts'
 import { apiProxyConfig, NO_PROXY } from '../model/proxy.ts'
 import { jsonOf } from '../wire/json/fields.ts'
 

@@ -9,7 +9,7 @@ import type { Metrics } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
 import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
-import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-run.ts'
+import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-settings.ts'
 import type { Memory } from './process/memory.ts'
 import type { TlsServer } from './tls/options.ts'
 

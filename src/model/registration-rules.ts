@@ -5,7 +5,7 @@
  */
 import { quoteGo } from '../base/go-quote.ts'
 import type { NodeService, Weights } from './catalog.ts'
-import type { CheckSettings } from './check-run.ts'
+import type { CheckSettings } from './check-settings.ts'
 
 export function checkRunError(run: CheckSettings): string | undefined {
   const targets = [run.HTTP, run.TCP, run.GRPC, run.UDP, run.H2PING, run.OSService]

@@ -7,7 +7,7 @@
 import { joinHostPort } from '../base/host-port.ts'
 import { NANOS_PER_SECOND } from '../base/units.ts'
 import type { NodeService } from './catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS } from './check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from './check-settings.ts'
 import { type HealthCheck, NO_CHECK } from './health.ts'
 
 export interface SidecarCheck {

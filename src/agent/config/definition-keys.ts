@@ -1,5 +1,5 @@
 /** The keys of services and checks in configuration files. Source: agent/config/config.go (ServiceDefinition, CheckDefinition). */
-import { checkSettings } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-settings.ts'
 import { omit } from '../../model/field-tables.ts'
 import {
   connectProxyConfig,

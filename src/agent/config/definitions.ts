@@ -6,7 +6,7 @@
 
 import { quoteGo } from '../../base/go-quote.ts'
 import type { ConnectProxyConfig, NodeService, ServiceKind, Upstream } from '../../model/catalog.ts'
-import { checkSettings } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-settings.ts'
 import { connectProxyConfig, upstream } from '../../model/proxy.ts'
 import { serviceMetaError, weightsError } from '../../model/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'

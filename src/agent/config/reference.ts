@@ -2,7 +2,7 @@
  * The key reference in docs/configuration.md, from the key declarations and the flags.
  * `node scripts/configuration-reference.ts` writes it; a test fails if it is stale.
  */
-import { checkSettings } from '../../model/check-run.ts'
+import { checkSettings } from '../../model/check-settings.ts'
 import { type FieldTable, hclName } from '../../model/fields.ts'
 import { AGENT_FLAGS } from './flags.ts'
 import type { ConfigKey, DefaultValue, Inactive } from './keys/key.ts'

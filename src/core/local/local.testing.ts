@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { seededRandom } from '../../base/random.ts'
 import { NO_SERVICE, type Node, type NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-settings.ts'
 import { type HealthCheck, NO_CHECK } from '../../model/health.ts'
 import type { Reply } from '../../model/rpc.ts'
 import {

@@ -2,7 +2,7 @@
 import type { Fields, Level } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CheckSettings, Probe, ProbeResult } from '../../model/check-run.ts'
+import type { CheckSettings, Probe, ProbeResult } from '../../model/check-settings.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'

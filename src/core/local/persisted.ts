@@ -5,7 +5,7 @@
  */
 
 import type { WallMs } from '../../base/units.ts'
-import { type CheckSettings, checkSettings } from '../../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../../model/check-settings.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { omit } from '../../model/field-tables.ts'
 import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'

@@ -6,7 +6,7 @@
 import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-run.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-settings.ts'
 import {
   type CentralDefaults,
   centralConfigRequest,

@@ -5,7 +5,7 @@
  */
 import type { Instant, Millis } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
-import type { CheckSettings } from '../../model/check-run.ts'
+import type { CheckSettings } from '../../model/check-settings.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { HealthCheck } from '../../model/health.ts'
 

@@ -13,7 +13,7 @@ import type {
   RegisterRequest,
   ServiceNode,
 } from '../../model/catalog.ts'
-import { checkType } from '../../model/check-run.ts'
+import { checkType } from '../../model/check-settings.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Found } from '../../model/query.ts'
 import { serviceError } from '../../model/service-rules.ts'

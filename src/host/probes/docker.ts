@@ -4,7 +4,7 @@
  */
 import { request } from 'node:http'
 import { messageOf } from '../../base/message-of.ts'
-import type { Probe, ProbeResult } from '../../model/check-run.ts'
+import type { Probe, ProbeResult } from '../../model/check-settings.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
 import { dialTcp } from '../net/dial.ts'
 import { dialErrorText } from './errors.ts'

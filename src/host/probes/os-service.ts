@@ -2,7 +2,7 @@
  * OS service checks through systemd: a running service is passing, a stopped one is critical, and an unknown or
  * transitional state is a warning. Source: Consul's documentation of OSService checks.
  */
-import type { Probe, ProbeResult } from '../../model/check-run.ts'
+import type { Probe, ProbeResult } from '../../model/check-settings.ts'
 import { runScript } from './script.ts'
 
 /** Maximum output of systemctl, which is normally about fifty bytes. */

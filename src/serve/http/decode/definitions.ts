@@ -6,7 +6,7 @@
 
 import { formatGoDuration } from '../../../base/go-duration.ts'
 import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog.ts'
-import { type CheckSettings, checkSettings } from '../../../model/check-run.ts'
+import { type CheckSettings, checkSettings } from '../../../model/check-settings.ts'
 import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'

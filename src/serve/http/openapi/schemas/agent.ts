@@ -1,5 +1,5 @@
 /** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
-import { checkSettings } from '../../../../model/check-run.ts'
+import { checkSettings } from '../../../../model/check-settings.ts'
 import { omit } from '../../../../model/field-tables.ts'
 import { type Infer, plainStruct } from '../../../../model/fields.ts'
 import { apiHealthCheck } from '../../../../model/health.ts'
