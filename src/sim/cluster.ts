@@ -129,7 +129,9 @@ export class Cluster {
     this.leader()?.serve(
       (_, running) => running.restore(archive),
       (error) => {
-        if (error === undefined) Object.assign(restore, { answered: world.now, done: true })
+        if (error !== undefined) return
+        restore.completedAt = world.now
+        restore.done = true
       },
     )
   }
