@@ -126,7 +126,7 @@ export const AGENT_FLAGS = [
     'max-query-time',
     'string',
     'max_query_time',
-    'The maximum wait time of a blocking query, including the added jitter.',
+    'The maximum wait time of a blocking query, before up to 1/16 of jitter is added.',
   ),
   flag('node', 'string', 'node_name', 'The name of this node, unique in the cluster. Defaults to the host name.'),
   flag(

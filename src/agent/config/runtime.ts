@@ -283,7 +283,7 @@ export interface RuntimeConfig extends Definitions {
   discardCheckOutput: boolean
   telemetry: TelemetryConfig
   syncInterval: Millis
-  /** How long a read waits for a leader before it fails (performance.rpc_hold_timeout). */
+  /** How long an RPC waits for a leader before it fails (performance.rpc_hold_timeout). */
   rpcHoldTimeout: Millis
   /** How long a leaving server keeps serving requests before it stops. */
   leaveDrainTime: Millis

@@ -103,8 +103,8 @@ function coordJson(coord: Coordinate): string {
 }
 
 /**
- * Formats a float like Go's JSON encoder: with an exponent from 1e21 up and below 1e-6, and two digits for a negative
- * exponent.
+ * Formats a float with an exponent from 1e21 up and below 1e-6, like Go's JSON encoder. Unlike Go, it pads a negative
+ * exponent to two digits.
  */
 function goNumber(value: number): string {
   if (value === 0) return Object.is(value, -0) ? '-0' : '0'
