@@ -362,7 +362,7 @@ export class OrderedMap<V> extends OrderedView<V> {
     const right = node.items[at + 1] as Node<V>
     assert(left.leaf === right.leaf, 'B-tree siblings must be on the same level')
     const keys = [...left.keys, ...right.keys]
-    // Use the parent's separator: the right child's first key is not maintained at the left edge of the tree.
+    // An inner node's first key may be stale, so take the right child's lower bound from the parent's separator.
     if (!left.leaf) keys[left.keys.length] = node.keys[at + 1]!
     const skip = commonPrefixLength(lowOf(node, at, low), highOf(node, at + 1, high))
     node.items[at] = new Node<V>(this.epoch, left.leaf, skip, headsOf(keys, skip), keys, [

@@ -78,7 +78,11 @@ export interface ServerObserver {
   applied(server: SimServer, commit: Commit): void
   /** Called after a leader's snapshot has replaced the state. */
   restored(server: SimServer, meta: SnapshotMeta): void
-  /** Called when a leader starts storing a user-supplied snapshot at `meta`. */
+  /**
+   * Called when a leader starts to restore a user's snapshot.
+   * @param meta the Raft index and term that the snapshot gets
+   * @param past the keys in the snapshot
+   */
   restores(server: SimServer, meta: SnapshotMeta, past: KvState): void
 }
 

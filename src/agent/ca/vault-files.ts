@@ -102,7 +102,10 @@ async function resolveWithin(directories: readonly string[], path: string): Prom
   return realParent && join(realParent, resolve(path).slice(join(parent, sep).length))
 }
 
-/** @param locate returns the canonical path of a file, given its path and the configured path that led to it */
+/**
+ * @param locate returns the canonical form of `path`. `configured` is the path in the CA configuration: the file itself,
+ *   or the directory that contains it
+ */
 function filesBy(locate: (path: string, configured: string) => Promise<string>): VaultFiles {
   const failed = (path: string) => (error: unknown) => {
     if (error instanceof ConsulError) throw error

@@ -50,11 +50,11 @@ export interface Reconciliation {
 
 /**
  * Reconciles one catalog node. Member names are case-sensitive in gossip but not in the catalog, so several members can
- * map to one node. One of them determines the node's state: a live member is preferred, and then the one whose spelling
- * the node has.
- * @param members all members with this name, in any case and state
- * @param joined the name of a member that has just joined. If it has the node's ID, it is the node's agent restarted
- *   under another spelling. It then takes precedence, even if gossip still lists the old spelling as alive.
+ * map to one node. One of them determines the node's state: a live member is preferred, and then the one whose name
+ * matches the node's exactly.
+ * @param members all members with this name, ignoring letter case, whether alive or not
+ * @param joined the name of a member that has just joined. If that member has the node's ID, the node's agent has
+ *   restarted with its name in another letter case, and takes precedence even while the old name is listed as alive.
  */
 export function reconcileNode(
   txn: ReadTxn,

@@ -42,8 +42,8 @@ class Changes<Entry extends { deleted: boolean }> {
   readonly #idsByTicket = new Map<number, string[]>()
 
   /**
-   * Call before an entry is replaced or removed. A change made outside `record` cannot be undone, and cancels any
-   * pending undo for this ID.
+   * Saves an entry before it is replaced or removed, so that the current request can be rolled back. If no request is
+   * being recorded, the change is permanent, and earlier changes of this ID can no longer be rolled back either.
    */
   track(id: string, entry: Entry | undefined): void {
     const { ticket } = this

@@ -135,7 +135,7 @@ class Exchange implements HttpRequest {
     this.#stream.close(process.getBuiltinModule('node:http2').constants.NGHTTP2_CANCEL)
   }
 
-  /** Resumes reading the body if the budget allows. */
+  /** Resumes reading the body if the listener's memory budget for request bodies allows. */
   onBudgetFreed(): void {
     this.#updateBackpressure()
   }

@@ -59,7 +59,7 @@ function* instancesOf(txn: ReadTxn, rows: Iterable<ServiceRow>): Generator<Check
   for (const row of rows) yield instanceOf(txn, row)
 }
 
-/** Updates by subject and then by instance, so that a later commit's update replaces an earlier one. */
+/** Keyed by subscribed service and then by instance, so that a later commit's update replaces an earlier one. */
 export type HealthUpdates = Map<string, Map<string, ServiceHealthUpdate>>
 
 /** Maximum number of a changed node's instances that are processed synchronously. */
