@@ -59,3 +59,7 @@ test("collects a configuration's secrets without false positives", () => {
   }
   assert.deepEqual(secretsIn(config), ['s1', 's2', 's3', 's 4', 's5', 's6', 's7', 's8', 's9'])
 })
+
+test("finds secrets beside a null in a proxy's free-form configuration", () => {
+  assert.deepEqual(secretsIn(JSON.parse('{"config": {"list": [1, null], "unset": null, "password": "p"}}')), ['p'])
+})

@@ -50,7 +50,8 @@ const TOKENS = 'tokens'
 /** Collects all secrets in a configuration, so that they can be redacted from logs. */
 export function secretsIn(value: Setting, name = ''): string[] {
   if (Array.isArray(value)) return value.flatMap((each) => secretsIn(each, name))
-  if (typeof value === 'object') {
+  // Free-form blocks, such as a proxy's `config`, may contain null.
+  if (typeof value === 'object' && value !== null) {
     // A name-value pair of `metrics_proxy.add_headers`.
     const { name: header, value: secret } = value as { [key: string]: Setting | undefined }
     if (typeof header === 'string' && typeof secret === 'string' && isSecret(header)) return [withoutScheme(secret)]
