@@ -4,6 +4,7 @@ import { systemErrorMessage } from '../../base/errno.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import type { DialTarget } from '../net/dial.ts'
 import { lookupPort } from '../net/ports.ts'
+import { alertOf } from '../tls/alerts.ts'
 
 /** Describes a dial or lookup error. */
 export function dialErrorText(network: string, target: string, error: unknown): string {
@@ -18,6 +19,8 @@ export function dialErrorText(network: string, target: string, error: unknown): 
 export function handshakeErrorText(error: unknown): string {
   const { code, syscall } = errorFields(error)
   if (isNotTls(error)) return 'tls: first record does not look like a TLS handshake'
+  const alert = error instanceof Error ? alertOf(error) : undefined
+  if (alert !== undefined) return alert.message
   return code === 'ECONNRESET' && syscall === undefined ? 'EOF' : systemErrorMessage(error)
 }
 

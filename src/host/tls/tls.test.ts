@@ -65,6 +65,19 @@ suite('probes over TLS', () => {
     rmSync(empty, { recursive: true })
   })
 
+  test("an HTTP check reports the server's TLS alert as Go does", async (t) => {
+    const pem = readFileSync(join(FOLDER, 'good.pem'))
+    const server = createHttps({ key: pem, cert: pem, requestCert: true, rejectUnauthorized: true })
+    await new Promise<void>((done) => server.listen(0, '127.0.0.1', done))
+    t.after(() => server.close())
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/`
+    const [probe] = probes('127.0.0.1', 'good', { skipVerify: true })
+    assert.deepEqual(await runProbe({ ...probe, url } as Probe, new AbortController().signal), {
+      status: 'critical',
+      output: `Get "${url}": remote error: tls: certificate required`,
+    })
+  })
+
   const url = (host: string, name: Certificate) => `https://${host}:${ports.get(`http ${name}`)}/`
   const at = (host: string, name: Certificate) => `${host}:${ports.get(`http2 ${name}`)}`
 
