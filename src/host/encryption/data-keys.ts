@@ -35,8 +35,8 @@ export function unwrapKeys(
   const master = masterKeys.find(({ id }) => id === wrapped.key)
   if (master === undefined) {
     const held = masterKeys.map(({ id }) => id).join(', ')
-    const where = keyFile === '' ? 'proconsul.encryption.key_file is not set' : `"${keyFile}" holds ${held}`
-    throw new DiskError('permission', `${what} is encrypted with the key ${wrapped.key}, and ${where}`)
+    const where = keyFile === '' ? 'proconsul.encryption.key_file is not set' : `"${keyFile}" does not contain it (its key IDs: ${held})`
+    throw new DiskError('permission', `${what} is encrypted with the key whose ID is ${wrapped.key}, but ${where}`)
   }
   try {
     const all = new DataCipher([master.secret]).open(Buffer.from(wrapped.sealed, 'base64'), AAD)

@@ -204,7 +204,7 @@ suite('an encrypted data directory', () => {
         .filter((name) => statSync(join(path, name)).isFile())
         .map((name) => [name, readFileSync(join(path, name), 'base64')])
     const before = snapshot()
-    const named = `data directory "${path}" is encrypted with the key ${idOf(1)}, and `
+    const named = `data directory "${path}" is encrypted with the key whose ID is ${idOf(1)}, but `
     await assert.rejects(openDisk(path, silentLog), {
       kind: 'permission',
       message: `${named}proconsul.encryption.key_file is not set`,
@@ -212,7 +212,7 @@ suite('an encrypted data directory', () => {
     writeFileSync(keyFile, `${keyText(2)}\n${keyText(3)}`)
     await assert.rejects(openDisk(path, silentLog, ON()), {
       kind: 'permission',
-      message: `${named}"${keyFile}" holds ${idOf(2)}, ${idOf(3)}`,
+      message: `${named}"${keyFile}" does not contain it (its key IDs: ${idOf(2)}, ${idOf(3)})`,
     })
     assert.deepEqual(snapshot(), before)
   })
