@@ -50,7 +50,8 @@ const ERROR_RULES: readonly Rule[] = [
     !isEnabled('auto_config.enabled') &&
     "'connect.enable_mesh_gateway_wan_federation=true' requires 'connect.enabled=true'",
   ({ integer }) => strictlyPositive('cache.entry_fetch_max_burst', integer('cache.entry_fetch_max_burst')),
-  ({ integer }) => strictlyPositive('cache.entry_fetch_rate', integer('cache.entry_fetch_rate')),
+  // A negative rate means unlimited.
+  ({ integer }) => integer('cache.entry_fetch_rate') === 0 && strictlyPositive('cache.entry_fetch_rate', 0),
   ({ config, settings }) => uiError(settings, config.dev),
   ({ integer }) => {
     const logs = integer('autopilot.max_trailing_logs') ?? 0

@@ -35,7 +35,10 @@ export function unwrapKeys(
   const master = masterKeys.find(({ id }) => id === wrapped.key)
   if (master === undefined) {
     const held = masterKeys.map(({ id }) => id).join(', ')
-    const where = keyFile === '' ? 'proconsul.encryption.key_file is not set' : `"${keyFile}" does not contain it (its key IDs: ${held})`
+    const where =
+      keyFile === ''
+        ? 'proconsul.encryption.key_file is not set'
+        : `"${keyFile}" does not contain it (its key IDs: ${held})`
     throw new DiskError('permission', `${what} is encrypted with the key whose ID is ${wrapped.key}, but ${where}`)
   }
   try {

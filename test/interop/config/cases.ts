@@ -33,6 +33,7 @@ export const CONFIG_CASES: readonly ConfigCase[] = [
   hcl('ui_content_path = "/v1/"'),
   hcl('ui=true ui_dir="x"'),
   hcl('cache { entry_fetch_rate = 0 }'),
+  hcl('cache { entry_fetch_rate = -1 }'),
   hcl('cache { entry_fetch_max_burst = -1 }'),
   hcl('ports { proxy_min_port = 5 proxy_max_port = 4 }'),
   hcl('ports { sidecar_min_port = 70000 sidecar_max_port = 70001 }'),

@@ -19,7 +19,7 @@ const GENERATED = 100
 const SEED = Number(process.env.SEED ?? 1)
 const CONCURRENCY = 2
 /** Consul's validate does not check that certificate files exist, although its agent then fails to start. */
-const NO_CERTIFICATE = /: 1 error occurred:\n\t\* \S+: no such (?:file|folder)\s*$/
+const NO_CERTIFICATE = /: 1 error occurred:\n\t\* \S+: no such (?:file|directory)\s*$/
 
 const WHOLE: ConfigCase[] = SAMPLE_FILES.map(({ name }) => ({ files: { [name]: readSampleFile(name) } }))
 

@@ -56,7 +56,8 @@ export function generateCases(count: number, seed: number): ConfigCase[] {
 
   function section(shape: StructShape, path: string, depth: number): { [key: string]: Value } {
     const at = (name: string) => (path === '' ? name : `${path}.${name}`)
-    const names = [...shape.fields.keys()].filter((name) => {
+    // Sorted, so that the recorded cases do not depend on the order of the declarations.
+    const names = [...shape.fields.keys()].sort().filter((name) => {
       return KEYS.get(at(name))?.inactive !== 'internal' && !(path === '' && EXCLUDED.has(name)) && depth < 4
     })
     const out: { [key: string]: Value } = {}
