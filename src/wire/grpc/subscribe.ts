@@ -216,7 +216,7 @@ const check = fullMessage<HealthCheck, keyof RaftIndex>(
   ],
 )
 
-const instance = message<CheckServiceNode>({
+export const instance = message<CheckServiceNode>({
   Node: present(1, node),
   Service: present(2, service),
   Checks: messages(3, check),

@@ -11,17 +11,24 @@ export const FIXED32 = 5
 
 export class ProtobufError extends Error {}
 
+/** How many more fields may be read, counting those of submessages. */
+export interface FieldBudget {
+  fields: number
+}
+
 export class Reader {
   readonly #bytes: Buffer
   readonly #end: number
   readonly #depth: number
+  readonly #budget: FieldBudget | undefined
   #at: number
 
-  constructor(bytes: Uint8Array, depth = 0) {
+  constructor(bytes: Uint8Array, depth = 0, budget?: FieldBudget) {
     if (depth > DEPTH_MAX) throw new ProtobufError('protobuf: messages nested too deeply')
     this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     this.#end = bytes.length
     this.#depth = depth
+    this.#budget = budget
     this.#at = 0
   }
 
@@ -33,6 +40,7 @@ export class Reader {
   tag(): number {
     const tag = this.varint()
     if (tag < 8 || tag > 0xffff_ffff) throw new ProtobufError('protobuf: invalid field number')
+    if (this.#budget !== undefined && --this.#budget.fields < 0) throw new ProtobufError('protobuf: too many fields')
     return tag
   }
 
@@ -79,10 +87,10 @@ export class Reader {
   }
 
   /** Returns a reader for a submessage. */
-  message(): Reader {
+  message(budget = this.#budget): Reader {
     const size = this.varint()
     const at = this.#take(size)
-    return new Reader(this.#bytes.subarray(at, at + size), this.#depth + 1)
+    return new Reader(this.#bytes.subarray(at, at + size), this.#depth + 1, budget)
   }
 
   /** The current offset, for `since`. */

@@ -31,6 +31,12 @@ import {
 } from '../protobuf/protobuf.ts'
 import { bytes, type Codec } from '../schema.ts'
 
+export const remoteCluster = openMessage<RemoteCluster>({
+  Partition: text(1),
+  Datacenter: text(2),
+  Locality: optional(3, message<Locality>({ Region: text(1), Zone: text(2) })),
+})
+
 export const peering = openMessage<Peering>({
   ID: text(1),
   Name: text(2),
@@ -51,14 +57,7 @@ export const peering = openMessage<Peering>({
       ...{ LastHeartbeat: optional(3, SPAN), LastReceive: optional(4, SPAN), LastSend: optional(5, SPAN) },
     }),
   ),
-  Remote: optional(
-    17,
-    openMessage<RemoteCluster>({
-      Partition: text(1),
-      Datacenter: text(2),
-      Locality: optional(3, message<Locality>({ Region: text(1), Zone: text(2) })),
-    }),
-  ),
+  Remote: optional(17, remoteCluster),
   ManualServerAddresses: texts(18),
 })
 
