@@ -15,6 +15,7 @@ import { type Mesh, makeMesh } from './connect.ts'
 import { type Coordinates, makeCoordinates } from './coordinate.ts'
 import { type DiscoveryChains, makeDiscoveryChains } from './discovery-chain.ts'
 import { type Events, makeEvents } from './event.ts'
+import { agentFeatures } from './features.ts'
 import { type FollowedRead, type FollowOptions, followMany } from './follow-many.ts'
 import { type Health, makeHealth } from './health.ts'
 import { type HeldSession, holdSession } from './held-session.ts'
@@ -86,6 +87,7 @@ export {
 export type * from './deprecated.ts'
 export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './discovery-chain.ts'
 export type { EventInput, Events, UserEvent } from './event.ts'
+export { UnsupportedFeatureError } from './features.ts'
 export type { FollowedRead, FollowOptions } from './follow-many.ts'
 export type { CheckServiceNode, Health, HealthCheck } from './health.ts'
 export type { HeldSession } from './held-session.ts'
@@ -144,6 +146,8 @@ export interface Consul {
   followMany(urls: readonly string[], options?: FollowOptions): AsyncIterable<FollowedRead>
   /** The agent's OpenAPI 3.1 description of its HTTP API. A Proconsul extension. */
   openApi(options?: RequestOptions): Promise<Record<string, unknown>>
+  /** The features beyond Consul 1.16 that the agent knows, such as "kv-expiry". Empty for Consul and early releases. */
+  features(options?: RequestOptions): Promise<string[]>
   /** Creates a session that renews itself until it is released or lost. */
   hold(request?: SessionRequest, options?: RequestOptions): Promise<HeldSession>
   /** Acquires the lock at a key; null if `tryMs` expires first. */
@@ -184,6 +188,7 @@ export function connect(options?: ClientOptions): Consul {
     txn: makeTxn(caller),
     followMany: (urls, callOptions) => followMany(caller, urls, callOptions),
     openApi: async (callOptions) => decodeJson(expectOk(await caller.send('GET', '/v1/openapi.json', callOptions))),
+    features: (callOptions) => agentFeatures(caller, callOptions),
     hold: (request, callOptions) => holdSession(session, request, callOptions),
     lock: (key, callOptions) => acquireLock({ kv, session }, key, callOptions),
     semaphore: (prefix, limit, callOptions) => acquireSemaphore({ kv, session }, prefix, limit, callOptions),

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { FEATURE_HEADER, FEATURES } from '../model/features.ts'
 import { operationsOf } from '../serve/http/framework/endpoint.ts'
 import { makeRouter } from '../serve/http/framework/router.ts'
 import { PARAMETERS } from '../serve/http/openapi/components/parameters.ts'
@@ -223,6 +224,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'ui.gatewayServices': ({ ui }) => ui.gatewayServices('g'),
   txn: ({ txn }) => txn([]),
   openApi: (consul) => consul.openApi(),
+  features: (consul) => consul.features(),
 }
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}
@@ -244,7 +246,10 @@ async function recordRequests(
     address: 'http://agent',
     async transport(request) {
       requests.push(request)
-      return { status: 200, header: () => null, body: new TextEncoder().encode('[]') }
+      const Features = Object.keys(FEATURES)
+      const body = request.url.includes('/v1/features') ? JSON.stringify({ Features }) : '[]'
+      const header = (name: string) => (name === FEATURE_HEADER ? Features.join(', ') : null)
+      return { status: 200, header, body: new TextEncoder().encode(body) }
     },
   })
   for (const call of Object.values(calls)) await Promise.all([call(consul)].flat())

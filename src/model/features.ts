@@ -24,6 +24,9 @@ export const FEATURES = {
   'service-ports': { title: 'named service ports', consul: [1, 22], level: 1 },
 } as const satisfies Record<string, FeatureInfo>
 
+/** The response header with which an agent confirms that a request's feature took effect. */
+export const FEATURE_HEADER = 'X-Consul-Feature'
+
 export type Feature = keyof typeof FEATURES
 
 /** A write's use of a feature. */

@@ -1,6 +1,11 @@
 /** The route table: Consul's endpoints (agent/http_register.go) and a few of our own, from their declarations. */
 import { ACL_ENDPOINTS, INTERNAL_ACL_ENDPOINTS } from './endpoints/acl/routes.ts'
-import { followEndpoint, openApiEndpoint, PROFILER_ENDPOINTS } from './endpoints/agent/meta-routes.ts'
+import {
+  FEATURES_ENDPOINT,
+  followEndpoint,
+  openApiEndpoint,
+  PROFILER_ENDPOINTS,
+} from './endpoints/agent/meta-routes.ts'
 import { AGENT_ENDPOINTS, EVENT_ENDPOINTS } from './endpoints/agent/routes.ts'
 import {
   CATALOG_ENDPOINTS,
@@ -48,6 +53,7 @@ export const ROUTES: readonly Route[] = [
   ...STATUS_ENDPOINTS,
   ...SNAPSHOT_ENDPOINTS,
   ...PROFILER_ENDPOINTS,
+  FEATURES_ENDPOINT,
   openApiEndpoint(() => ROUTES),
   ...TXN_ENDPOINTS,
 ].map(toRoute)

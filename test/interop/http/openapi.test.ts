@@ -192,7 +192,7 @@ const KEY = randomBytes(32).toString('base64')
 const NOT_COVERED = [
   ...['PUT /v1/acl/bootstrap', 'GET /v1/acl/rules/translate/{accessor}', 'PUT /v1/acl/auth-method/{name}'],
   ...['GET /v1/agent/monitor', 'PUT /v1/agent/join/{address}', 'PUT /v1/agent/leave', 'DELETE /v1/operator/raft/peer'],
-  ...['PUT /v1/snapshot', 'GET /v1/openapi.json', 'GET /v1/acl/explain'],
+  ...['PUT /v1/snapshot', 'GET /v1/openapi.json', 'GET /v1/features', 'GET /v1/acl/explain'],
   ...['GET /v1/acl/templated-policies', 'GET /v1/acl/templated-policy/name/{name}'],
   'POST /v1/acl/templated-policy/preview/{name}',
   ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback'],

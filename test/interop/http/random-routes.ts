@@ -26,6 +26,7 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/agent/connect/ca/leaf/': 'each agent has its own CA',
   'GET /v1/connect/ca/roots': 'each agent has its own CA',
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
+  'GET /v1/features': "is Proconsul's own",
   'GET /v1/openapi.json': "is Proconsul's own",
   'GET /debug/pprof/profile': 'too slow; covered once by the path tests',
   'GET /debug/pprof/trace': 'too slow; covered once by the path tests',

@@ -1,7 +1,9 @@
-/** Endpoint declarations: multiplexed event streams, profiles of the process and the OpenAPI document. */
+/** Endpoint declarations: multiplexed event streams, profiles of the process, features and the OpenAPI document. */
 
+import { FEATURES } from '../../../../model/features.ts'
 import { SMALL_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, type Route, requires } from '../../framework/endpoint.ts'
+import { jsonCompact } from '../../framework/exchange.ts'
 import { followHandler } from './follow-many.ts'
 import { openApiHandler } from './openapi.ts'
 import { profiler } from './profiler.ts'
@@ -105,4 +107,16 @@ export function openApiEndpoint(routes: () => readonly Route[]): Endpoint {
       },
     },
   }
+}
+
+export const FEATURES_ENDPOINT: Endpoint = {
+  path: '/v1/features',
+  handler: (exchange) => jsonCompact(exchange, JSON.stringify({ Features: Object.keys(FEATURES) })),
+  methods: {
+    GET: {
+      summary: 'List the features beyond Consul 1.16 that this agent knows',
+      permission: NO_PERMISSION,
+      response: 'Features',
+    },
+  },
 }

@@ -66,6 +66,12 @@ export const HEADERS = {
     schema: integer,
     required: false,
   },
+  Feature: {
+    name: 'X-Consul-Feature',
+    description: 'Confirms that the parameters of this feature took effect; older agents ignore them and omit it',
+    schema: string,
+    required: false,
+  },
   ContentHash: {
     name: 'X-Consul-ContentHash',
     description: 'Hash of the content; pass it as ?hash to block',

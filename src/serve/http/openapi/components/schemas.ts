@@ -15,6 +15,7 @@ export const SCHEMAS = {
   Boolean: boolean,
   Text: string,
   Id: object({ ID: string }),
+  Features: object({ Features: { type: 'array', items: string } }),
   ...CATALOG_SCHEMAS,
   ...AGENT_SCHEMAS,
   ...STATE_SCHEMAS,
