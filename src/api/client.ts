@@ -6,6 +6,7 @@
 import { formatGoDuration } from '../base/go-duration.ts'
 import { bytesFromText } from '../base/text.ts'
 import type { Index, Millis } from '../base/units.ts'
+import { FENCING_HEADER } from '../model/kv.ts'
 
 export interface ApiRequest {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -175,6 +176,11 @@ export function decodeJson<T>(response: ApiResponse): T {
   } catch (error) {
     throw new ApiDecodeError(`response is not valid JSON: ${text.slice(0, 100)}`, { cause: error })
   }
+}
+
+/** Undefined if the write failed, or if the agent or a server is too old to return a token. */
+export function fencingTokenOf(response: ApiResponse): number | undefined {
+  return Number(response.header(FENCING_HEADER)) || undefined
 }
 
 export function queryMeta(response: ApiResponse): QueryMeta {

@@ -103,7 +103,7 @@ export type {
   UiService,
 } from './internal.ts'
 export type { Keyring, KeyringOptions, KeyringResponse } from './keyring.ts'
-export type { DeleteOptions, KV, KVPair, PutOptions } from './kv.ts'
+export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv.ts'
 export { type Held, LockConflict, type LockOptions } from './lock.ts'
 export type { AutopilotConfiguration, ClusterHealth, Operator, RaftServer, ServerHealth } from './operator.ts'
 export type { Peering, PeeringInvitation, PeeringStream, Peerings } from './peering.ts'

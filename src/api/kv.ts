@@ -8,6 +8,7 @@ import {
   decodeJson,
   escapePath,
   expectOk,
+  fencingTokenOf,
   type Parameters,
   queryMeta,
   type ReadOptions,
@@ -28,6 +29,13 @@ export interface PutOptions extends RequestOptions {
   release?: string
 }
 
+export interface FencedWrite {
+  /** False if a condition (cas, acquire, release) failed. */
+  written: boolean
+  /** Higher than the token of any earlier write. Undefined with Consul and earlier releases. */
+  fencingToken: number | undefined
+}
+
 export interface DeleteOptions extends RequestOptions {
   cas?: number | bigint
   /** Delete all keys with this prefix. */
@@ -43,6 +51,8 @@ export interface KV {
   keys(prefix: string, options?: ReadOptions & { separator?: string }): Promise<Reply<string[]>>
   /** @returns false if a condition (cas, acquire, release) failed */
   put(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<boolean>
+  /** Like `put`, and also returns the write's fencing token. */
+  putFenced(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<FencedWrite>
   /** @returns false if the CAS check failed; true also if the key did not exist */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
 }
@@ -53,6 +63,12 @@ export function makeKV(caller: Caller): KV {
     const response = await caller.send('GET', path(key), options, parameters)
     if (response.status !== 200 && response.status !== 404) throw new ApiError(response.status, bodyText(response))
     return { found: response.status === 200, response, meta: queryMeta(response) }
+  }
+  const write = async (key: string, value: string | Uint8Array<ArrayBuffer>, options: PutOptions, fenced: boolean) => {
+    const { flags, cas, acquire, release } = options
+    const parameters = { flags: flags || undefined, cas, acquire, release, 'fencing-token': fenced }
+    const response = expectOk(await caller.send('PUT', path(key), requestOptions(options), parameters, value))
+    return { written: bodyText(response).includes('true'), fencingToken: fencingTokenOf(response) }
   }
   return {
     async get(key, options) {
@@ -68,12 +84,9 @@ export function makeKV(caller: Caller): KV {
       const { found, response, meta } = await read(prefix, options, { keys: true, separator })
       return { value: found ? (decodeJson<string[] | null>(response) ?? []) : [], meta }
     },
-    async put(key, value, options = {}) {
-      const { flags, cas, acquire, release } = options
-      const parameters = { flags: flags || undefined, cas, acquire, release }
-      const response = await caller.send('PUT', path(key), requestOptions(options), parameters, value)
-      return bodyText(expectOk(response)).includes('true')
-    },
+    put: async (key, value, options = {}) => (await write(key, value, options, false)).written,
+    // An acquire returns its token unasked.
+    putFenced: (key, value, options = {}) => write(key, value, options, options.acquire === undefined),
     async delete(key, options = {}) {
       const { cas, recurse } = options
       const response = await caller.send('DELETE', path(key), requestOptions(options), { cas, recurse })

@@ -9,7 +9,7 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 import { ApiError, type ReadOptions, type RequestOptions } from './client.ts'
 import { type HeldSession, holdSession } from './held-session.ts'
-import type { KV, KVPair } from './kv.ts'
+import type { FencedWrite, KV, KVPair } from './kv.ts'
 import {
   decodeSlots,
   encodeSlots,
@@ -43,6 +43,11 @@ export interface LockOptions extends RequestOptions {
 /** A held lock or semaphore slot. */
 export interface Held extends AsyncDisposable {
   readonly session: string
+  /**
+   * Higher than the token of every earlier holder. Send it with each request to the guarded resource, which can then
+   * reject a former holder. Undefined with Consul and earlier releases.
+   */
+  readonly fencingToken: number | undefined
   /** Aborted when the lock or slot is lost or released. */
   readonly lost: AbortSignal
   release(): Promise<void>
@@ -79,8 +84,14 @@ export async function acquireLock(
         index = meta.index
         continue
       }
-      if (await kv.put(key, value, { ...request, flags: LOCK_FLAGS, acquire: session })) {
+      const { written, fencingToken } = await kv.putFenced(key, value, {
+        ...request,
+        flags: LOCK_FLAGS,
+        acquire: session,
+      })
+      if (written) {
         return {
+          fencingToken,
           isHeld: async (read) => {
             const { value: now, meta: at } = await kv.get(key, read)
             return { held: now?.Session === session, index: at.index }
@@ -116,7 +127,7 @@ export async function acquireSemaphore(
         const { slots, at } = readSlots((await kv.list(root, request)).value, root, limit)
         if (!Object.hasOwn(slots.Holders, session)) break
         delete slots.Holders[session]
-        if (await writeSlots(kv, root, slots, at, request)) break
+        if ((await writeSlots(kv, root, slots, at, request)).written) break
       }
       await kv.delete(own, request)
     }
@@ -134,11 +145,14 @@ export async function acquireSemaphore(
         continue
       }
       slots.Holders[session] = true
-      if (!(await writeSlots(kv, root, slots, at, request))) {
+      // This write grants the slot. The token of the contender key would give the order of arrival instead.
+      const { written, fencingToken } = await writeSlots(kv, root, slots, at, request)
+      if (!written) {
         index = 0
         continue
       }
       return {
+        fencingToken,
         isHeld: async (read) => {
           const { value: now, meta: seen } = await kv.list(root, read)
           return { held: Object.hasOwn(readSlots(now, root, limit).slots.Holders, session), index: seen.index }
@@ -164,12 +178,13 @@ function readSlots(pairs: readonly KVPair[], root: string, limit: number): { slo
   return { slots: liveSlots(slots, pairs), at: lock.ModifyIndex }
 }
 
-function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: RequestOptions): Promise<boolean> {
-  return kv.put(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas: at })
+function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: RequestOptions): Promise<FencedWrite> {
+  return kv.putFenced(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas: at })
 }
 
 /** The operations on an acquired lock or semaphore slot. */
 interface Acquired {
+  fencingToken: number | undefined
   isHeld(options: ReadOptions): Promise<{ held: boolean; index: number }>
   unlock(): Promise<void>
 }
@@ -200,7 +215,7 @@ async function hold(
     await own?.release()
     return null
   }
-  const { isHeld, unlock } = acquired
+  const { fencingToken, isHeld, unlock } = acquired
   const lost = new AbortController()
   own?.lost.addEventListener('abort', () => lost.abort(own.lost.reason))
   void watch(isHeld, lost, options)
@@ -213,7 +228,7 @@ async function hold(
       await own?.release()
     }
   }
-  return { session, lost: lost.signal, release, [Symbol.asyncDispose]: release }
+  return { session, fencingToken, lost: lost.signal, release, [Symbol.asyncDispose]: release }
 }
 
 /** Monitors with blocking queries whether the lock or slot is still held. */

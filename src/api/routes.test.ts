@@ -176,6 +176,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'kv.list': ({ kv }) => kv.list('k'),
   'kv.keys': ({ kv }) => kv.keys('k', { separator: '/' }),
   'kv.put': ({ kv }) => kv.put('k', 'v', { flags: 1n, cas: 1, acquire: 's', release: 's' }),
+  'kv.putFenced': ({ kv }) => kv.putFenced('k', 'v', { cas: 1 }),
   'kv.delete': ({ kv }) => kv.delete('k', { recurse: true, cas: 1 }),
 
   'operator.raftServers': ({ operator }) => operator.raftServers(),

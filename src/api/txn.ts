@@ -1,5 +1,5 @@
 /** Atomic transactions of up to 64 operations. KV values may be bytes or strings. */
-import { type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
+import { type Caller, decodeJson, expectOk, fencingTokenOf, type RequestOptions } from './client.ts'
 
 export interface KVOp {
   Verb:
@@ -36,6 +36,8 @@ export interface TxnResponse {
   committed: boolean
   results: Record<string, Record<string, unknown>>[]
   errors: { OpIndex: number; What: string }[]
+  /** The fencing token of the transaction's `lock` operations. Absent with Consul and earlier releases. */
+  fencingToken?: number
 }
 
 /** @throws ApiError for an invalid request. A rolled-back transaction resolves with `committed: false`. */
@@ -53,7 +55,8 @@ export function makeTxn(caller: Caller): Txn {
       Results: TxnResponse['results'] | null
       Errors: TxnResponse['errors'] | null
     }>(response)
-    return { committed, results: Results ?? [], errors: Errors ?? [] }
+    const fencingToken = fencingTokenOf(response)
+    return { committed, results: Results ?? [], errors: Errors ?? [], ...(fencingToken && { fencingToken }) }
   }
 }
 

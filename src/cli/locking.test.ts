@@ -17,7 +17,7 @@ test('a lock is lost when its session expires, regardless of monitorRetries', as
       session: { create: () => respond('id'), renew: () => respond({}), destroy: () => respond(undefined) },
       kv: {
         get: (_key: string, read: { consistent?: boolean }) => respond(read.consistent ? taken : free),
-        put: () => respond(true),
+        putFenced: () => respond({ written: true }),
       },
     } as unknown as LockClient
     const options = { path: 'a/.lock', limit: 1, sessionName: '', timeoutMs: undefined, monitorRetries: 1_000_000 }

@@ -41,7 +41,13 @@ export interface LockOptions {
   value?: string | Uint8Array<ArrayBuffer>
 }
 
-export interface HeldLock {
+/** The result of a successful acquisition. */
+interface Grant {
+  /** Undefined if the agent or a server is too old. */
+  fencingToken: number | undefined
+}
+
+export interface HeldLock extends Grant {
   session: string
   /** Aborted when the lock is lost or released. */
   lost: AbortSignal
@@ -89,26 +95,26 @@ export function joinPath(...parts: string[]): string {
 function makeMutex({ kv, session }: LockClient, options: LockOptions): Lock {
   const { path, value: content = '' } = options
 
-  /** @returns true once the session holds the key, false on timeout */
-  async function take(id: string, signal: AbortSignal): Promise<boolean> {
+  /** Resolves once the session holds the key, or with null on timeout. */
+  async function take(id: string, signal: AbortSignal): Promise<Grant | null> {
     const nextWaitMs = deadline(options)
     for (let index = 0; !signal.aborted; ) {
       const waitMs = nextWaitMs()
-      if (waitMs <= 0) return false
+      if (waitMs <= 0) return null
       const { value, meta } = await withContext('failed to read lock', kv.get(path, { index, waitMs, signal }))
       if (value !== null && value.Flags !== LOCK_FLAGS) throw new LockConflict('Existing key does not match lock use')
-      if (value?.Session === id) return true
-      if (value?.Session) {
+      if (value?.Session && value.Session !== id) {
         index = meta.index
         continue
       }
-      if (await withContext('failed to acquire lock', kv.put(path, content, { flags: LOCK_FLAGS, acquire: id })))
-        return true
+      const acquiring = kv.putFenced(path, content, { flags: LOCK_FLAGS, acquire: id })
+      const acquired = await withContext('failed to acquire lock', acquiring)
+      if (acquired.written) return acquired
       const now = await kv.get(path)
       index = now.value?.Session ? now.meta.index : 0
       if (index === 0) await sleep(RETRY_MS, signal)
     }
-    return false
+    return null
   }
 
   return {
@@ -145,10 +151,10 @@ function makeSemaphore({ kv, session }: LockClient, options: LockOptions): Lock 
   const alive = (list: KVPair | undefined, pairs: KVPair[]) => liveSlots(decodeHolders(list, limit), pairs)
   const write = (lock: Slots, list: KVPair | undefined) => {
     const options = { flags: SEMAPHORE_FLAGS, cas: list?.ModifyIndex ?? 0 }
-    return withContext('failed to update lock', kv.put(key, encodeSlots(lock), options))
+    return withContext('failed to update lock', kv.putFenced(key, encodeSlots(lock), options))
   }
 
-  async function take(id: string, signal: AbortSignal): Promise<boolean> {
+  async function take(id: string, signal: AbortSignal): Promise<Grant | null> {
     const created = await withContext(
       'failed to make contender entry',
       kv.put(contender(id), options.value ?? '', { flags: SEMAPHORE_FLAGS, acquire: id }),
@@ -157,7 +163,7 @@ function makeSemaphore({ kv, session }: LockClient, options: LockOptions): Lock 
     const nextWaitMs = deadline(options)
     for (let index = 0; !signal.aborted; ) {
       const waitMs = nextWaitMs()
-      if (waitMs <= 0) return false
+      if (waitMs <= 0) return null
       const { value: pairs, meta } = await withContext(
         'failed to read prefix',
         kv.list(prefix, { index, waitMs, signal }),
@@ -171,10 +177,11 @@ function makeSemaphore({ kv, session }: LockClient, options: LockOptions): Lock 
       index = meta.index
       if (Object.keys(lock.Holders).length >= limit) continue
       lock.Holders[id] = true
-      if (await write(lock, list)) return true
+      const granted = await write(lock, list)
+      if (granted.written) return granted
       index = 0
     }
-    return false
+    return null
   }
 
   return {
@@ -192,7 +199,7 @@ function makeSemaphore({ kv, session }: LockClient, options: LockOptions): Lock 
               const lock = decodeHolders(value ?? undefined, limit)
               if (!lock.Holders[id]) break
               delete lock.Holders[id]
-              if (await write(lock, value ?? undefined)) break
+              if ((await write(lock, value ?? undefined)).written) break
             }
             await kv.delete(contender(id))
           },
@@ -223,7 +230,7 @@ interface Acquisition {
   options: LockOptions
   behavior: 'release' | 'delete'
   signal: AbortSignal
-  take(id: string, signal: AbortSignal): Promise<boolean>
+  take(id: string, signal: AbortSignal): Promise<Grant | null>
 }
 
 interface LockOperations {
@@ -241,7 +248,7 @@ async function withSession(
   const heldSession = await withContext('failed to create session', holdSession(session, request))
   const { id } = heldSession
   const end = () => heldSession.release().catch(() => {})
-  let held = false
+  let held: Grant | null = null
   try {
     held = await take(id, signal)
   } catch (error) {
@@ -257,6 +264,7 @@ async function withSession(
   void monitorLock(id, options.monitorRetries, heldSession.lost, operations).then(lose)
   return {
     session: id,
+    fencingToken: held.fencingToken,
     lost: lost.signal,
     async release() {
       try {

@@ -25,7 +25,12 @@ export type KVOp = 'set' | 'delete' | 'delete-cas' | 'delete-tree' | 'cas' | 'lo
 export interface KVSRequest extends WriteRequest, ToDatacenter {
   Op: KVOp
   DirEnt: DirEntry
+  /** Reply to a successful write with its Raft index. A Proconsul extension that is not written to the log. */
+  WantIndex?: boolean
 }
+
+/** The response header with the fencing token of a successful acquire. */
+export const FENCING_HEADER = 'X-Consul-Fencing-Token'
 
 export interface TombstoneRequest extends WriteRequest, ToDatacenter {
   Op: 'reap'
@@ -51,8 +56,11 @@ export interface IndexedKeyList extends QueryMeta {
 }
 
 export interface KVMethods {
-  /** Returns true for a successful cas, delete-cas, lock or unlock. Other operations return false even on success. */
-  'KVS.Apply': { args: KVSRequest; reply: boolean }
+  /**
+   * Returns true for a successful cas, delete-cas, lock or unlock. Other operations return false even on success. With
+   * `WantIndex`, any success returns the index instead, unless an older server on the way has dropped that field.
+   */
+  'KVS.Apply': { args: KVSRequest; reply: boolean | Index }
   'KVS.Get': { args: KeyRequest; reply: IndexedDirEntries }
   'KVS.List': { args: KeyRequest; reply: IndexedDirEntries }
   'KVS.ListKeys': { args: KeyListRequest; reply: IndexedKeyList }

@@ -1,4 +1,5 @@
 /** Transactions: atomic batches of operations on keys, nodes, services and checks. */
+import type { Index } from '../base/units.ts'
 import type { Node, NodeService } from './catalog.ts'
 import type { HealthCheck } from './health.ts'
 import type { IntentionRequest } from './intention.ts'
@@ -63,6 +64,8 @@ export const TXN_OPS_MAX = 128
 
 export interface TxnRequest extends WriteRequest, ToDatacenter {
   Ops: TxnOp[] | null
+  /** Asks for `AppliedIndex`. A Proconsul extension that is not written to the log. */
+  WantIndex?: boolean
 }
 
 export interface TxnReadRequest extends QueryOptions, ToDatacenter {
@@ -89,10 +92,15 @@ export interface TxnResponse {
   Errors: TxnError[] | null
 }
 
+export interface TxnApplyResponse extends TxnResponse {
+  /** The Raft index of a committed transaction with `WantIndex`. Older servers omit it. */
+  AppliedIndex?: Index
+}
+
 export interface TxnReadResponse extends TxnResponse, QueryMeta {}
 
 export interface TxnMethods {
-  'Txn.Apply': { args: TxnRequest; reply: TxnResponse }
+  'Txn.Apply': { args: TxnRequest; reply: TxnApplyResponse }
   /** Returns no index and never blocks. */
   'Txn.Read': { args: TxnReadRequest; reply: TxnReadResponse }
 }

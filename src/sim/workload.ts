@@ -145,7 +145,7 @@ export class Client {
       const outcome = await this.call(this.anyServer(), 'KVS.Apply', { Op, DirEnt })
       // A plain set or delete returns false even on success.
       if (outcome.kind === 'ok') {
-        pending.complete(Op === 'set' || Op === 'delete' ? true : outcome.value, this.cluster.world.now)
+        pending.complete(Op === 'set' || Op === 'delete' ? true : outcome.value === true, this.cluster.world.now)
         return
       }
       if (outcome.kind === 'refused') pending.discard()

@@ -78,7 +78,7 @@ export class Replay {
   }
 
   private change(op: KVOp, entry: Partial<DirEntry> & { Key: string }): boolean {
-    return this.cluster.call('KVS.Apply', { Op: op, DirEnt: anEntry(entry) })
+    return this.cluster.call('KVS.Apply', { Op: op, DirEnt: anEntry(entry) }) === true
   }
 
   private idOf(name: string): string {

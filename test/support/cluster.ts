@@ -100,7 +100,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')
         throw new ConsulError('refused', `${(definition as Write<M>).errorPrefix ?? ''}${result.message}`)
-      return proposed.done ?? (definition as Write<M>).reply(result, proposed.command, index, authorizer, store)
+      return proposed.done ?? (definition as Write<M>).reply(result, proposed.command, index, authorizer, store, args)
     },
   }
   return cluster

@@ -142,7 +142,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     }
     const { index, result } = await replica.propose(proposal.command)
     if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)
-    return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store)
+    return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
   }
 
   /** Counts only known datacenters: the name comes from the caller and becomes a metric label. */

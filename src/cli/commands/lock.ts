@@ -21,7 +21,7 @@ export const commands = {
   lock: command({
     usage: 'consul lock [options] prefix child...',
     about:
-      'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period.',
+      'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period. The variable CONSUL_LOCK_FENCING_TOKEN gives the command a number that rises with each holder.',
     flags: [
       ...CLIENT_FLAGS,
       ...SERVER_FLAGS,
@@ -149,7 +149,8 @@ async function runChild(
   if (passStdin) logVerbose('Stdin passed to handler process')
   let child: Child
   try {
-    const env = { ...io.env, CONSUL_LOCK_HELD: 'true' }
+    // Without a token the variable is unset, so that the child does not take that of an enclosing `consul lock`.
+    const env = { ...io.env, CONSUL_LOCK_HELD: 'true', CONSUL_LOCK_FENCING_TOKEN: held.fencingToken?.toString() }
     child = await startChild({ args, shell, env, stdin: passStdin ? 'inherit' : undefined })
   } catch (error) {
     io.err(`Error starting handler: ${messageOf(error)}`)

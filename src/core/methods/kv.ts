@@ -28,9 +28,13 @@ export const kvMethods = {
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
       requirePermission(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
-      return { command: { type: 'KVS', body: args } }
+      const { Datacenter, Token, Op, DirEnt } = args
+      return { command: { type: 'KVS', body: { Datacenter, Token, Op, DirEnt } } }
     },
-    reply: (result) => result.kind === 'bool' && result.value,
+    reply(result, _command, index, _authorizer, _state, { WantIndex }) {
+      if (result.kind !== 'bool') return WantIndex === true && index
+      return result.value && (WantIndex === true ? index : true)
+    },
   },
 
   'KVS.Get': {

@@ -104,7 +104,14 @@ export type Write<M extends Method> = {
    * Builds the reply after a successful apply. For a failed apply, the dispatcher throws instead of calling this.
    * @param state the state after the command, or a later one
    */
-  reply(result: Result, command: Command, index: Index, authorizer: Authorizer, state: Pick<Store, 'read'>): Reply<M>
+  reply(
+    result: Result,
+    command: Command,
+    index: Index,
+    authorizer: Authorizer,
+    state: Pick<Store, 'read'>,
+    args: Args<M>,
+  ): Reply<M>
 }
 
 /** Inputs of a non-blocking query besides the state. */

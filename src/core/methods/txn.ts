@@ -43,11 +43,12 @@ export const txnMethods = {
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
-      return { command: { type: 'Txn', body: { ...args, Ops: ops } } }
+      return { command: { type: 'Txn', body: { Datacenter: args.Datacenter, Token: args.Token, Ops: ops } } }
     },
-    reply(result, _command, _index, authorizer, state) {
+    reply(result, _command, index, authorizer, state, { WantIndex }) {
       if (result.kind !== 'txn') throw refused(`unexpected return type ${result.kind}`)
-      return state.read((txn) => visible(txn, result.response, authorizer))
+      const response = state.read((txn) => visible(txn, result.response, authorizer))
+      return WantIndex && response.Errors === null ? { ...response, AppliedIndex: index } : response
     },
   },
 

@@ -86,7 +86,7 @@ import {
   serviceDumpRequest,
 } from '../structs/internal.ts'
 import { keyringRequest, keyringResponses } from '../structs/keyring.ts'
-import { dirEntry, kvsRequest } from '../structs/kv.ts'
+import { dirEntry, kvsReply, kvsRequest } from '../structs/kv.ts'
 import {
   autopilotState,
   operatorHealthReply,
@@ -220,7 +220,7 @@ export interface MethodCodec<M extends Method> {
 
 export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCodec<M> } = {
   ...ACL_METHOD_CODECS,
-  'KVS.Apply': { args: kvsRequest, reply: bool },
+  'KVS.Apply': { args: kvsRequest, reply: kvsReply },
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -1,7 +1,20 @@
 /** Wire structs of the key/value store (docs/internals/rpc.md). */
 import type { DirEntry, KVOp, KVSRequest, TombstoneRequest } from '../../model/kv.ts'
 import type { Reader } from '../msgpack/msgpack.ts'
-import { bytes, type Codec, int, keyOf, RAFT_INDEX, struct, text, textOf, u64, WRITE_REQUEST } from '../schema.ts'
+import {
+  bool,
+  bytes,
+  type Codec,
+  int,
+  keyOf,
+  RAFT_INDEX,
+  sparse,
+  struct,
+  text,
+  textOf,
+  u64,
+  WRITE_REQUEST,
+} from '../schema.ts'
 
 const anyDirEntry = struct<DirEntry>({
   ...RAFT_INDEX,
@@ -53,6 +66,21 @@ function readCanonical(r: Reader): DirEntry | undefined {
   return { LockIndex, Key, Flags, Value: bytes.read(r), Session, CreateIndex, ModifyIndex }
 }
 
-export const kvsRequest = struct<KVSRequest>({ ...WRITE_REQUEST, Op: textOf<KVOp>(), DirEnt: dirEntry })
+export const kvsRequest = struct<KVSRequest>({
+  ...WRITE_REQUEST,
+  Op: textOf<KVOp>(),
+  DirEnt: dirEntry,
+  WantIndex: sparse(bool),
+})
+
+const TRUE = Uint8Array.of(0xc3)
+const FALSE = Uint8Array.of(0xc2)
+
+/** Consul's boolean, or an index for a caller that asked for it. */
+export const kvsReply: Codec<boolean | number> = {
+  ...bool,
+  write: (w, value) => (typeof value === 'number' ? w.int(value) : bool.write(w, value)),
+  read: (r) => r.key(TRUE) || (!r.key(FALSE) && (r.int() || false)),
+}
 
 export const tombstoneRequest = struct<TombstoneRequest>({ ...WRITE_REQUEST, Op: textOf<'reap'>(), ReapIndex: int })

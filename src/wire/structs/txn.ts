@@ -1,5 +1,6 @@
 /** Wire structs of transactions (docs/internals/rpc.md). */
 import type {
+  TxnApplyResponse,
   TxnCatalogVerb,
   TxnCheckOp,
   TxnError,
@@ -10,12 +11,11 @@ import type {
   TxnReadRequest,
   TxnReadResponse,
   TxnRequest,
-  TxnResponse,
   TxnResult,
   TxnServiceOp,
   TxnSessionOp,
 } from '../../model/txn.ts'
-import { int, list, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { bool, int, list, pointer, sparse, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { node, nodeService } from './catalog.ts'
 import { healthCheck } from './health.ts'
 import { intentionRequest } from './intention.ts'
@@ -34,7 +34,7 @@ const txnOp = struct<TxnOp>({
   Session: pointer(struct<TxnSessionOp>({ Verb: textOf<'delete'>(), Session: session })),
 })
 
-export const txnRequest = struct<TxnRequest>({ ...WRITE_REQUEST, Ops: list(txnOp) })
+export const txnRequest = struct<TxnRequest>({ ...WRITE_REQUEST, Ops: list(txnOp), WantIndex: sparse(bool) })
 export const txnReadRequest = struct<TxnReadRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, Ops: list(txnOp) })
 
 const txnResult = struct<TxnResult>({
@@ -45,5 +45,5 @@ const txnResult = struct<TxnResult>({
 })
 
 const RESPONSE = { Results: list(txnResult), Errors: list(struct<TxnError>({ OpIndex: int, What: text })) }
-export const txnResponse = struct<TxnResponse>(RESPONSE)
+export const txnResponse = struct<TxnApplyResponse>({ ...RESPONSE, AppliedIndex: sparse(int) })
 export const txnReadResponse = struct<TxnReadResponse & Consistency>({ ...QUERY_META, ...RESPONSE })

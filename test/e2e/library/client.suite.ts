@@ -36,6 +36,30 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       assert.equal((await consul.session.info(first!.session)).value, null)
     })
 
+    test('the fencing tokens of locks and semaphores rise with each holder, and are absent with Consul', async () => {
+      const tokens: (number | undefined)[] = []
+      for (const acquire of [() => consul.lock('fenced/lock'), () => consul.semaphore('fenced/slots', 1)]) {
+        const first = (await acquire())!
+        const waiting = acquire()
+        await consul.kv.put('fenced/other', String(tokens.length))
+        const between = (await consul.kv.get('fenced/other')).value!.ModifyIndex
+        await first.release()
+        const second = (await waiting)!
+        if (command === undefined) assert.ok(first.fencingToken! < between && between < second.fencingToken!)
+        await second.release()
+        await consul.kv.delete('fenced/', { recurse: true })
+        const third = (await acquire())!
+        await third.release()
+        tokens.push(first.fencingToken, second.fencingToken, third.fencingToken)
+      }
+      if (command !== undefined) assert.deepEqual(new Set(tokens), new Set([undefined]))
+      else
+        assert.ok(
+          tokens.every((token, at) => token! > (tokens[at - 1] ?? 0)),
+          tokens.join(),
+        )
+    })
+
     test('a lock is lost when its session is destroyed or its key is deleted', async () => {
       const first = await consul.lock('lock/b')
       const lost = aborted(first!.lost)

@@ -18,9 +18,9 @@ export interface Atom {
 
 /**
  * Date and framing headers are not compared. Go's server uses chunked encoding for bodies over 2 KB of unknown length,
- * and the framing has already been verified by reading the body.
+ * and the framing has already been verified by reading the body. Consul has no fencing tokens.
  */
-export const IGNORED_HEADERS = /^(Date|Content-Length|Transfer-Encoding): /
+export const IGNORED_HEADERS = /^(Date|Content-Length|Transfer-Encoding|X-Consul-Fencing-Token): /
 
 const ATOMS =
   /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b|(?<="(?:Create|Modify|Last)Index": ?)[1-9]\d*|(?<=^X-Consul-Index: )\d+|(?<=^Conflicting flags: .*\bcas=)[1-9]\d*|(?<="ContentHash": ?")\w+|(?<=^X-Consul-Contenthash: )\w+/gm

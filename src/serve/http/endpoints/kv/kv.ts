@@ -9,6 +9,7 @@ import { listWithMeta } from '../../framework/lists.ts'
 import { type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
 import { NO_PARAMS } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
+import { withFencingToken } from './fencing.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -106,9 +107,10 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
     )
   }
   DirEnt.Value = request.body.byteLength === 0 ? null : request.body
+  const WantIndex = Op === 'lock' || (params !== NO_PARAMS && params.has('fencing-token')) || undefined
   return exchange.backend
-    .call('KVS.Apply', { Datacenter, Token, Op, DirEnt })
-    .then((applied) => json(exchange, Op === 'set' || applied ? 'true' : 'false'))
+    .call('KVS.Apply', { Datacenter, Token, Op, DirEnt, WantIndex })
+    .then((applied) => withFencingToken(json(exchange, Op === 'set' || applied ? 'true' : 'false'), applied))
 }
 
 function remove(exchange: Exchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {

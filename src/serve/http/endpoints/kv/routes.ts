@@ -26,9 +26,10 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create or update a key',
         permission: viaRpc('KVS.Apply'),
-        parameters: ['dc', 'flags', 'cas', 'acquire', 'release'],
+        parameters: ['dc', 'flags', 'cas', 'acquire', 'release', 'fencing-token'],
         body: 'binary',
         response: 'Boolean',
+        headers: ['FencingToken'],
       },
       DELETE: {
         summary: 'Delete a key, or all keys with a prefix',
@@ -140,7 +141,7 @@ export const TXN_ENDPOINTS: readonly Endpoint[] = [
         parameters: ['dc'],
         body: 'TxnOps',
         response: 'TxnResponse',
-        headers: ['ReadKnownLeader', 'ReadLastContact'],
+        headers: ['ReadKnownLeader', 'ReadLastContact', 'FencingToken'],
         statuses: {
           409: {
             description: 'The transaction was rolled back',

@@ -25,6 +25,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, metaFields } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
+import { withFencingToken } from './fencing.ts'
 
 const LIMIT_DOCS = 'https://www.consul.io/docs/agent/options.html#txn_max_req_len'
 
@@ -34,9 +35,11 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
     const args = { ...readOptions(exchange), Ops: ops }
     return callRpc(exchange, 'Txn.Read', args, (_, reply) => readResponse(exchange, reply))
   }
-  const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops }
+  const WantIndex = ops.some(({ KV }) => KV?.Verb === 'lock') || undefined
+  const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops, WantIndex }
   return exchange.backend.call('Txn.Apply', args).then((reply) => {
-    return jsonCompact(exchange, `{${responseJson(reply)}}`, reply.Errors === null ? 200 : 409)
+    const response = jsonCompact(exchange, `{${responseJson(reply)}}`, reply.Errors === null ? 200 : 409)
+    return withFencingToken(response, reply.AppliedIndex)
   })
 }
 

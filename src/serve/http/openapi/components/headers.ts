@@ -72,6 +72,12 @@ export const HEADERS = {
     schema: string,
     required: false,
   },
+  FencingToken: {
+    name: 'X-Consul-Fencing-Token',
+    description: 'After a successful acquire: higher than the token of any earlier one. Older servers return none',
+    schema: integer,
+    required: false,
+  },
   ContentHash: {
     name: 'X-Consul-ContentHash',
     description: 'Hash of the content; pass it as ?hash to block',
