@@ -12,6 +12,7 @@ import {
   nonNullList,
   plainStruct,
   pointer,
+  skipFilter,
   skipJson,
   sparse,
   string,
@@ -44,10 +45,25 @@ export interface ServicePort extends Infer<typeof servicePort> {}
 export const weights = plainStruct('Weights', { Passing: always(integer), Warning: always(integer) })
 export interface Weights extends Infer<typeof weights> {}
 
-export const serviceConnect = plainStruct('ServiceConnect', {
+export const peeringServiceMeta = plainStruct('PeeringServiceMeta', {
+  SNI: list(string),
+  SpiffeID: list(string),
+  Protocol: string,
+})
+/** How to reach an imported service through its peer's mesh gateways, and the identities that may answer. */
+export interface PeeringServiceMeta extends Infer<typeof peeringServiceMeta> {}
+
+/** The fields of `Connect` that a service definition sets. */
+export const CONNECT_SETTINGS = {
   Native: boolean,
   /** A nested service definition. Opaque to all but the agent that registers it. */
   SidecarService: skipJson(untyped),
+}
+
+export const serviceConnect = plainStruct('ServiceConnect', {
+  ...CONNECT_SETTINGS,
+  /** Only on the sidecar entries that a peer exports. */
+  PeerMeta: sparse(skipFilter(peeringServiceMeta)),
 })
 export interface ServiceConnect extends Infer<typeof serviceConnect> {}
 
@@ -153,7 +169,7 @@ export const apiService = plainStruct(
     ModifyIndex: raftIndex,
     ContentHash: string,
     Proxy: pointer(apiProxyConfig),
-    Connect: pointer(plainStruct('AgentServiceConnect', serviceConnect.fields)),
+    Connect: pointer(plainStruct('AgentServiceConnect', CONNECT_SETTINGS)),
     LocallyRegisteredAsSidecar: drop,
     PeerName: sparse(string),
     ...TENANCY_FIELDS,

@@ -9,7 +9,7 @@ import {
   transparentProxyConfig,
   upstream,
 } from '../../model/proxy.ts'
-import { SERVICE_SETTINGS, serviceConnect } from '../../model/service.ts'
+import { CONNECT_SETTINGS, SERVICE_SETTINGS } from '../../model/service.ts'
 import { shapeOf } from './definition-fields.ts'
 import { replaced } from './shapes.ts'
 
@@ -43,7 +43,7 @@ const PROXY = shapeOf(omit(connectProxyConfig.fields, 'EnvoyExtensions', 'Access
   expose: EXPOSE,
   transparent_proxy: replaced(shapeOf(transparentProxyConfig.fields)),
 })
-const SERVICE_CONNECT = shapeOf(serviceConnect.fields)
+const SERVICE_CONNECT = shapeOf(CONNECT_SETTINGS)
 
 export const SERVICE = replaced(
   shapeOf(omit(SERVICE_SETTINGS, 'Service'), {

@@ -21,7 +21,7 @@ import type {
 import type { HealthCheck, HealthCheckDefinition } from '../../model/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { RaftIndex } from '../../model/query.ts'
-import type { ServicePort } from '../../model/service.ts'
+import type { PeeringServiceMeta, ServicePort } from '../../model/service.ts'
 import type { NamedSubject, ServiceHealthUpdate, SubscribeEvent, SubscribeRequest } from '../../model/subscribe.ts'
 import {
   bool,
@@ -128,6 +128,8 @@ const proxy = fullMessage<ConnectProxyConfig, 'MutualTLSMode'>({
   AccessLogs: presentOrEmpty(13, accessLogs),
 })
 
+const peerMeta = fullMessage<PeeringServiceMeta>({ SNI: texts(1), SpiffeID: texts(2), Protocol: text(3) })
+
 const service = fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof RaftIndex>(
   {
     Kind: text(1),
@@ -140,7 +142,10 @@ const service = fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof Ra
     Weights: optional(8, fullMessage<Weights>({ Passing: int(1), Warning: int(2) })),
     EnableTagOverride: bool(9),
     Proxy: present(11, proxy),
-    Connect: present(12, fullMessage<ServiceConnect, 'SidecarService'>({ Native: bool(1) })),
+    Connect: present(
+      12,
+      fullMessage<ServiceConnect, 'SidecarService'>({ Native: bool(1), PeerMeta: maybe(4, peerMeta) }),
+    ),
     TaggedAddresses: map(15, present(2, fullMessage<ServiceAddress>({ Address: text(1), Port: int(2) }))),
     SocketPath: text(17),
     PeerName: text(18),

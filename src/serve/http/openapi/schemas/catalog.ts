@@ -64,7 +64,11 @@ export const CATALOG_SCHEMAS = {
   ConnectProxyConfig: row(connectProxyConfig, {
     as: { Upstreams: list(ref('Upstream')), MeshGateway: ref('MeshGateway'), Expose: ref('Expose') },
   }),
-  ServiceConnect: object({ Native: boolean, SidecarService: map(anything) }, ['Native', 'SidecarService']),
+  ServiceConnect: object({ Native: boolean, SidecarService: map(anything), PeerMeta: map(anything) }, [
+    'Native',
+    'SidecarService',
+    'PeerMeta',
+  ]),
   NodeService: row(nodeService, {
     as: {
       TaggedAddresses: map(ref('ServiceAddress')),
