@@ -40,6 +40,7 @@ test('a deleted peering is removed with its imported data, and a terminated one 
   }
   const proposed: string[] = []
   const replica = {
+    barrier: async () => {},
     async propose(command: Command) {
       proposed.push(command.type)
       return apply(command)

@@ -12,7 +12,7 @@ import { sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { collectRows, SliceCounter } from '../store/engine/slices.ts'
 import { fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
-import { addressOf, lacksVirtualIps, VIRTUAL_TAG, virtualIp } from '../store/mesh/virtual-ip.ts'
+import { addressOf, keepsVirtualIp, lacksVirtualIps, VIRTUAL_TAG, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import { releaseVirtualIps } from '../store/peering/release-virtual-ip.ts'
 import type { Store } from '../store/store.ts'
@@ -270,7 +270,7 @@ export class CatalogImport {
     if (names.some((each) => this.#inFlight.hasService(each))) this.#postpone('virtual-ip', name)
     else if (names.some((each) => this.#inventory.services.has(fold(each)))) {
       yield* this.#registerSidecars(name, (sidecar) => this.#needsVirtualIp(sidecar))
-    } else if (this.#read((txn) => virtualIp(txn, name, this.#peer)) !== undefined) {
+    } else if (this.#store.read((txn) => virtualIp(txn, name, this.#peer) && !keepsVirtualIp(txn, name))) {
       yield { command: releaseVirtualIps(this.#peer, [name]), bytes: 3 * ROW_BYTES, service: name }
     }
   }

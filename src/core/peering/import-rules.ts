@@ -109,10 +109,10 @@ function serviceError(name: string, service: NodeService): string | undefined {
 }
 
 /** A sidecar's fields end up in the configuration of local proxies. */
-function sidecarError({ Service, Proxy, Connect, Port, TaggedAddresses }: NodeService): string | undefined {
+function sidecarError({ Service, Proxy: proxy, Connect, Port, TaggedAddresses }: NodeService): string | undefined {
   const destination = serviceOfSidecar(Service)
-  if (destination === undefined || fold(destination) !== fold(Proxy.DestinationServiceName)) {
-    return `a proxy for ${quoted(Proxy.DestinationServiceName)} must be named after it`
+  if (destination === undefined || fold(destination) !== fold(proxy.DestinationServiceName)) {
+    return `a proxy for ${quoted(proxy.DestinationServiceName)} must be named after it`
   }
   const ports = [Port, ...Object.values(TaggedAddresses ?? {}).map((tagged) => tagged.Port)]
   if (ports.some((port) => port < 0 || port > PORT_MAX)) return 'invalid port'
@@ -152,9 +152,9 @@ export function nodeBytes(node: Node): number {
 
 /** Includes the instance's check. */
 export function serviceBytes(service: NodeService): number {
-  const { ID, Service, Address, SocketPath = '', Tags, TaggedAddresses, Meta, Ports, Proxy, Connect } = service
+  const { ID, Service, Address, SocketPath = '', Tags, TaggedAddresses, Meta, Ports, Proxy: proxy, Connect } = service
   let bytes = 2 * ROW_BYTES + ID.length + Service.length + Address.length + SocketPath.length + localityBytes(service)
   bytes += listBytes(Tags) + mapBytes(TaggedAddresses) + mapBytes(Meta) + listBytes(Ports?.map(({ Name }) => Name))
-  bytes += Proxy.DestinationServiceName.length + Proxy.DestinationServiceID.length
+  bytes += proxy.DestinationServiceName.length + proxy.DestinationServiceID.length
   return bytes + listBytes(Connect.PeerMeta?.SNI) + listBytes(Connect.PeerMeta?.SpiffeID)
 }

@@ -96,22 +96,26 @@ function nextOf(last: Uint8Array | null): Uint8Array {
  * unlink it
  */
 export function freeVirtualIp(txn: WriteTxn, index: Index, service: string, peer = '', except = ''): void {
-  if (!isEnabled(txn)) return
   for (const { Service } of txn.by('services-by-name', serviceNamePrefix(service))) {
     if ((Service.PeerName ?? '') === peer) return
   }
-  if (NAMING_KINDS.some((kind) => txn.get('config-entries', configKey(kind, service)) !== undefined)) return
-  if (isEnabledAtGateways(txn)) {
-    for (const { Gateway, GatewayKind } of txn.by('gateway-services-by-service', serviceNamePrefix(service))) {
-      if (GatewayKind === 'terminating-gateway' && Gateway.Name !== except) return
-    }
-  }
   const row = virtualIp(txn, service, peer)
-  if (row === undefined) return
+  if (row === undefined || keepsVirtualIp(txn, service, except)) return
   txn.delete('service-virtual-ips', virtualIpKey(peer, service))
   // The free list holds a single address, so one freed earlier is never reused.
   txn.put('free-virtual-ips', { IP: row.IP, IsCounter: false })
   raiseIndexes(txn, index, peer)
+}
+
+/** Whether a virtual IP outlives the service's instances. As in Consul, local entries also keep those of peers. */
+export function keepsVirtualIp(txn: ReadTxn, service: string, except = ''): boolean {
+  if (!isEnabled(txn)) return true
+  if (NAMING_KINDS.some((kind) => txn.get('config-entries', configKey(kind, service)) !== undefined)) return true
+  if (!isEnabledAtGateways(txn)) return false
+  for (const { Gateway, GatewayKind } of txn.by('gateway-services-by-service', serviceNamePrefix(service))) {
+    if (GatewayKind === 'terminating-gateway' && Gateway.Name !== except) return true
+  }
+  return false
 }
 
 /** Returns the instance with the virtual IPs added to its tagged addresses. */

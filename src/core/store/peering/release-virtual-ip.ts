@@ -14,7 +14,7 @@ export const RELEASE_NODE = 'consul:release-virtual-ip'
 
 export const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-/** As in Consul, an address stays allocated while a local config entry has the same service name. */
+/** It has no effect on a service for which `keepsVirtualIp` holds. */
 export function releaseVirtualIps(PeerName: string, services: readonly string[]): Command {
   const Node = { ...zeroOf(node), Node: RELEASE_NODE, PeerName }
   const instances = services.map((name): TxnOp => {
