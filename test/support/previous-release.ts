@@ -5,19 +5,21 @@ import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
 /** Update with each release, together with "Going back" in docs/operations.md. */
-export const PREVIOUS_RELEASE = 'f12861dd4e0d5b9e83010cf520994ccd59065ffc'
+export const PREVIOUS_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
+/** The last release without templated policies and named ports. */
+export const FEATURE_LEVEL_0_RELEASE = 'f12861dd4e0d5b9e83010cf520994ccd59065ffc'
 
 /** @returns the skip reason if the release is not in the git history, otherwise false */
-export function previousReleaseMissing(): string | false {
-  const { status } = spawnSync('git', ['cat-file', '-e', `${PREVIOUS_RELEASE}^{commit}`], { cwd: ROOT })
+export function previousReleaseMissing(release = PREVIOUS_RELEASE): string | false {
+  const { status } = spawnSync('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: ROOT })
   return status !== 0 && 'needs the git history back to the previous release'
 }
 
 /** @returns the path of its `consul` command */
-export function unpackPreviousRelease(folder: string): string {
+export function unpackPreviousRelease(folder: string, release = PREVIOUS_RELEASE): string {
   mkdirSync(folder, { recursive: true })
   const archive = join(folder, 'release.tar')
-  execFileSync('git', ['archive', `--output=${archive}`, PREVIOUS_RELEASE, 'bin', 'src', 'package.json'], { cwd: ROOT })
+  execFileSync('git', ['archive', `--output=${archive}`, release, 'bin', 'src', 'package.json'], { cwd: ROOT })
   execFileSync('tar', ['-xf', archive, '-C', folder])
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   return join(folder, 'bin/consul')

@@ -4,7 +4,11 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { queryDns } from '../../support/dns-client.ts'
-import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
+import {
+  FEATURE_LEVEL_0_RELEASE,
+  previousReleaseMissing,
+  unpackPreviousRelease,
+} from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, secured } from '../../support/secured.ts'
 
@@ -13,9 +17,9 @@ const Ports = [
   { Name: 'grpc', Port: 9090, Default: false },
 ]
 const ports = Ports.map(({ Name, Port, Default }) => ({ name: Name, port: Port, default: Default }))
-/** The older server is Consul 1.16.4 if that is installed, and otherwise the previous release. */
+/** The older server is Consul 1.16.4 if that is installed, and otherwise an earlier release. */
 const hasConsul = !missing('1.16.4')
-const skip = !hasConsul && previousReleaseMissing()
+const skip = !hasConsul && previousReleaseMissing(FEATURE_LEVEL_0_RELEASE)
 const REASON = /named service ports cannot be used yet: server "old" runs /
 
 const cluster = secured()
@@ -42,7 +46,10 @@ test('named ports next to an older server', { skip, timeout: 300_000 }, async ()
   })
   const older = hasConsul
     ? ({ kind: '1.16.4' } as const)
-    : ({ kind: 'ours', command: unpackPreviousRelease(join(cluster.folder, 'previous')) } as const)
+    : ({
+        kind: 'ours',
+        command: unpackPreviousRelease(join(cluster.folder, 'previous'), FEATURE_LEVEL_0_RELEASE),
+      } as const)
   const old = await start({ ...older, name: 'old', server: true, expect: 0, lan: [server], acl })
   await server.agent.printed(/stored data uses named service ports, which a server does not support/)
   await until('the older agent has the default port', async () => {
