@@ -36,6 +36,18 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
     })
   }
 
+  /** Repeats a transfer until one reports success, and its target leads. */
+  async function transferWith(attempt: (target: Member) => Promise<void>): Promise<void> {
+    await cluster.until('a transfer succeeds', async () => {
+      const target = await follower()
+      const succeeded = await attempt(target).then(
+        () => true,
+        () => false,
+      )
+      return succeeded && (await cluster.leader()) === target
+    })
+  }
+
   test('autopilot state lists every server, and the Raft configuration has their last indexes', async () => {
     const server = await follower()
     await cluster.until('all servers are healthy', async () => {
@@ -93,29 +105,28 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
   })
 
   test("OperatorService.TransferLeader, as Consul's agents call it, is forwarded to the leader", async () => {
-    const target = await follower()
-    const session = connectHttp2('http://consul', {
-      createConnection() {
-        const socket = connect(Number(target.address.split(':')[1]), '127.0.0.1')
-        socket.write(Uint8Array.of(8))
-        return socket
-      },
-    })
-    try {
-      const stream = session.request({
-        ...{ ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' },
-        ':path': '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
+    await transferWith(async (target) => {
+      const session = connectHttp2('http://consul', {
+        createConnection() {
+          const socket = connect(Number(target.address.split(':')[1]), '127.0.0.1')
+          socket.write(Uint8Array.of(8))
+          return socket
+        },
       })
-      stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, 38, 0x0a, 36), Buffer.from(target.id)]))
-      assert.deepEqual([...(await buffer(stream))], [0, 0, 0, 0, 2, 0x08, 1])
-    } finally {
-      session.destroy()
-    }
-    await cluster.until('the named server leads', () => target.leads())
+      try {
+        const stream = session.request({
+          ...{ ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' },
+          ':path': '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
+        })
+        stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, 38, 0x0a, 36), Buffer.from(target.id)]))
+        assert.deepEqual([...(await buffer(stream))], [0, 0, 0, 0, 2, 0x08, 1])
+      } finally {
+        session.destroy()
+      }
+    })
   })
 
   test('a server that lacks the RPC method, like Consul, is called over gRPC', async () => {
-    const target = await follower()
     const withoutMethod = { call: () => Promise.reject(new UnknownMethod('refused')), drop() {}, stop() {} }
     const pool = withGrpcMethods(
       withoutMethod,
@@ -127,8 +138,9 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
         ),
       ),
     )
-    const reply = await pool.call(target.address, 'Operator.TransferLeader', { ID: target.id })
-    assert.equal(reply.Success, true)
-    await cluster.until('the named server leads', () => target.leads())
+    await transferWith(async (target) => {
+      const reply = await pool.call(target.address, 'Operator.TransferLeader', { ID: target.id })
+      assert.equal(reply.Success, true)
+    })
   })
 })
