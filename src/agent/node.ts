@@ -51,7 +51,7 @@ export interface NodeDeps {
   /** Knows the agent's current certificate. */
   expiry: Pick<ExpiryMonitor, 'current'>
   /** The public gRPC ports, with which components register their methods. */
-  grpc: Pick<GrpcPorts, 'add'>
+  grpc: Pick<GrpcPorts, 'add' | 'acceptPeers'>
   /** Generates keys and certificates. */
   signer: CertSigner
   /** Shuts the agent down, for example after a `leave` over HTTP. */

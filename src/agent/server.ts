@@ -21,6 +21,7 @@ import { watchLaterVersions } from './later-versions.ts'
 import { openLeader } from './leader/open.ts'
 import { type NodeDeps, type RunningNode, runCommon } from './node.ts'
 import { watchOlderServers } from './older-servers.ts'
+import { openPeeringControl } from './peering/control.ts'
 import { leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { bindServerPort, type ServerPort } from './rpc/accept.ts'
@@ -75,7 +76,11 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     pendingWrites,
     onReload,
     leader: () => leader,
+    peering: () => peeringControl.handlers,
   })
+  const peeringControl = openPeeringControl({ ...common, ...raft, ...calls, log: host.log.named('peering') })
+  deps.grpc.add(peeringControl.methods)
+  deps.grpc.acceptPeers(peeringControl.credentialsFor)
   const { dispatch, snapshot, pool, router, resolveToken, serverSecret: internalToken } = calls
   if (federation !== undefined) disposables.adopt(federation.watchGateways(dispatch, internalToken), stop)
   const { backend, cache, local, rejectRequests } = await runCommon({

@@ -77,3 +77,13 @@ function redactTokenParameter(text: string, levels: number): string {
     return hidden === inner ? match : `=${encodeURIComponent(hidden.toWellFormed())}`
   })
 }
+
+/** Constant-time comparison. @param expected "" matches nothing */
+export function secretsEqual(expected: string, presented: string): boolean {
+  if (expected === '' || expected.length !== presented.length) return false
+  // Runs on every request: allocating two buffers for `timingSafeEqual` would cost more than the rest of the
+  // resolution.
+  let differs = 0
+  for (let i = 0; i < expected.length; i++) differs |= expected.charCodeAt(i) ^ presented.charCodeAt(i)
+  return differs === 0
+}

@@ -45,6 +45,8 @@ export const ERRORS = {
   'bad-request': { text: '', status: 400 },
   'not-found': { text: '', status: 404 },
   'too-large': { text: '', status: 413 },
+  /** Another cluster did not respond. */
+  unavailable: { text: '', status: 503 },
   'not-built': { text: '', status: 501 },
 } as const
 

@@ -86,12 +86,3 @@ export type PeerMessage =
   | { type: 'heartbeat' }
   /** Empty, or of a later version. It is ignored. */
   | { type: 'unknown' }
-
-export interface ExchangeSecretRequest {
-  PeerID: string
-  EstablishmentSecret: string
-}
-
-export interface ExchangeSecretResponse {
-  StreamSecret: string
-}

@@ -3,6 +3,7 @@
  * registrations with a `PeerName`. Source: Consul's proto/private/pbpeering.
  */
 
+import type { WallMs } from '../base/units.ts'
 import type { Empty } from './catalog.ts'
 import type { WithUnknown } from './fields.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, WriteRequest } from './query.ts'
@@ -18,6 +19,7 @@ export const PEERING_STATES = [
   ...['UNDEFINED', 'PENDING', 'ESTABLISHING', 'ACTIVE', 'FAILING', 'DELETING', 'TERMINATED'],
 ] as const
 export const PENDING = 1
+export const ESTABLISHING = 2
 export const DELETING = 5
 export const TERMINATED = 6
 
@@ -53,6 +55,28 @@ export interface Peering extends RaftIndex, WithUnknown {
   ManualServerAddresses: string[] | null
 }
 
+export const NO_PEERING: Peering = {
+  ...{ ID: '', Name: '', Partition: '', DeletedAt: null, Meta: null, State: 0, PeerID: '', PeerCAPems: null },
+  ...{ PeerServerName: '', PeerServerAddresses: null, StreamStatus: null, Remote: null, ManualServerAddresses: null },
+  ...{ CreateIndex: 0, ModifyIndex: 0 },
+}
+
+/** The row that marks a peering for deletion. It keeps the addresses, which show whether this cluster is the dialer. */
+export function deletionOf(peering: Peering, now: WallMs): Peering {
+  const { ID, Name, Partition, ManualServerAddresses, PeerServerAddresses } = peering
+  const DeletedAt = { Seconds: Math.floor(now / 1000), Nanos: Math.floor((now % 1000) * 1_000_000) }
+  return { ...NO_PEERING, ID, Name, Partition, State: DELETING, DeletedAt, ManualServerAddresses, PeerServerAddresses }
+}
+
+/** A peer's name becomes a DNS label. @returns Consul's error message, or undefined if it is valid */
+export function peerNameError(name: string): string | undefined {
+  if (/^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/.test(name)) return undefined
+  return `${name} is not a valid peer name: a valid peering name must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character`
+}
+
+export const PEERING_DISABLED = 'peering must be enabled to use this endpoint'
+export const INVALID_ESTABLISHMENT_SECRET = 'invalid peering establishment secret'
+
 export interface StreamStatus extends WithUnknown {
   ImportedServices: string[] | null
   ExportedServices: string[] | null
@@ -86,6 +110,54 @@ export interface PeeringSecretsRequest {
   ExchangeSecret: { EstablishmentSecret: string; PendingStreamSecret: string } | null
   PromotePending: { ActiveStreamSecret: string } | null
   Establish: { ActiveStreamSecret: string } | null
+}
+
+export const NO_SECRETS: PeeringSecretsRequest = {
+  ...{ PeerID: '', GenerateToken: null, ExchangeSecret: null, PromotePending: null, Establish: null },
+}
+
+/** What a dialer needs to reach the cluster that generated the token. */
+export interface PeeringToken {
+  /** The roots of the mesh CA, as PEM. */
+  CA: string[] | null
+  /** If there are any, the dialer uses only these. */
+  ManualServerAddresses: string[] | null
+  ServerAddresses: string[] | null
+  ServerName: string
+  /** The ID of the peering in the cluster that generated the token. */
+  PeerID: string
+  EstablishmentSecret: string
+  Remote: Omit<RemoteCluster, 'unknown'>
+}
+
+export interface GenerateTokenRequest extends WriteRequest {
+  PeerName: string
+  Partition: string
+  Meta: Record<string, string> | null
+  ServerExternalAddresses: string[] | null
+}
+
+export interface GenerateTokenResponse {
+  PeeringToken: string
+  /** Reasons why the token may not work. Consul has no such field. */
+  Warnings: string[] | null
+}
+
+export interface EstablishRequest extends WriteRequest {
+  PeerName: string
+  PeeringToken: string
+  Partition: string
+  Meta: Record<string, string> | null
+}
+
+/** Authorized by the secret, not by an ACL token. */
+export interface ExchangeSecretRequest extends WriteRequest {
+  PeerID: string
+  EstablishmentSecret: string
+}
+
+export interface ExchangeSecretResponse {
+  StreamSecret: string
 }
 
 export interface PeeringWriteRequest {
@@ -132,6 +204,12 @@ export interface IndexedTrustBundles extends QueryMeta {
 export interface PeeringMethods {
   'Peering.List': { args: QueryOptions; reply: IndexedPeerings }
   'Peering.Read': { args: PeeringReadRequest; reply: IndexedPeering }
+  'Peering.GenerateToken': { args: GenerateTokenRequest; reply: GenerateTokenResponse }
+  'Peering.Establish': { args: EstablishRequest; reply: Empty }
+  /** Called by a peer, and forwarded by followers. */
+  'Peering.ExchangeSecret': { args: ExchangeSecretRequest; reply: ExchangeSecretResponse }
+  /** Stores a peering as given, except for its ID. No HTTP endpoint calls it. */
+  'Peering.Write': { args: PeeringWriteRequest & WriteRequest; reply: Empty }
   'Peering.Delete': { args: PeeringDeleteRequest; reply: Empty }
   'Peering.TrustBundleRead': { args: PeeringReadRequest; reply: IndexedTrustBundle }
   /** The trust bundles of the peers to which a service is exported. */

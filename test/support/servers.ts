@@ -175,7 +175,7 @@ function makeMember(
       const tls = await openTls(config)
       running = await startServer({
         expiry: { current: () => undefined },
-        grpc: { add() {} },
+        grpc: { add() {}, acceptPeers() {} },
         ...{ config, nodeId: id, host, disk: held, tokens, tls, signer: inProcessSigner, cluster, disposables },
         ...{ reloads: makeReloads(host.log, undefined), registry, stopAgent: () => {} },
       })

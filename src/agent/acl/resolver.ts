@@ -2,7 +2,9 @@
  * Builds an agent's token resolver, which resolves a secret from the agent's own tokens, the local state store, or
  * other servers.
  */
+
 import type { Log } from '../../base/log.ts'
+import { secretsEqual } from '../../base/secrets.ts'
 import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
 import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
 import { ROOT_SECRETS } from '../../core/methods/acl-token.ts'
@@ -136,14 +138,4 @@ function recoveryAuthorizer(nodeName: string): ReturnType<Compile> {
     { resource: 'node', prefix: true, name: '', level: 'read' },
   ])
   return makeAuthorizer(rules, 'deny', `agent-recovery:${nodeName}`)
-}
-
-/** Constant-time comparison. @param expected "" matches nothing */
-function secretsEqual(expected: string, presented: string): boolean {
-  if (expected === '' || expected.length !== presented.length) return false
-  // Runs on every request: allocating two buffers for `timingSafeEqual` would cost more than the rest of the
-  // resolution.
-  let differs = 0
-  for (let i = 0; i < expected.length; i++) differs |= expected.charCodeAt(i) ^ presented.charCodeAt(i)
-  return differs === 0
 }

@@ -319,7 +319,6 @@ suite('config: deprecated names', () => {
 
   test('disabling an unimplemented feature causes no warning', () => {
     const off = {
-      peering: { enabled: false },
       ui_config: { enabled: false },
       ports: { grpc: -1, grpc_tls: -1, https: -1 },
     }

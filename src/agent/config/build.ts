@@ -189,6 +189,7 @@ function buildConfig(
     rpcMaxConnsPerClient: read.integer('limits.rpc_max_conns_per_client'),
     rpcHandshakeTimeout: ms('limits.rpc_handshake_timeout'),
     rpcClientTimeout: ms('limits.rpc_client_timeout'),
+    peering: { enabled: read.isEnabled('peering.enabled') },
     streaming: read.boolean('rpc.enable_streaming') ?? server,
     streamingBackend: read.isEnabled('use_streaming_backend'),
     serverRejoinAgeMax: atLeast('server_rejoin_age_max', REJOIN_AGE_MIN, read, problems) / NANOS_PER_MS,

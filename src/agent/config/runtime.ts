@@ -251,6 +251,8 @@ export interface RuntimeConfig extends Definitions {
   rpcHandshakeTimeout: Millis
   /** Timeout of a client agent's RPCs. Blocking queries have their own. */
   rpcClientTimeout: Millis
+  /** A server without it keeps its peerings and their imports, but neither creates nor runs any. */
+  peering: { enabled: boolean }
   /** Whether this server serves streaming subscriptions. */
   streaming: boolean
   /** Whether this agent uses streaming instead of blocking queries for service health. */

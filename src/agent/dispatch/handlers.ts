@@ -34,6 +34,8 @@ function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
   return lastContact === null ? 'never' : formatGoDuration(Math.round((now - lastContact) * NANOS_PER_MS))
 }
 
+export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
+
 export interface HandlersDeps {
   /** Resets the session's TTL timer. */
   renewSession(session: Session): void
@@ -44,6 +46,7 @@ export interface HandlersDeps {
   login: LoginHandlers
   bootstrap: BootstrapHandlers
   ca(): LeaderCa
+  peering(): PeeringHandlers
   authorize: Authorize
   config: RuntimeConfig
   host: Host
@@ -80,6 +83,8 @@ export function serverHandlers(deps: HandlersDeps): Handlers {
     ...login,
     ...bootstrap,
     ...caHandlers(deps),
+    'Peering.GenerateToken': (args) => deps.peering()['Peering.GenerateToken'](args),
+    'Peering.Establish': (args) => deps.peering()['Peering.Establish'](args),
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),

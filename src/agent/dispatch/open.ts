@@ -71,6 +71,7 @@ export interface OpenDispatchDeps extends Required<Pick<Env, 'validateExtension'
   onReload: OnReload
   /** A function because the leader is created after the dispatch. Only called while this server leads. */
   leader(): Leader
+  peering: HandlersDeps['peering']
   log: Log
   disposables: Disposables
 }
@@ -158,6 +159,7 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
       ca: () => leader().ca,
     }),
     ca: () => leader().ca,
+    peering: deps.peering,
     renewSession: (session) => leader().renewSession(session),
     queueCoordinate: (coordinate) => leader().queueCoordinate(coordinate),
     datacenters: () => router.datacenters(),

@@ -25,6 +25,8 @@ const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Session.Renew',
   'Coordinate.Update',
   'Internal.EventFire',
+  'Peering.GenerateToken',
+  'Peering.Establish',
 ])
 
 export interface RequestLimitsDeps {

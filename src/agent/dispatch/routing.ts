@@ -46,6 +46,8 @@ export type HandlerMethod =
   | 'Operator.ServerHealth'
   | 'Operator.AutopilotState'
   | 'Operator.TransferLeader'
+  | 'Peering.GenerateToken'
+  | 'Peering.Establish'
 
 /**
  * The rule that selects a method's datacenter, overriding the one in the request. Source: the prologues of the methods
@@ -174,6 +176,8 @@ export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Operator.ServerHealth',
   'Operator.AutopilotState',
   'Operator.TransferLeader',
+  'Peering.GenerateToken',
+  'Peering.Establish',
 ])
 
 /** Handlers that run on the leader unless the request allows a stale read. */

@@ -2,7 +2,12 @@
  * The public gRPC ports, `ports.grpc` and `ports.grpc_tls`. They are bound before the agent joins gossip, because
  * servers advertise them, and served once it has started. A port that cannot be bound is logged and stays disabled:
  * several agents on one machine share the defaults.
+ *
+ * On the TLS port of a server, a client that asks for the peering name (SNI) needs no certificate, and may call only the
+ * peering stream's service. Such connections have a gRPC server of their own, so that peers cannot use up the limits of
+ * proxies.
  */
+
 import type { Disposables } from '../../base/disposables.ts'
 import { codeOf } from '../../base/errno.ts'
 import { joinHostPort, socketPath } from '../../base/host-port.ts'
@@ -10,23 +15,37 @@ import { limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import { withListenError } from '../../host/net/listen-error.ts'
+import { lazyModule } from '../../host/process/descriptors.ts'
 import type { GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
 import { lazyGrpcServer, makePacer } from '../../serve/grpc/lazy-server.ts'
 import { DEFAULT_LIMITS, GRPC_LIMITS } from '../../serve/grpc/limits.ts'
+import type { GrpcServer } from '../../serve/grpc/server.ts'
 import type { Auditor } from '../../serve/http/framework/audit.ts'
+import { helloBytesNeeded, serverNameOf } from '../../wire/client-hello.ts'
+import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
+import { PEER_STREAM_SERVICE } from '../../wire/rpc/grpc-methods.ts'
 import type { Ports, RuntimeConfig } from '../config/runtime.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
-import type { AgentTls } from '../tls/tls.ts'
+import type { AgentTls, PeerCredentials } from '../tls/tls.ts'
 
 /** Per listener. Each proxy has one connection, and thousands can come from one address: the node's, or a NAT's. */
 const CONNECTIONS_MAX = 32_768
 const CLIENT_CONNECTIONS_MAX = 8_192
+
+/** A peer has one stream. */
+const PEER_STREAMS_MAX = 16
+const NOT_FOR_PEERS = new GrpcError(GRPC.permissionDenied, 'invalid permissions to the specified endpoint')
+
+/** @returns undefined unless it is the cluster's peering name. Rejects if the server has no certificate for it. */
+export type PeerCredentialsFor = (serverName: string) => Promise<PeerCredentials | undefined>
 
 export interface GrpcPorts {
   /** The bound ports: a configured 0 is resolved, and one that is disabled or could not be bound is -1. */
   readonly ports: Pick<Ports, 'grpc' | 'grpcTls'>
   /** Registers methods, before `open`. A function is called with the first connection, to load them. */
   add(methods: GrpcMethods | (() => Promise<GrpcMethods>)): void
+  /** Accepts peers on the TLS port. */
+  acceptPeers(credentialsFor: PeerCredentialsFor): void
   /** Starts serving. Connections accepted earlier wait until then. */
   open(audit: Auditor | undefined): void
 }
@@ -34,7 +53,7 @@ export interface GrpcPorts {
 export interface GrpcPortsDeps {
   config: RuntimeConfig
   host: Host
-  tls: Pick<AgentTls, 'acceptGrpc'>
+  tls: Pick<AgentTls, 'acceptGrpc' | 'acceptPeer'>
   disposables: Disposables
 }
 
@@ -44,12 +63,22 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
   const limits = { ...DEFAULT_LIMITS, keepalive: config.grpcKeepalive }
   const registered: Parameters<GrpcPorts['add']>[0][] = []
   let auditor: Auditor | undefined
-  const server = lazyGrpcServer(host, log, async () => {
+  let credentialsFor: PeerCredentialsFor | undefined
+  const loadOptions = lazyModule(async () => {
     const tables = await Promise.all(registered.map((each) => (typeof each === 'function' ? each() : each)))
     const methods = new Map<string, GrpcMethod>(tables.flatMap((table) => Object.entries(table)))
     const observe = auditor && (await import('../../serve/grpc/audit.ts')).auditCalls(auditor)
     const meters = grpcMeters(host.metrics, 'external')
-    return { host, limits, meters, observe, methodAt: (path) => methods.get(path) }
+    return { host, limits, meters, observe, methodAt: (path: string) => methods.get(path) }
+  })
+  const server = lazyGrpcServer(host, log, loadOptions)
+  const peerServer = lazyGrpcServer(host, log, async () => {
+    const options = await loadOptions()
+    function methodAt(path: string) {
+      if (!path.startsWith(PEER_STREAM_SERVICE)) throw NOT_FOR_PEERS
+      return options.methodAt(path)
+    }
+    return { ...options, methodAt, limits: { ...limits, streamsMax: PEER_STREAMS_MAX } }
   })
   const perClient = new Map<string, number>()
   const paceHandshake = makePacer(host)
@@ -79,16 +108,28 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
   /** The handshake waits for the client's first bytes, so that a TCP health check is not logged as a failure. */
   function serveTls(conn: Conn, release: () => void): void {
     let isSecured = false
+    /** The start of the handshake; undefined once it is complete enough. */
+    let chunks: Uint8Array[] | undefined = []
+    let missingBytes = 0
     conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
       data(chunk) {
-        tls.acceptGrpc(conn, chunk).then(
-          (secured) => {
+        if (chunks === undefined) return
+        chunks.push(chunk)
+        missingBytes -= chunk.length
+        if (missingBytes > 0) return
+        const first = Buffer.concat(chunks)
+        missingBytes = credentialsFor === undefined ? 0 : helloBytesNeeded(first) - first.length
+        if (missingBytes > 0) return
+        chunks = undefined
+        conn.pause()
+        handshake(conn, first).then(
+          ([secured, by]) => {
             isSecured = true
             conn.deadline(null)
-            secured.open(server.accept(secured))
+            secured.open(by.accept(secured))
           },
-          // `tls` has logged the reason.
+          // The reason has been logged.
           () => conn.destroy(),
         )
       },
@@ -100,6 +141,12 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
         }
       },
     })
+  }
+
+  async function handshake(conn: Conn, first: Uint8Array): Promise<[Conn, GrpcServer]> {
+    const credentials = await credentialsFor?.(serverNameOf(first))
+    if (credentials === undefined) return [await tls.acceptGrpc(conn, first), server]
+    return [await tls.acceptPeer(conn, first, credentials), peerServer]
   }
 
   /** @returns the bound port, or -1 */
@@ -143,10 +190,13 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
       grpcTls: await bind('grpc_tls', addresses.grpcTls, ports.grpcTls),
     },
     add: (methods) => void registered.push(methods),
+    acceptPeers(given) {
+      credentialsFor = given
+    },
     open(audit) {
       auditor = audit
       // Registered last, so that calls end before the components that serve them stop.
-      disposables.defer(() => server.stop())
+      disposables.defer(async () => void (await Promise.all([server.stop(), peerServer.stop()])))
       for (const start of early ?? []) start()
       early = undefined
     },

@@ -107,11 +107,11 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
 
   /**
    * Writes a new server management token. Consul servers need it, and their leaders replace it at each election.
-   * Proconsul does not need it and writes it only for them, and never while a server older than 1.9 is present: that
-   * would crash on the command and on the row in a snapshot.
+   * Proconsul's followers need it only to get their certificate for peers. It is never written while a server older than
+   * 1.9 is present: that would crash on the command and on the row in a snapshot.
    */
   async function writeServerToken(): Promise<void> {
-    if (olderServer() !== undefined || !newerServer()) return
+    if (olderServer() !== undefined || (!newerServer() && store.count('peerings') === 0)) return
     const Entry = { Key: SERVER_TOKEN, Value: uuid(host.random), CreateIndex: 0, ModifyIndex: 0 }
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: datacenter, Op: 'upsert', Entry } })
   }
@@ -124,6 +124,14 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
   const isAclPrimary = acl.enabled && datacenter === primaryDatacenter
   let leading = false
   let queue: Promise<void> = Promise.resolve()
+  let unsubscribe = () => {}
+
+  function recheck(): void {
+    if (!leading || !acl.enabled) return
+    queue = queue.then(adapt).catch((error: unknown) => {
+      log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
+    })
+  }
 
   return {
     async prepare() {
@@ -136,17 +144,18 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
       }
       if (acl.enabled) await writeServerToken()
     },
-    recheck() {
-      if (!leading || !acl.enabled) return
-      queue = queue.then(adapt).catch((error: unknown) => {
-        log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
-      })
-    },
+    recheck,
     start() {
       leading = true
+      unsubscribe()
+      if (!acl.enabled) return
+      unsubscribe = store.onCommit(({ changes }) => {
+        if (changes.some(({ table, before }) => table === 'peerings' && before === undefined)) recheck()
+      })
     },
     stop() {
       leading = false
+      unsubscribe()
     },
   }
 }

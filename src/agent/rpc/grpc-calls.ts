@@ -3,19 +3,21 @@
  * connection.
  */
 import type { Host } from '../../host/host.ts'
-import { openHttp2 } from '../../host/http2/client.ts'
-import { errorFromText } from '../../model/errors.ts'
+import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
+import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
-import { frame, GRPC_HEADERS, makeUnframe, textOfHeader } from '../../wire/grpc/frames.ts'
+import { frame, GRPC, GRPC_HEADERS, GrpcError, makeUnframe, textOfHeader } from '../../wire/grpc/frames.ts'
 import { decode, encode, type Message, ProtobufError } from '../../wire/protobuf/protobuf.ts'
 import {
   GRPC_METHODS,
   type GrpcMethod,
   type Headers,
+  hasPeerStatus,
   isGrpcMethod,
   metaOf,
   optionHeaders,
+  PEER_STATUSES,
 } from '../../wire/rpc/grpc-methods.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { type CallOptions, ConnectionLost, type Pool, parseHostPort, UnknownMethod } from './pool.ts'
@@ -48,15 +50,40 @@ async function call<M extends GrpcMethod>(
   address: string,
   method: M,
   args: Args<M>,
-  { signal, timeoutMs }: CallOptions = {},
+  options: CallOptions = {},
 ): Promise<Reply<M>> {
   const { path, args: argsType, reply } = GRPC_METHODS[method]
+  const request = encode(argsType as Message<unknown>, args)
   const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc').catch((cause: Error) => {
     throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
   })
-  const peer = openHttp2(conn)
-  const unframe = makeUnframe(REPLY_BYTES_MAX)
-  const messages: Uint8Array[] = []
+  try {
+    const outgoing = { path, request, headers: optionHeaders(args as QueryOptions) }
+    const limits = { ...options, replyBytesMax: REPLY_BYTES_MAX }
+    const { head, message } = await unaryCall(host, openHttp2(conn), outgoing, limits)
+    return { ...decode(reply as Message<object>, message), ...metaOf(head) } as Reply<M>
+  } catch (error) {
+    if (error instanceof ProtobufError) throw new ConnectionLost(error.message, true, { cause: error })
+    if (!(error instanceof GrpcError)) throw error
+    const byText = errorFromText(error.message)
+    // Consul's rate limiter uses the status UNAVAILABLE too.
+    if (!hasPeerStatus(method) || byText.code === 'retry-later') throw byText
+    throw new ConsulError(PEER_STATUSES.find(([status]) => status === error.status)?.[1] ?? byText.code, error.message)
+  }
+}
+
+/**
+ * Makes one unary call, and then closes the connection.
+ * @throws GrpcError with the server's status; ConnectionLost if there was none
+ */
+export async function unaryCall(
+  host: Pick<Host, 'now' | 'wake'>,
+  peer: Http2Peer,
+  { path, request, headers }: { path: string; request: Uint8Array; headers?: Record<string, string> },
+  { signal, timeoutMs, replyBytesMax }: CallOptions & { replyBytesMax: number },
+): Promise<{ head: Headers; message: Uint8Array }> {
+  const unframe = makeUnframe(replyBytesMax)
+  let message: Uint8Array | undefined
   let head: Headers = {}
   let failure = new ConnectionLost('the server closed the stream', true)
   const giveUp = (reason: string) => {
@@ -67,16 +94,15 @@ async function call<M extends GrpcMethod>(
   const cancel = timeoutMs === undefined ? undefined : host.wake(host.now() + timeoutMs, () => giveUp('i/o timeout'))
   signal?.addEventListener('abort', abort)
   try {
-    const body = frame(encode(argsType as Message<unknown>, args))
-    const headers = { ...GRPC_HEADERS, te: 'trailers', ...optionHeaders(args as QueryOptions) }
     const trailers = await new Promise<Record<string, string> | undefined>((close, fail) =>
-      peer.call(path, headers, body, {
+      peer.call(path, { ...GRPC_HEADERS, te: 'trailers', ...headers }, frame(request), {
         head(received) {
           head = received
         },
         data(chunk) {
           try {
-            messages.push(...unframe(chunk))
+            const [first] = unframe(chunk)
+            message ??= first
           } catch (error) {
             fail(error)
           }
@@ -85,11 +111,9 @@ async function call<M extends GrpcMethod>(
       }),
     )
     if (trailers === undefined) throw failure
-    if (Number(trailers['grpc-status']) !== 0) throw errorFromText(textOfHeader(trailers['grpc-message'] ?? ''))
-    return { ...decode(reply as Message<object>, messages[0] ?? new Uint8Array()), ...metaOf(head) } as Reply<M>
-  } catch (error) {
-    if (error instanceof ProtobufError) throw new ConnectionLost(error.message, true, { cause: error })
-    throw error
+    const status = Number(trailers['grpc-status'])
+    if (status !== GRPC.ok) throw new GrpcError(status, textOfHeader(trailers['grpc-message'] ?? ''))
+    return { head, message: message ?? new Uint8Array() }
   } finally {
     cancel?.()
     signal?.removeEventListener('abort', abort)

@@ -34,6 +34,10 @@ const CALL_NAMES: Partial<Record<Method, string>> = {
   'ConfigEntry.Delete': 'config_entry.delete',
   'Intention.Apply': 'intention.apply',
   'FederationState.Apply': 'federation_state.apply',
+  'Peering.GenerateToken': 'peering.generate_token',
+  'Peering.Establish': 'peering.establish',
+  'Peering.ExchangeSecret': 'peering.exchange_secret',
+  'Peering.Delete': 'peering.delete',
 }
 
 /** Metric names of the timed read methods. The time of a blocking query includes its wait. */

@@ -7,7 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { isServerName, serverSni } from '../../core/mesh/server-names.ts'
 import type { Conn } from '../../host/host.ts'
 import type { FailureHandler, TlsOptions, TlsServer } from '../../host/tls/options.ts'
-import type { SecureConn } from '../../host/tls/secure-conn.ts'
+import type { SecureAcceptor, SecureConn } from '../../host/tls/secure-conn.ts'
 import type { ServerOptions } from '../../host/tls/server.ts'
 import type { ProbeCredentials } from '../../model/check-settings.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -44,6 +44,9 @@ export interface HttpsSettings {
   server: Omit<ServerOptions, 'failed'>
 }
 
+/** The certificate with which a server accepts peers, and its key, as PEM. */
+export type PeerCredentials = Pick<TlsOptions, 'cert' | 'key'>
+
 export interface AgentTls {
   /** TLS handling of inbound connections on the server RPC port. */
   readonly port: PortTls
@@ -53,6 +56,11 @@ export interface AgentTls {
   httpsSettings(): HttpsSettings
   /** Performs the handshake on the port `grpc_tls`, and rejects if it fails. @param first bytes already received */
   acceptGrpc(conn: Conn, first: Uint8Array): Promise<Conn>
+  /**
+   * Like `acceptGrpc` for a peer, which has no client certificate, whatever `verify_incoming` says.
+   * @param credentials the same object for as long as they are current
+   */
+  acceptPeer(conn: Conn, first: Uint8Array, credentials: PeerCredentials): Promise<Conn>
   /**
    * Upgrades the connection to TLS if `verify_outgoing` is set.
    * @param datacenter the datacenter of the server
@@ -85,6 +93,7 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
   let current = await build(initial, autoTls, failed)
   /** Serializes updates, so that each builds on the previous one. */
   let queue: Promise<unknown> = Promise.resolve()
+  let forPeers: { credentials: PeerCredentials; options: TlsOptions; acceptor: SecureAcceptor } | undefined
   const { domain } = initial.dns
   const serverName = (datacenter: string) => serverSni(datacenter, domain)
 
@@ -136,6 +145,18 @@ export async function openTls(initial: TlsAgentConfig, failed: HandshakeLog = ()
       const error = new Error('no certificate is configured for gRPC: set tls.grpc.cert_file and key_file')
       failed('gRPC', 'from', conn.remote, error)
       return Promise.reject(error)
+    },
+    async acceptPeer(conn, first, credentials) {
+      const { secureAcceptor } = await import('../../host/tls/secure-conn.ts')
+      const { options } = config.tls.grpc
+      if (forPeers?.credentials !== credentials || forPeers.options !== options) {
+        const acceptor = secureAcceptor(
+          { ...options, ca: [], cert: credentials.cert, key: credentials.key },
+          { verify: false, protocols: ['h2'], failed: (error, peer) => failed('gRPC', 'from', peer, error) },
+        )
+        forPeers = { credentials, options, acceptor }
+      }
+      return forPeers.acceptor.accept(conn, first)
     },
     async secure(conn, datacenter) {
       const { verifyOutgoing, verifyServerHostname } = current.rpc

@@ -136,6 +136,11 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Peering.Read': requires('peering:read'),
   'Peering.TrustBundleRead': requires('service:write'),
   'Peering.TrustBundleListByService': requires('service:write'),
+  'Peering.GenerateToken': requires('peering:write'),
+  'Peering.Establish': requires('peering:write'),
+  // Authorized by the secret of a peering token.
+  'Peering.ExchangeSecret': NO_PERMISSIONS,
+  'Peering.Write': requires('peering:write'),
   'Peering.Delete': requires('peering:write'),
 
   'FederationState.Apply': OPERATOR_WRITE,

@@ -1,4 +1,5 @@
 /** The complete RPC method table. */
+
 import { aclMethods } from './acl.ts'
 import { catalogMethods } from './catalog.ts'
 import { configEntryMethods } from './config-entry.ts'
@@ -13,6 +14,7 @@ import { internalMethods } from './internal.ts'
 import { kvMethods } from './kv.ts'
 import { operatorMethods } from './operator.ts'
 import { peeringMethods } from './peering.ts'
+import { peeringSecretMethods } from './peering-secrets.ts'
 import { preparedQueryMethods } from './prepared-query.ts'
 import { proxyQueryMethods } from './proxy-queries.ts'
 import { sessionMethods } from './session.ts'
@@ -39,6 +41,7 @@ export const methods: MethodTable = {
   ...txnMethods,
   ...preparedQueryMethods,
   ...peeringMethods,
+  ...peeringSecretMethods,
   ...internalMethods,
   ...proxyQueryMethods,
   ...virtualIpMethods,

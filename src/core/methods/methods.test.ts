@@ -556,6 +556,8 @@ test('only these methods are implemented by handlers', () => {
     'Operator.RaftRemovePeerByID',
     'Operator.ServerHealth',
     'Operator.TransferLeader',
+    'Peering.Establish',
+    'Peering.GenerateToken',
     'Session.Renew',
     'Status.Leader',
     'Status.Peers',

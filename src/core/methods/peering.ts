@@ -3,7 +3,7 @@
  * imported data (agent/leader/peerings.ts). Source: Consul's agent/rpc/peering/service.go.
  */
 import type { Empty } from '../../model/catalog.ts'
-import { DELETING, type Peering, type StreamStatus } from '../../model/peering.ts'
+import { DELETING, deletionOf, type Peering, peerNameError, type StreamStatus } from '../../model/peering.ts'
 import { fold } from '../store/engine/tables.ts'
 import { trustBundlesFor } from '../store/peering/exports.ts'
 import { PEERING_INDEX_KEY, peeringByName, TRUST_BUNDLE_INDEX_KEY } from '../store/peering/peering.ts'
@@ -11,8 +11,6 @@ import { refused, requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 const DONE: Empty = {}
-const MS_PER_SECOND = 1000
-const NANOS_PER_MS = 1_000_000
 
 /** Proconsul has no peering streams, but Consul agents require a non-nil `StreamStatus` on every peering. */
 const NO_STREAM: StreamStatus = {
@@ -62,24 +60,30 @@ export const peeringMethods = {
     },
   },
 
+  'Peering.GenerateToken': { kind: 'handler' },
+  'Peering.Establish': { kind: 'handler' },
+
+  'Peering.Write': {
+    kind: 'write',
+    serialized: true,
+    propose(txn, { Peering, SecretsRequest }, authorizer, env) {
+      requirePermission(authorizer, 'peering', 'write', '')
+      if (Peering === null) throw refused('missing required peering body')
+      const nameError = peerNameError(Peering.Name)
+      if (nameError !== undefined) throw refused(nameError)
+      const ID = peeringByName(txn, Peering.Name)?.ID ?? env.uuid()
+      return { command: { type: 'PeeringWrite', body: { Peering: { ...Peering, ID }, SecretsRequest } } }
+    },
+    reply: () => DONE,
+  },
+
   'Peering.Delete': {
     kind: 'write',
     propose(txn, { Name }, authorizer, env) {
       requirePermission(authorizer, 'peering', 'write', '')
       const before = peeringByName(txn, Name)
       if (before === undefined || before.State === DELETING) return { response: DONE }
-      const DeletedAt = {
-        Seconds: Math.floor(env.now / MS_PER_SECOND),
-        Nanos: Math.floor((env.now % MS_PER_SECOND) * NANOS_PER_MS),
-      }
-      // Besides the peering's identity, keep only the server addresses, which show whether this cluster is the dialing
-      // side.
-      const { ID, Partition, ManualServerAddresses, PeerServerAddresses } = before
-      const Peering = {
-        ...{ ID, Name, Partition, State: DELETING, DeletedAt, ManualServerAddresses, PeerServerAddresses },
-        ...{ Meta: null, PeerID: '', PeerCAPems: null, PeerServerName: '', StreamStatus: null, Remote: null },
-        ...{ CreateIndex: 0, ModifyIndex: 0 },
-      }
+      const Peering = deletionOf(before, env.now)
       return { command: { type: 'PeeringWrite', body: { Peering, SecretsRequest: null } } }
     },
     reply: () => DONE,

@@ -13,6 +13,7 @@ const STATUSES: Partial<Record<ErrorCode, number>> = {
   'retry-elsewhere': GRPC.resourceExhausted,
   'retry-later': GRPC.unavailable,
   'shutting-down': GRPC.unavailable,
+  unavailable: GRPC.unavailable,
   'bad-request': GRPC.invalidArgument,
   'not-found': GRPC.notFound,
   'too-large': GRPC.resourceExhausted,

@@ -6,8 +6,6 @@ import { unreachable } from '../../base/assert.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import {
   type EncodedResource,
-  type ExchangeSecretRequest,
-  type ExchangeSecretResponse,
   type PeerMessage,
   type PeerOpen,
   type PeerRequest,
@@ -36,7 +34,6 @@ import { instance } from './subscribe.ts'
 
 const SERVICE = '/hashicorp.consul.internal.peerstream.PeerStreamService'
 export const STREAM_RESOURCES_PATH = `${SERVICE}/StreamResources`
-export const EXCHANGE_SECRET_PATH = `${SERVICE}/ExchangeSecret`
 
 const LEADER_ADDRESS_URL = 'type.googleapis.com/hashicorp.consul.internal.peerstream.LeaderAddress'
 
@@ -47,9 +44,6 @@ const ITEM_FIELDS_MAX = 4_096
 export const EXPORTED_SERVICES_MAX = 100_000
 /** Instances, checks, upstreams, paths and extensions of one service. A full message of real instances has about 60,000. */
 const SERVICE_OBJECTS_MAX = 100_000
-
-export const exchangeSecretRequest = message<ExchangeSecretRequest>({ PeerID: text(1), EstablishmentSecret: text(2) })
-export const exchangeSecretResponse = message<ExchangeSecretResponse>({ StreamSecret: text(1) })
 
 const any = message<EncodedResource>({ TypeUrl: text(1), Value: bytes(2) })
 const empty = message<object>({})

@@ -3,13 +3,16 @@
  * metadata travel in headers. Source: Consul's proto/private/pbpeering, pboperator and agent/grpc-external (options.go,
  * querymeta.go).
  */
+
 import { formatGoDuration, parseGoDuration } from '../../base/go-duration.ts'
 import type { Empty } from '../../model/catalog.ts'
+import type { ErrorCode } from '../../model/errors.ts'
 import type { Peering, PeeringMethods, PeeringTrustBundle } from '../../model/peering.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
-import { bool, type Message, message, messages, optional, text } from '../protobuf/protobuf.ts'
-import { peering, trustBundle } from '../structs/peering.ts'
+import { GRPC } from '../grpc/frames.ts'
+import { bool, type Message, map, message, messages, optional, text, texts } from '../protobuf/protobuf.ts'
+import { peering, peeringWrite, trustBundle } from '../structs/peering.ts'
 
 /** Methods without a MessagePack codec. */
 export type GrpcOnlyMethod = keyof PeeringMethods
@@ -18,11 +21,16 @@ export type Headers = Readonly<Record<string, string | string[] | undefined>>
 
 interface Shape<M extends GrpcMethod> {
   path: string
-  args: Message<Omit<Args<M>, keyof QueryOptions>>
+  args: Message<Request<M>>
   reply: Message<Omit<Reply<M>, keyof QueryMeta>>
 }
 
 const SERVICE = '/hashicorp.consul.internal.peering.PeeringService/'
+
+/** The methods that peers may call. */
+export const PEER_STREAM_SERVICE = '/hashicorp.consul.internal.peerstream.PeerStreamService/'
+
+type Request<M extends GrpcMethod> = Omit<Args<M>, keyof QueryOptions>
 
 export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
   'Peering.List': {
@@ -35,6 +43,26 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
     args: message<{ Name: string }>({ Name: text(1) }),
     reply: message<{ Peering: Peering | null }>({ Peering: optional(1, peering) }),
   },
+  'Peering.GenerateToken': {
+    path: `${SERVICE}GenerateToken`,
+    args: message<Request<'Peering.GenerateToken'>>({
+      ...{ PeerName: text(1), Partition: text(2), Meta: map(5, text(2)), ServerExternalAddresses: texts(6) },
+    }),
+    reply: message<Reply<'Peering.GenerateToken'>>({ PeeringToken: text(1), Warnings: texts(1000) }),
+  },
+  'Peering.Establish': {
+    path: `${SERVICE}Establish`,
+    args: message<Request<'Peering.Establish'>>({
+      ...{ PeerName: text(1), PeeringToken: text(2), Partition: text(3), Meta: map(4, text(2)) },
+    }),
+    reply: message<Empty>({}),
+  },
+  'Peering.ExchangeSecret': {
+    path: `${PEER_STREAM_SERVICE}ExchangeSecret`,
+    args: message<Request<'Peering.ExchangeSecret'>>({ PeerID: text(1), EstablishmentSecret: text(2) }),
+    reply: message<Reply<'Peering.ExchangeSecret'>>({ StreamSecret: text(1) }),
+  },
+  'Peering.Write': { path: `${SERVICE}PeeringWrite`, args: peeringWrite, reply: message<Empty>({}) },
   'Peering.Delete': {
     path: `${SERVICE}PeeringDelete`,
     args: message<{ Name: string }>({ Name: text(1) }),
@@ -55,6 +83,16 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
     args: message<{ ID: string }>({ ID: text(1) }),
     reply: message<{ Success: boolean }>({ Success: bool(1) }),
   },
+}
+
+/** The errors of a secret exchange have no fixed text, so they are told by their status. */
+export const PEER_STATUSES: readonly [status: number, code: ErrorCode][] = [
+  [GRPC.permissionDenied, 'permission-denied'],
+  [GRPC.unavailable, 'unavailable'],
+]
+
+export function hasPeerStatus(method: GrpcMethod): boolean {
+  return method === 'Peering.Establish' || method === 'Peering.ExchangeSecret'
 }
 
 export function isGrpcMethod(method: Method): method is GrpcMethod {

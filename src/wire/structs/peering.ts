@@ -141,9 +141,11 @@ function guarded<T>(at: number, read: () => T): T {
   }
 }
 
-export const peeringWriteRequest = body(
-  message<PeeringWriteRequest>({ Peering: optional(1, peering), SecretsRequest: optional(2, secretsRequest) }),
-)
+export const peeringWrite = message<PeeringWriteRequest>({
+  Peering: optional(1, peering),
+  SecretsRequest: optional(2, secretsRequest),
+})
+export const peeringWriteRequest = body(peeringWrite)
 export const peeringNameRequest = body(message<PeeringNameRequest>({ Name: text(1), Partition: text(2) }))
 export const peeringIdRequest = body(message<{ ID: string }>({ ID: text(1) }))
 export const trustBundleWriteRequest = body(

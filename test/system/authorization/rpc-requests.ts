@@ -1,5 +1,7 @@
 /** A generator for each method of the method table. */
+
 import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl.ts'
+import { NO_PEERING } from '../../../src/model/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import type { TxnOp } from '../../../src/model/txn.ts'
@@ -141,6 +143,10 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Peering.Read': () => ({ Name: 'other' }),
   'Peering.TrustBundleRead': () => ({ Name: 'other' }),
   'Peering.TrustBundleListByService': (i) => ({ ServiceName: i.service(), Kind: i.pick(['', 'mesh-gateway']) }),
+  'Peering.GenerateToken': () => ({ PeerName: 'other', Partition: '', Meta: null, ServerExternalAddresses: null }),
+  'Peering.Establish': () => ({ PeerName: 'other', PeeringToken: 'junk', Partition: '', Meta: null }),
+  'Peering.ExchangeSecret': () => ({ PeerID: 'other', EstablishmentSecret: '' }),
+  'Peering.Write': () => ({ Peering: { ...NO_PEERING, Name: 'other' }, SecretsRequest: null }),
   'Peering.Delete': () => ({ Name: 'other' }),
 
   'FederationState.Apply': () => {

@@ -31,7 +31,6 @@ export const INACTIVE_KEYS = [
     devDefault: ['resource-apis'],
     inactive: MISSING.EXPERIMENTS,
   }),
-  boolean('peering.enabled', 'Enables cluster peering.', { default: true, inactive: MISSING.PEERING }),
   boolean('peering.test_allow_peer_registrations', 'Allows catalog registrations on behalf of a peer.', {
     inactive: 'internal',
   }),

@@ -39,7 +39,6 @@ export const MISSING = {
   EXPERIMENTS: { missing: 'experiments' },
   HCP: { missing: 'link to HashiCorp Cloud' },
   LOG_STORE: { missing: 'configurable Raft log store' },
-  PEERING: { missing: 'cluster peering' },
   PROXY_PORTS: { missing: 'managed proxies' },
 } satisfies Record<string, Inactive>
 

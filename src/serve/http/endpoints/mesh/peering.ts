@@ -1,33 +1,56 @@
-/**
- * `/v1/peering…`: cluster peering (agent/peering_endpoint.go). Peerings that Consul servers created can be read and
- * deleted, but new ones cannot be established.
- */
+/** `/v1/peering…`: cluster peering (agent/peering_endpoint.go). */
+
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { IndexedConfigEntries } from '../../../../model/config-entries/config-entry.ts'
-import type { QueryOptions } from '../../../../model/query.ts'
+import type { EstablishRequest, GenerateTokenRequest } from '../../../../model/peering.ts'
+import type { QueryOptions, WriteRequest } from '../../../../model/query.ts'
+import { type Decode, struct, text, textMap, texts } from '../../../../wire/json/decode.ts'
 import { peeringJson } from '../../../../wire/json/peering.ts'
+import { readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
-import { done, type Exchange, type Handler, jsonWithMeta, refusePartition } from '../../framework/exchange.ts'
+import { done, type Exchange, json, jsonWithMeta, refusePartition } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, readOptions, token } from '../../framework/options.ts'
-import { permit } from '../../framework/permit.ts'
 import { callRpc } from '../../framework/read.ts'
 
-/** A handler that returns 501 and names the missing feature. */
-function notImplemented(what: string): Handler {
-  return () => {
-    throw new HttpError(501, `${what} not implemented yet in Proconsul`)
-  }
+type Body<T> = Omit<T, keyof WriteRequest>
+
+const COMMON_FIELDS = { PeerName: text, Partition: text, Meta: textMap }
+const tokenBody = struct<Body<GenerateTokenRequest>>(
+  { ...COMMON_FIELDS, ServerExternalAddresses: texts },
+  { type: 'api.PeeringGenerateTokenRequest' },
+)
+const establishBody = struct<Body<EstablishRequest>>(
+  { ...COMMON_FIELDS, PeeringToken: text },
+  { type: 'api.PeeringEstablishRequest' },
+)
+
+const readBody = <T>(exchange: Exchange, decode: Decode<T>) =>
+  readJson(exchange, decode, (reason) => badRequest(`Body decoding failed: ${reason}`))
+
+export async function generateToken(exchange: Exchange): Promise<HttpResponse> {
+  const body = await readBody(exchange, tokenBody)
+  const { PeerName = '', Partition = '', Meta = null, ServerExternalAddresses = null } = body ?? {}
+  if (PeerName === '') throw badRequest('PeerName is required in the payload when generating a new peering token.')
+  refusePartition(exchange)
+  const args = { PeerName, Partition, Meta, ServerExternalAddresses, Token: token(exchange) }
+  const { PeeringToken, Warnings } = await exchange.backend.call('Peering.GenerateToken', args)
+  return json(exchange, JSON.stringify({ PeeringToken, ...(Warnings !== null && { Warnings }) }))
 }
 
-/** Permissions are checked first, so that a denied caller gets 403 rather than 501. */
-const newPeering: Handler = async (exchange) => {
-  await permit(exchange, 'peering', 'write')
-  return notImplemented('Cluster peering is')(exchange)
+export async function establish(exchange: Exchange): Promise<HttpResponse> {
+  const {
+    PeerName = '',
+    PeeringToken = '',
+    Partition = '',
+    Meta = null,
+  } = (await readBody(exchange, establishBody)) ?? {}
+  if (PeerName === '') throw badRequest('PeerName is required in the payload when establishing a peering.')
+  if (PeeringToken === '') throw badRequest('PeeringToken is required in the payload when establishing a peering.')
+  refusePartition(exchange)
+  await exchange.backend.call('Peering.Establish', { PeerName, PeeringToken, Partition, Meta, Token: token(exchange) })
+  return json(exchange, '{}')
 }
-
-export const generateToken = newPeering
-export const establish = newPeering
 
 /** Only the leader knows the status of peering streams, so stale reads are not allowed. */
 function leaderOptions(exchange: Exchange): QueryOptions {

@@ -313,9 +313,10 @@ export const PEERING_ENDPOINTS: readonly Endpoint[] = [
     bodyLimit: SMALL_BODY,
     methods: {
       POST: {
-        summary: 'Generate a peering token (not implemented: returns 501)',
-        permission: requires('peering:write'),
-        response: 'Anything',
+        summary: 'Generate a peering token',
+        permission: viaRpc('Peering.GenerateToken'),
+        body: 'PeeringTokenRequest',
+        response: 'PeeringToken',
       },
     },
   },
@@ -325,9 +326,11 @@ export const PEERING_ENDPOINTS: readonly Endpoint[] = [
     bodyLimit: SMALL_BODY,
     methods: {
       POST: {
-        summary: 'Establish a peering (not implemented: returns 501)',
-        permission: requires('peering:write'),
-        response: 'Anything',
+        summary: "Establish a peering with another cluster's token",
+        permission: viaRpc('Peering.Establish'),
+        body: 'PeeringEstablishRequest',
+        response: 'Nothing',
+        statuses: { 503: { description: 'No server of the peer could be reached', response: 'text' } },
       },
     },
   },

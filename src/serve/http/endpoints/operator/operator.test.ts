@@ -117,7 +117,7 @@ suite('operator endpoints', () => {
     assert.equal(index, undefined)
   })
 
-  test('peerings: the list is empty and none can be created', async () => {
+  test('peerings: the list is empty, and requests without a name are rejected', async () => {
     const server = makeTestHttpApi({ dev: false })
     const request = async (method: string, path: string) => {
       const { status, text } = await server.request(method, path)
@@ -134,8 +134,10 @@ suite('operator endpoints', () => {
     assert.deepEqual(await request('DELETE', '/v1/peering/x'), [200, ''])
     assert.equal((await request('GET', '/v1/peering/'))[0], 400)
     for (const path of ['token', 'establish']) {
-      const built = await request('POST', `/v1/peering/${path}`)
-      assert.deepEqual(built, [501, 'Cluster peering is not implemented yet in Proconsul'])
+      assert.deepEqual(await request('POST', `/v1/peering/${path}`), [400, 'Body decoding failed: EOF'])
+      const { status, text } = await server.request('POST', `/v1/peering/${path}`, { body: '{}' })
+      assert.equal(status, 400)
+      assert.match(text, /^PeerName is required in the payload/)
     }
   })
 

@@ -95,6 +95,14 @@ export const MESH_SCHEMAS = {
     Found: boolean,
     UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: string }), Peer: string })),
   }),
+  PeeringTokenRequest: body({ PeerName: string, Meta: map(string), ServerExternalAddresses: list(string) }, [
+    'PeerName',
+  ]),
+  PeeringToken: object({ PeeringToken: string, Warnings: list(string) }, ['Warnings']),
+  PeeringEstablishRequest: body({ PeerName: string, PeeringToken: string, Meta: map(string) }, [
+    'PeerName',
+    'PeeringToken',
+  ]),
   /** With `cas`, whether the entry was deleted; otherwise an empty object. */
   Deleted: oneOf(boolean, ref('Nothing')),
   Nothing: { type: 'object', properties: {}, description: 'An empty object' },

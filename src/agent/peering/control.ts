@@ -1,0 +1,127 @@
+/**
+ * A server's part in setting up peerings: the handlers of `GenerateToken` and `Establish`, `ExchangeSecret`, and the TLS
+ * identity with which it accepts peers. This file only connects them; their code is loaded on first use. A server gets
+ * its certificate when the cluster has a peering that it accepts, or when a client asks for the name.
+ */
+import type { Disposables } from '../../base/disposables.ts'
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { refused, requirePermission } from '../../core/methods/errors.ts'
+import { dials } from '../../core/store/peering/peering.ts'
+import type { Store } from '../../core/store/store.ts'
+import type { Host } from '../../host/host.ts'
+import { lazyModule } from '../../host/process/descriptors.ts'
+import type { CertSigner } from '../../host/x509/signer.ts'
+import { PEERING_DISABLED } from '../../model/peering.ts'
+import type { Caller } from '../../model/rpc.ts'
+import type { GrpcMethods } from '../../serve/grpc/call.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { PeeringHandlers } from '../dispatch/handlers.ts'
+import type { Replica } from '../raft/replica.ts'
+import type { PeerCredentials } from '../tls/tls.ts'
+import type { CertificateKeeper } from './certificate.ts'
+
+export interface PeeringControlDeps {
+  config: RuntimeConfig
+  /** The plain host, which adds no TLS to connections. */
+  host: Host
+  store: Store
+  replica: Pick<Replica, 'propose' | 'role'>
+  dispatch: Caller
+  /** `dispatch` behind the request limits. */
+  limited: Caller
+  resolveToken: ResolveToken
+  /** This server's internal token, which other servers do not know. */
+  serverSecret: string
+  signer: CertSigner
+  log: Log
+  disposables: Disposables
+}
+
+export interface PeeringControl {
+  handlers: PeeringHandlers
+  /** Loads `ExchangeSecret` for the public gRPC ports. */
+  methods(): Promise<GrpcMethods>
+  /**
+   * @param serverName the SNI of a connection to the gRPC TLS port
+   * @returns undefined unless it is this cluster's peering name. Rejects if there is no certificate.
+   */
+  credentialsFor(serverName: string): Promise<PeerCredentials | undefined>
+}
+
+export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
+  const { config, host, store, replica, log, disposables } = deps
+  const { datacenter, peering } = config
+  const stopped = new AbortController()
+  const controlDeps = { config, host, store, replica, log, stopped: stopped.signal }
+  const accepts = peering.enabled && config.connect.enabled && config.ports.grpcTls >= 0
+  /** The tail of the requests for each peer name, which run one at a time. */
+  const queues = new Map<string, Promise<unknown>>()
+  let keeper: CertificateKeeper | undefined
+
+  async function run<T>({ PeerName, Token = '' }: { PeerName: string; Token?: string }, task: () => Promise<T>) {
+    if (!peering.enabled) throw refused(PEERING_DISABLED)
+    requirePermission((await deps.resolveToken(Token)).authorizer, 'peering', 'write', '')
+    const result = Promise.resolve(queues.get(PeerName)).then(task)
+    const tail: Promise<unknown> = result
+      .catch(() => {})
+      .then(() => queues.get(PeerName) === tail && queues.delete(PeerName))
+    queues.set(PeerName, tail)
+    return result
+  }
+
+  const loadKeeper = lazyModule(async () => {
+    const { keepCertificate } = await import('./certificate.ts')
+    if (stopped.signal.aborted) return undefined
+    const fallbackToken = () => (!config.acl.enabled ? '' : replica.role().leading ? deps.serverSecret : undefined)
+    keeper = keepCertificate({ ...deps, datacenter, caller: deps.dispatch, fallbackToken })
+    return keeper
+  })
+
+  function prepareCertificate(): void {
+    if (keeper !== undefined || store.read((txn) => [...txn.prefix('peerings', '')].every(dials))) return
+    loadKeeper().catch((error: unknown) => log.error('failed to load the peering code', { error: messageOf(error) }))
+  }
+
+  disposables.defer(() => {
+    stopped.abort()
+    keeper?.stop()
+  })
+  if (accepts) {
+    disposables.defer(store.onReplace(prepareCertificate))
+    disposables.defer(
+      store.onCommit(({ changes }) => {
+        if (keeper === undefined && changes.some(({ table }) => table === 'peerings')) prepareCertificate()
+      }),
+    )
+    prepareCertificate()
+  }
+
+  return {
+    handlers: {
+      'Peering.GenerateToken': (request) =>
+        run(request, async () => (await import('./tokens.ts')).generateToken(controlDeps, request)),
+      'Peering.Establish': (request) =>
+        run(request, async () => {
+          await (await import('./establish.ts')).establish(controlDeps, request)
+          return {}
+        }),
+    },
+
+    async methods() {
+      const { exchangeMethods } = await import('./exchange-service.ts')
+      return exchangeMethods({ enabled: peering.enabled, store, caller: deps.limited, log })
+    },
+
+    async credentialsFor(serverName) {
+      if (!accepts || !serverName.includes('.peering.')) return undefined
+      const { peeringIdentity } = await import('../../core/peering/identity.ts')
+      if (store.read((txn) => peeringIdentity(txn, datacenter))?.serverName !== serverName) return undefined
+      const certificate = await (await loadKeeper())?.current()
+      // The keeper logs why.
+      if (certificate === undefined) throw new Error('this server has no certificate for peers yet')
+      return certificate
+    },
+  }
+}
