@@ -2,6 +2,7 @@
  * The commands of the Raft log. Only Consul's types and bodies are used (docs/internals/fsm-and-snapshots.md), because
  * an unknown type crashes a Consul server.
  */
+import type { WallMs } from '../base/units.ts'
 import type {
   AclAuthMethodBatchDeleteRequest,
   AclAuthMethodBatchSetRequest,
@@ -73,7 +74,22 @@ export const COMMAND_NUMBERS = {
 /** Flag on a type number: a server that does not know the type may skip it. */
 export const IGNORABLE = 128
 
-export type Command =
+/**
+ * When and by whom a command was proposed. Only a feature that needs it adds one, so that other logs stay as Consul
+ * writes them. Protobuf commands cannot have one (wire/raft/stamp.ts).
+ */
+export interface Stamp {
+  /** The leader's clock, in whole milliseconds. It can go back between commands. */
+  time: WallMs
+  /** The accessor ID of the request's token; "" without ACLs and for the leader's own commands. */
+  accessor: string
+  /** Turns on dev mode's retention, unless retention was ever set. */
+  devRetention?: true
+}
+
+export type Command = CommandBody & { stamp?: Stamp }
+
+type CommandBody =
   | { type: 'Register'; body: RegisterRequest }
   | { type: 'Deregister'; body: DeregisterRequest }
   | { type: 'KVS'; body: KVSRequest }

@@ -1,14 +1,14 @@
 /**
- * Features of Consul versions after 1.16 that add fields to stored objects. A server without the feature drops those
- * fields or stores them without effect, so writes that use one are refused while such a server is a member
+ * Features that Consul 1.16 lacks: those of later versions, and Proconsul's own. A server without the feature drops its
+ * fields or stores them without effect, so requests that use one are refused while such a server is a member
  * (agent/dispatch/feature-gate.ts).
  */
 
 export interface FeatureInfo {
   /** A plural noun for messages. */
   title: string
-  /** The first Consul version with the feature, as major and minor. */
-  consul: readonly [number, number]
+  /** The first Consul version with the feature, as major and minor. Absent if no version has it. */
+  consul?: readonly [number, number]
   /** The first value of Proconsul's `FEATURE_LEVEL` with the feature. */
   level: number
 }
@@ -16,12 +16,15 @@ export interface FeatureInfo {
 /** The Serf tag in which a Proconsul server advertises `FEATURE_LEVEL`. Earlier releases lack it: their level is 0. */
 export const FEATURE_TAG = 'proconsul_ft'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 1
+export const FEATURE_LEVEL = 2
 
 export const FEATURES = {
   'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },
   'policy-bindings': { title: 'binding rules of type "policy"', consul: [1, 18], level: 1 },
   'service-ports': { title: 'named service ports', consul: [1, 22], level: 1 },
+  'kv-history': { title: 'KV versions', level: 2 },
+  'kv-expiry': { title: 'expiring keys', level: 2 },
+  'kv-paging': { title: 'KV pages and counts', level: 2 },
 } as const satisfies Record<string, FeatureInfo>
 
 /** The response header with which an agent confirms that a request's feature took effect. */

@@ -1,5 +1,5 @@
 /** Decides from a server's tags whether it supports a feature of later Consul versions (model/features.ts). */
-import { FEATURE_TAG, FEATURES, type Feature } from '../../model/features.ts'
+import { FEATURE_TAG, FEATURES, type Feature, type FeatureInfo } from '../../model/features.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
 import type { SerfMember } from './roster.ts'
@@ -9,8 +9,9 @@ export type TaggedMember = Pick<SerfMember, 'name' | 'tags' | 'status'>
 /** Whether the member is a server without the feature. Failed servers count, since they may come back. */
 export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): boolean {
   if (status === 'left' || !isServer(tags)) return false
-  const { level, consul } = FEATURES[feature]
+  const { level, consul }: FeatureInfo = FEATURES[feature]
   if (tags[LOG_TAG] !== undefined) return !(Number(tags[FEATURE_TAG]) >= level)
+  if (consul === undefined) return true
   const [major = 0, minor = 0] = (tags.build ?? '').split('.').map(Number)
   return !(major > consul[0] || (major === consul[0] && minor >= consul[1]))
 }
@@ -23,8 +24,9 @@ export function productOf({ tags }: TaggedMember): string {
 
 /** @param server undefined if the caller may not learn its name */
 export function unsupportedMessage(feature: Feature, server: TaggedMember | undefined): string {
-  const { title, consul } = FEATURES[feature]
+  const { title, consul }: FeatureInfo = FEATURES[feature]
   const which =
     server === undefined ? 'a server runs an older version' : `server "${server.name}" runs ${productOf(server)}`
-  return `${title} cannot be used yet: ${which}, which would drop or ignore them. Upgrade it to this release of Proconsul or to Consul ${consul.join('.')}, or remove it with "consul force-leave" if it is gone`
+  const orConsul = consul === undefined ? '' : ` or to Consul ${consul.join('.')}`
+  return `${title} cannot be used yet: ${which}, which would drop or ignore them. Upgrade it to this release of Proconsul${orConsul}, or remove it with "consul force-leave" if it is gone`
 }

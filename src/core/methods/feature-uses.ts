@@ -48,4 +48,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'templated-policies': { 'acl-roles': roleUse, 'acl-tokens': tokenUse, 'acl-binding-rules': bindingRuleUse },
   'policy-bindings': { 'acl-binding-rules': bindingRuleUse },
   'service-ports': { services: ({ Service }) => serviceUse(Service) },
+  'kv-history': {},
+  'kv-expiry': {},
+  'kv-paging': {},
 }

@@ -42,6 +42,7 @@ import { sessionRequest } from '../structs/session.ts'
 import { systemMetadataRequest } from '../structs/system-metadata.ts'
 import { txnRequest } from '../structs/txn.ts'
 import { serviceVirtualIp } from '../structs/virtual-ip.ts'
+import { readStamp, writeStamp } from './stamp.ts'
 
 /** A command of an unknown type. `data` is its body, without the type byte. */
 export interface OpaqueCommand {
@@ -126,13 +127,14 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
     writer.byte(TYPE_BYTES[command.type])
     const codec = BODIES[command.type] as Codec<unknown>
     codec.write(writer, command.body)
+    if (command.stamp !== undefined) writeStamp(writer, command.stamp)
   }
   return writer.takeRetained()
 }
 
 /**
  * Large byte values in the result (KV values) are views of `data`. Do not modify `data` afterwards, and note that
- * retaining a view retains the whole buffer; the store copies them. Trailing bytes are ignored, as in Consul.
+ * retaining a view retains the whole buffer; the store copies them. Trailing bytes other than a stamp are ignored.
  * @throws MsgpackError if the command is empty, truncated or malformed
  */
 export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
@@ -141,6 +143,8 @@ export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
   const type = TYPES.get(number)
   if (type === undefined)
     return { type: 'Opaque', number, ignorable: (data[0]! & IGNORABLE) !== 0, data: data.subarray(1) }
-  const body = BODIES[type].read(new Reader(data, 1, data.length, true))
-  return { type, body } as Command
+  const reader = new Reader(data, 1, data.length, true)
+  const body = BODIES[type].read(reader)
+  const stamp = readStamp(data, reader.at)
+  return (stamp === undefined ? { type, body } : { type, body, stamp }) as Command
 }

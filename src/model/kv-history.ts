@@ -1,0 +1,148 @@
+/** The history of the key/value store: versions, retention, restores and changes. Consul has none of this. */
+import type { Index, Millis, WallMs } from '../base/units.ts'
+import type { DirEntry, KeyRequest } from './kv.ts'
+import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
+
+/** A key as one change left it. A deletion has only `Key` and `ModifyIndex` of the entry's fields. */
+export interface KeyVersion extends DirEntry {
+  Deleted: boolean
+  /** The leader's clock; 0 if unknown, as for a value that predates the history. */
+  Time: WallMs
+  /** The token that made the change; "" without ACLs, for the leader's own changes, and if unknown. */
+  AccessorID: string
+}
+
+/** A point in the past: the state after the Raft index `Index`, or else after all changes up to `Time`. */
+export type HistoryPoint = { Index: Index; Time?: undefined } | { Time: WallMs; Index?: undefined }
+
+/** Why a point cannot be read, and the oldest point from which on all can. */
+export interface HistoryGone {
+  Reason: string
+  OldestIndex: Index
+  /** 0 if unknown. */
+  OldestTime: WallMs
+}
+
+/** The limits of the history under a prefix. The rule with the longest prefix applies to a key. */
+export interface RetentionRule {
+  Prefix: string
+  /** Versions per key, including the current one: 1 excludes the prefix from the history, and 0 is unlimited. */
+  Versions: number
+  /** How long a version is retained after it was replaced; 0 is unlimited. */
+  AgeMs: Millis
+  /** Total size of the earlier versions under the rule. */
+  Bytes: number
+}
+
+export interface RetentionStatus extends RetentionRule {
+  UsedVersions: number
+  UsedBytes: number
+  /** No point before this one can be read for the whole prefix. */
+  OldestIndex: Index
+  OldestTime: WallMs
+}
+
+/** `Bytes` of a rule that does not set it. */
+export const RETENTION_BYTES_DEFAULT = 256 << 20
+export const RETENTION_RULES_MAX = 256
+/** Retention in dev mode, until it is changed. */
+export const DEV_RETENTION: RetentionRule = { Prefix: '', Versions: 100, AgeMs: 0, Bytes: 64 << 20 }
+
+export interface KeyHistoryRequest extends KeyRequest {
+  /** Lists only versions below this index; 0 for all. */
+  Before: Index
+  /** 0 for all. */
+  Limit: number
+}
+
+export interface IndexedKeyVersions extends QueryMeta {
+  Versions: KeyVersion[] | null
+}
+
+/** `At` is an index or, with `ByTime`, a time in milliseconds. */
+export interface PointRequest {
+  At: number
+  ByTime: boolean
+}
+
+export function pointOf({ At, ByTime }: PointRequest): HistoryPoint {
+  return ByTime ? { Time: At } : { Index: At }
+}
+
+export interface KeyAtRequest extends KeyRequest, PointRequest {
+  Recurse: boolean
+}
+
+export interface IndexedPastEntries extends QueryMeta {
+  Entries: DirEntry[] | null
+  Gone: HistoryGone | null
+}
+
+export interface KeyChangesRequest extends KeyRequest {
+  /** Lists the changes with a higher index. */
+  After: Index
+  /** A batch ends with the first index that reaches this many changes; 0 for the default. */
+  Limit: number
+}
+
+export interface IndexedKeyChanges extends QueryMeta {
+  /** By index, then by key. The changes of one index are never split. */
+  Changes: KeyVersion[] | null
+  /** The `After` of the next request. */
+  Through: Index
+  /** Whether the limit cut the batch short. */
+  More: boolean
+  Gone: HistoryGone | null
+}
+
+export interface KeyRestoreRequest extends WriteRequest, ToDatacenter, PointRequest {
+  Key: string
+  Recurse: boolean
+  DryRun: boolean
+}
+
+export interface RestoredKey {
+  Key: string
+  Action: 'create' | 'update' | 'delete'
+}
+
+export interface KeyRestoreReply {
+  /** The index of the restore; 0 if nothing was written. A restore to the index before it undoes it. */
+  Index: Index
+  Created: number
+  Updated: number
+  Deleted: number
+  /** The first `RESTORED_KEYS_LISTED` changes, by key. */
+  Changes: RestoredKey[] | null
+  Gone: HistoryGone | null
+  /** Why nothing was restored: a key is locked, or keeps changing. */
+  Conflict: string
+}
+
+export const RESTORED_KEYS_LISTED = 1000
+
+export interface KeyPurgeRequest extends WriteRequest, ToDatacenter {
+  Key: string
+  Recurse: boolean
+}
+
+export interface RetentionRequest extends WriteRequest, ToDatacenter {
+  Op: 'set' | 'delete'
+  Rule: RetentionRule
+}
+
+export interface IndexedRetention extends QueryMeta {
+  Rules: RetentionStatus[] | null
+}
+
+export interface KVHistoryMethods {
+  'KVS.History': { args: KeyHistoryRequest; reply: IndexedKeyVersions }
+  'KVS.GetAt': { args: KeyAtRequest; reply: IndexedPastEntries }
+  'KVS.Changes': { args: KeyChangesRequest; reply: IndexedKeyChanges }
+  'KVS.Restore': { args: KeyRestoreRequest; reply: KeyRestoreReply }
+  /** Returns the number of versions removed. */
+  'KVS.Purge': { args: KeyPurgeRequest; reply: number }
+  'KVS.RetentionList': { args: QueryOptions & ToDatacenter; reply: IndexedRetention }
+  /** Returns false for the deletion of a rule that does not exist. */
+  'KVS.RetentionApply': { args: RetentionRequest; reply: boolean }
+}
