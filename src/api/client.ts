@@ -252,10 +252,15 @@ function streamOf(chunks: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array>
 async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
   if (body === null) return
   const reader = body.getReader()
-  for (;;) {
-    const { value, done } = await reader.read()
-    if (done) return
-    yield value
+  try {
+    for (;;) {
+      const { value, done } = await reader.read()
+      if (done) return
+      yield value
+    }
+  } finally {
+    // Closes the connection if the consumer stops early.
+    reader.cancel().catch(() => {})
   }
 }
 

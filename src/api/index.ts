@@ -104,6 +104,7 @@ export type {
 } from './internal.ts'
 export type { Keyring, KeyringOptions, KeyringResponse } from './keyring.ts'
 export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv.ts'
+export type { KVPages, Page, PageOptions, ScanOptions } from './kv-pages.ts'
 export { type Held, LockConflict, type LockOptions } from './lock.ts'
 export type { AutopilotConfiguration, ClusterHealth, Operator, RaftServer, ServerHealth } from './operator.ts'
 export type { Peering, PeeringInvitation, PeeringStream, Peerings } from './peering.ts'

@@ -1,12 +1,9 @@
 /** The KV API. Keys are strings and must not begin with a slash. Values are bytes. */
-import type { DirEntry } from '../model/kv.ts'
 import {
-  ApiDecodeError,
   ApiError,
   bodyText,
   type Caller,
   decodeJson,
-  escapePath,
   expectOk,
   fencingTokenOf,
   type Parameters,
@@ -15,9 +12,10 @@ import {
   type Reply,
   type RequestOptions,
 } from './client.ts'
+import { type KVPages, kvPath, makeKVPages } from './kv-pages.ts'
+import { decodePairs, type KVPair } from './kv-pairs.ts'
 
-/** A KV entry. A missing value is returned as empty. */
-export type KVPair = Omit<DirEntry, 'Value'> & { Value: Uint8Array<ArrayBuffer> }
+export type { KVPair }
 
 export interface PutOptions extends RequestOptions {
   /** An opaque 64-bit value that is stored with the entry. */
@@ -42,7 +40,7 @@ export interface DeleteOptions extends RequestOptions {
   recurse?: boolean
 }
 
-export interface KV {
+export interface KV extends KVPages {
   /** The value is null if the key does not exist. */
   get(key: string, options?: ReadOptions): Promise<Reply<KVPair | null>>
   /** All entries with the prefix, sorted by key. */
@@ -58,19 +56,19 @@ export interface KV {
 }
 
 export function makeKV(caller: Caller): KV {
-  const path = (key: string) => `/v1/kv/${escapePath(key)}`
   const read = async (key: string, options?: ReadOptions, parameters?: Parameters) => {
-    const response = await caller.send('GET', path(key), options, parameters)
+    const response = await caller.send('GET', kvPath(key), options, parameters)
     if (response.status !== 200 && response.status !== 404) throw new ApiError(response.status, bodyText(response))
     return { found: response.status === 200, response, meta: queryMeta(response) }
   }
   const write = async (key: string, value: string | Uint8Array<ArrayBuffer>, options: PutOptions, fenced: boolean) => {
     const { flags, cas, acquire, release } = options
     const parameters = { flags: flags || undefined, cas, acquire, release, 'fencing-token': fenced }
-    const response = expectOk(await caller.send('PUT', path(key), requestOptions(options), parameters, value))
+    const response = expectOk(await caller.send('PUT', kvPath(key), requestOptions(options), parameters, value))
     return { written: bodyText(response).includes('true'), fencingToken: fencingTokenOf(response) }
   }
   return {
+    ...makeKVPages(caller),
     async get(key, options) {
       const { found, response, meta } = await read(key, options)
       return { value: (found ? decodePairs(bodyText(response))[0] : undefined) ?? null, meta }
@@ -89,7 +87,7 @@ export function makeKV(caller: Caller): KV {
     putFenced: (key, value, options = {}) => write(key, value, options, options.acquire === undefined),
     async delete(key, options = {}) {
       const { cas, recurse } = options
-      const response = await caller.send('DELETE', path(key), requestOptions(options), { cas, recurse })
+      const response = await caller.send('DELETE', kvPath(key), requestOptions(options), { cas, recurse })
       return bodyText(expectOk(response)).includes('true')
     },
   }
@@ -98,27 +96,4 @@ export function makeKV(caller: Caller): KV {
 /** The options of a write that the transport handles. */
 function requestOptions({ datacenter, token, namespace, signal }: RequestOptions): RequestOptions {
   return { datacenter, token, namespace, signal }
-}
-
-type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown
-const parseJson: (text: string, reviver: Reviver) => unknown = JSON.parse
-
-/**
- * Decodes KV entries. Values are base64 or null. Flags are parsed from the source text, since a double cannot hold 64
- * bits.
- */
-function decodePairs(text: string): KVPair[] {
-  let rows: unknown
-  try {
-    rows = parseJson(text, (key, value, context) =>
-      key === 'Flags' ? BigInt(context?.source ?? String(value)) : key === 'Value' ? bytesFromBase64(value) : value,
-    )
-  } catch (error) {
-    throw new ApiDecodeError(`response is not a list of KV entries: ${text.slice(0, 100)}`, { cause: error })
-  }
-  return Array.isArray(rows) ? rows : []
-}
-
-function bytesFromBase64(value: unknown): Uint8Array<ArrayBuffer> {
-  return typeof value === 'string' ? Uint8Array.from(atob(value), (char) => char.charCodeAt(0)) : new Uint8Array()
 }

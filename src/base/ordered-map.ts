@@ -374,7 +374,7 @@ export class OrderedMap<V> extends OrderedView<V> {
 }
 
 /** The smallest string greater than every string that starts with `prefix`, or undefined if there is none. */
-function prefixEnd(prefix: string): string | undefined {
+export function prefixEnd(prefix: string): string | undefined {
   let length = prefix.length
   while (length > 0 && prefix.charCodeAt(length - 1) === 0xff) length--
   if (length === 0) return undefined

@@ -15,6 +15,7 @@ import type { IntentionMethods } from './intention.ts'
 import type { InternalMethods } from './internal.ts'
 import type { KeyringMethods } from './keyring.ts'
 import type { KVMethods } from './kv.ts'
+import type { KVPageMethods } from './kv-page.ts'
 import type { OperatorMethods } from './operator.ts'
 import type { PeeringMethods } from './peering.ts'
 import type { PreparedQueryMethods } from './prepared-query.ts'
@@ -27,6 +28,7 @@ import type { VirtualIpMethods } from './virtual-ip.ts'
 export interface Methods
   extends AclMethods,
     KVMethods,
+    KVPageMethods,
     CatalogMethods,
     HealthMethods,
     SessionMethods,

@@ -1,4 +1,5 @@
 /** `consul kv export` and `import`: transfer a tree of keys in Consul's JSON format. */
+import type { Consul } from '../../api/index.ts'
 import type { KVPair } from '../../api/kv.ts'
 import { decodeBase64 } from '../../base/base64.ts'
 import { textOfFile } from '../../base/file-text.ts'
@@ -9,6 +10,7 @@ import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { parseJsonInput, type Reviver } from '../json-input.ts'
+import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 import { oneKey } from './kv.ts'
 
 const exportTree = command({
@@ -16,15 +18,18 @@ const exportTree = command({
   about: `Prints all keys with the given prefix, with their flags and values, as JSON. "consul kv import" reads this format, so a tree can be copied between clusters.
 
     $ consul kv export vault`,
-  flags: ALL_HTTP_FLAGS,
+  flags: [...ALL_HTTP_FLAGS, PAGE_SIZE_FLAG],
   async run(io, flags, args) {
     const prefix = oneKey(io, args)
     if (prefix === undefined) return 1
-    return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
-      const { value } = await consul.kv.list(prefix, { stale: flags.stale })
-      io.out(value.length === 0 ? '[]' : `[\n${value.map(entryText).join(',\n')}\n]`)
+    const options = { stale: flags.stale, pageSize: flags['page-size'] || undefined }
+    const print = async ({ kv }: Consul) => {
+      const format = (pair: KVPair, at: number) => Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(pair))
+      // After an error the list stays open, so that no import accepts a part of it.
+      io.out((await printTree(io, kv, prefix, options, format)) === 0 ? '[]' : '\n]')
       return 0
-    })
+    }
+    return withAgent(io, flags, 'Error querying Consul agent', print, undefined, { keepAlive: true })
   },
 })
 

@@ -1,11 +1,13 @@
 /** `consul kv get`, `put` and `delete`. Export and import are in kv-transfer.ts. */
-import type { KVPair } from '../../api/kv.ts'
+import type { Consul } from '../../api/index.ts'
+import type { KV, KVPair } from '../../api/kv.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
+import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 
 const kv = group(
   'consul kv <subcommand> [options] [args]',
@@ -49,6 +51,7 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     { name: 'base64', kind: 'bool', help: 'Print values in base64.' },
     { name: 'detailed', kind: 'bool', help: 'Print indexes, flags and session together with the value.' },
     { name: 'keys', kind: 'bool', help: 'List the keys with the given prefix, without their values.' },
+    PAGE_SIZE_FLAG,
     { name: 'recurse', kind: 'bool', help: 'Print all keys with the given prefix. With -keys, ignore -separator.' },
     {
       name: 'separator',
@@ -64,35 +67,32 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
       io.err('Error! Missing KEY argument')
       return 1
     }
-    return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
-      const { stale } = flags
+    const pageSize = flags['page-size'] || undefined
+    if (pageSize !== undefined && !flags.recurse && !flags.keys) {
+      return fail(io, 'Error! -page-size requires -recurse or -keys')
+    }
+    const { stale, detailed, base64 } = flags
+    async function print({ kv }: Consul, key: string): Promise<number> {
       if (flags.keys) {
-        const { value: keys } = await consul.kv.keys(key, {
-          stale,
-          separator: flags.recurse ? '' : (flags.separator ?? '/'),
-        })
-        for (const each of keys) io.out(each)
+        const separator = flags.recurse ? '' : (flags.separator ?? '/')
+        for await (const keys of keyPages(kv, key, { stale, separator, pageSize })) {
+          for (const each of keys) io.out(each)
+        }
         return 0
       }
       if (flags.recurse) {
-        const { value: pairs } = await consul.kv.list(key, { stale })
-        pairs.forEach((pair, at) => {
-          if (flags.detailed) {
-            printDetails(io, pair, flags.base64)
-            if (at < pairs.length - 1) io.out('')
-          } else printValue(io, `${pair.Key}:`, pair, flags.base64)
-        })
+        await printTree(io, kv, key, { stale, pageSize }, (pair, at) =>
+          detailed ? valueLine(`${at === 0 ? '' : '\n'}${details(pair)}`, pair, base64) : valueLine(`${pair.Key}:`, pair, base64),
+        )
         return 0
       }
-      const { value: pair } = await consul.kv.get(key, { stale })
-      if (pair === null) {
-        io.err(`Error! No key exists at: ${key}`)
-        return 1
-      }
-      if (flags.detailed) printDetails(io, pair, flags.base64)
-      else printValue(io, '', pair, flags.base64)
+      const { value: pair } = await kv.get(key, { stale })
+      if (pair === null) return fail(io, `Error! No key exists at: ${key}`)
+      io.outBytes(valueLine(detailed ? details(pair) : '', pair, base64))
       return 0
-    })
+    }
+    const keepAlive = flags.recurse || pageSize !== undefined
+    return withAgent(io, flags, 'Error querying Consul agent', (consul) => print(consul, key), undefined, { keepAlive })
   },
 })
 
@@ -236,17 +236,34 @@ export function oneKey(io: Io, args: string[]): string | undefined {
   return undefined
 }
 
-function fail(io: Io, message: string): number {
+export function fail(io: Io, message: string): number {
   io.err(message)
   return 1
 }
 
-function printValue(io: Io, before: string, pair: KVPair, base64: boolean | undefined): void {
-  const value = base64 ? Buffer.from(Buffer.from(pair.Value).toString('base64')) : pair.Value
-  io.outBytes(Buffer.concat([Buffer.from(before), value, Buffer.from('\n')]))
+async function* keyPages(
+  kv: KV,
+  prefix: string,
+  { pageSize, ...options }: { stale?: boolean; separator: string; pageSize?: number },
+): AsyncGenerator<string[]> {
+  if (pageSize === undefined) return yield (await kv.keys(prefix, options)).value
+  let after: string | undefined
+  do {
+    const page = await kv.keysPage(prefix, { ...options, pageSize, after })
+    yield page.value
+    after = page.nextAfter
+  } while (after !== undefined)
 }
 
-function printDetails(io: Io, pair: KVPair, base64: boolean | undefined): void {
+const NEWLINE = Buffer.from('\n')
+
+function valueLine(before: string, pair: KVPair, base64: boolean | undefined): Uint8Array {
+  const value = base64 ? Buffer.from(Buffer.from(pair.Value).toString('base64')) : pair.Value
+  return Buffer.concat([Buffer.from(before), value, NEWLINE])
+}
+
+/** The text before the value. */
+function details(pair: KVPair): string {
   const rows = [
     ['CreateIndex', String(pair.CreateIndex)],
     ['Flags', String(pair.Flags)],
@@ -258,7 +275,7 @@ function printDetails(io: Io, pair: KVPair, base64: boolean | undefined): void {
     ['Value', ''],
   ] as const
   const text = tabbed(rows)
-  printValue(io, pair.Value.length === 0 ? text.trimEnd() : text, pair, base64)
+  return pair.Value.length === 0 ? text.trimEnd() : text
 }
 
 export const commands = { kv, 'kv get': get, 'kv put': put, 'kv delete': remove }

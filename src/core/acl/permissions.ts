@@ -103,6 +103,11 @@ export class Permissions<R extends Rule = Rule> {
     if (names.prefixes.size === 0 && operator !== undefined) names.add({ ...operator, resource })
   }
 
+  /** The rules that are in effect for a resource. */
+  rulesOf(resource: Resource): Iterable<R> {
+    return this.#names[resource].all()
+  }
+
   /** The deciding rule, if any. */
   rule(resource: Resource, access: Access, segment: string): R | undefined {
     const names = this.#names[resource]

@@ -75,6 +75,8 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   // With acl.enable_key_list_policy, also denied without key:list.
   'KVS.List': filters('key:read'),
   'KVS.ListKeys': filters('key:read'),
+  'KVS.Page': filters('key:read'),
+  'KVS.Count': filters('key:read'),
 
   'Catalog.Register': requires('node:write', 'service:write'),
   'Catalog.Deregister': requires('node:write', 'service:write'),

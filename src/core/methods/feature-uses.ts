@@ -30,6 +30,8 @@ function txnUse({ Service: op }: TxnOp): FeatureUse | undefined {
 
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
+  'KVS.Page': () => ({ feature: 'kv-paging' }),
+  'KVS.Count': () => ({ feature: 'kv-paging' }),
   'ACL.RoleSet': ({ Role }) => roleUse(Role),
   'Catalog.Register': ({ Service }) => serviceUse(Service),
   'Txn.Apply': ({ Ops }) => Ops?.map(txnUse).find(Boolean),

@@ -12,6 +12,7 @@ import { healthMethods } from './health.ts'
 import { intentionMethods } from './intention.ts'
 import { internalMethods } from './internal.ts'
 import { kvMethods } from './kv.ts'
+import { kvPageMethods } from './kv-page.ts'
 import { operatorMethods } from './operator.ts'
 import { peeringMethods } from './peering.ts'
 import { peeringSecretMethods } from './peering-secrets.ts'
@@ -26,6 +27,7 @@ import { virtualIpMethods } from './virtual-ip.ts'
 export const methods: MethodTable = {
   ...aclMethods,
   ...kvMethods,
+  ...kvPageMethods(false),
   ...catalogMethods,
   ...healthMethods,
   ...sessionMethods,

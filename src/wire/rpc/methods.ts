@@ -87,6 +87,7 @@ import {
 } from '../structs/internal.ts'
 import { keyringRequest, keyringResponses } from '../structs/keyring.ts'
 import { dirEntry, kvsReply, kvsRequest } from '../structs/kv.ts'
+import { KV_PAGE_CODECS } from '../structs/kv-page.ts'
 import {
   autopilotState,
   operatorHealthReply,
@@ -221,6 +222,7 @@ export interface MethodCodec<M extends Method> {
 export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCodec<M> } = {
   ...ACL_METHOD_CODECS,
   'KVS.Apply': { args: kvsRequest, reply: kvsReply },
+  ...KV_PAGE_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -13,6 +13,8 @@ const REVALIDATED: ReadonlySet<string> = new Set<Method>([
   'KVS.Get',
   'KVS.List',
   'KVS.ListKeys',
+  'KVS.Page',
+  'KVS.Count',
   'Catalog.ListNodes',
   'Catalog.ListServices',
   'Catalog.ServiceNodes',

@@ -79,6 +79,8 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   },
   'KVS.Get': (i) => ({ Key: i.key() }),
   'KVS.List': (i) => ({ Key: i.prefix() }),
+  'KVS.Page': (i) => ({ Prefix: i.prefix(), After: '', Separator: '', Size: i.pick([1, 9]), KeysOnly: i.chance(0.5) }),
+  'KVS.Count': (i) => ({ Prefix: i.prefix(), After: '', Separator: i.pick(['', '/']) }),
   'KVS.ListKeys': (i) => ({ Prefix: i.prefix(), Seperator: i.pick(['', '/']) }),
 
   'Catalog.Register': (i) => i.registration(),

@@ -107,6 +107,12 @@ function hexDigit(code: number): number {
 
 const QUERY_SAFE = /^[A-Za-z0-9\-_.~]$/
 const PATH_SAFE = /^[A-Za-z0-9\-_.~$&+,/:;=@]$/
+const HEADER_SAFE = /^[A-Za-z0-9\-_.~/]$/
+
+/** Escapes any text for a header, such that the value can be pasted into a query as it is. */
+export function escapeHeader(text: string): string {
+  return escapeBytes(text, HEADER_SAFE)
+}
 
 function escapeQuery(text: string): string {
   return escapeBytes(text, QUERY_SAFE).replaceAll('%20', '+')

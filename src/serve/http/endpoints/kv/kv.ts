@@ -10,6 +10,7 @@ import { type ReadOptions, readOptions, requireUint64 } from '../../framework/op
 import { NO_PARAMS } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
 import { withFencingToken } from './fencing.ts'
+import { isPaged, readPage } from './pages.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -17,6 +18,7 @@ export function kv(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   switch (exchange.method) {
     case 'GET':
+      if (exchange.params !== NO_PARAMS && isPaged(exchange.params)) return readPage(exchange, options)
       return exchange.params !== NO_PARAMS && exchange.params.has('keys')
         ? listKeys(exchange, options)
         : get(exchange, options)

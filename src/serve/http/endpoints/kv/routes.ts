@@ -16,11 +16,11 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
     methods: {
       GET: {
         summary: 'Read a key, or all keys with a prefix',
-        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys'),
-        parameters: [...BLOCKING_PARAMS, 'recurse', 'keys', 'separator', 'raw'],
-        response: ['KVPair[]', 'Text[]', 'text'],
-        headers: QUERY_HEADERS,
-        statuses: { 404: { description: 'No key matches', headers: QUERY_HEADERS } },
+        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys', 'KVS.Page', 'KVS.Count'),
+        parameters: [...BLOCKING_PARAMS, 'recurse', 'keys', 'separator', 'raw', 'page-size', 'after', 'count'],
+        response: ['KVPair[]', 'Text[]', 'Integer', 'text'],
+        headers: [...QUERY_HEADERS, 'NextAfter', 'Feature'],
+        statuses: { 404: { description: 'No key matches', headers: [...QUERY_HEADERS, 'Feature'] } },
         blocking: true,
       },
       PUT: {

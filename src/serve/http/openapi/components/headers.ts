@@ -78,6 +78,12 @@ export const HEADERS = {
     schema: integer,
     required: false,
   },
+  NextAfter: {
+    name: 'X-Consul-Next-After',
+    description: 'With ?page-size, if more keys follow: the percent-encoded value of ?after for the next page',
+    schema: string,
+    required: false,
+  },
   ContentHash: {
     name: 'X-Consul-ContentHash',
     description: 'Hash of the content; pass it as ?hash to block',

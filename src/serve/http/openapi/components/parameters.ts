@@ -23,7 +23,9 @@ export const PARAMETERS = {
   hash: parameter(
     'Block until the content hash differs from this value (X-Consul-ContentHash of the previous response)',
   ),
-  after: parameter('Resume after the event with this ID, like Last-Event-ID'),
+  after: parameter(
+    'Resume after the event with this ID, like Last-Event-ID; for a list of keys, start after this key or X-Consul-Next-After',
+  ),
   url: parameter('Path and query of a read under /v1/; repeat for each read'),
   wait: parameter('Maximum duration of a blocking query', goDuration),
   filter: parameter('Filter expression that results must match'),
@@ -72,6 +74,8 @@ export const PARAMETERS = {
   recurse: present('Treat the key as a prefix'),
   keys: present('Return only the key names with this prefix'),
   separator: parameter('With keys: list names only up to this separator'),
+  'page-size': parameter('With recurse or keys: return at most this many results', integer),
+  count: present('Return only the number of keys with this prefix'),
   raw: present('Return the raw value instead of JSON'),
   flags: parameter('Opaque unsigned 64-bit integer stored with the value', integer),
   acquire: parameter('Acquire the lock on the key with this session'),

@@ -7,13 +7,14 @@ import { AGENT_SCHEMAS } from '../schemas/agent.ts'
 import { CATALOG_SCHEMAS } from '../schemas/catalog.ts'
 import { MESH_SCHEMAS } from '../schemas/mesh.ts'
 import { OPERATOR_SCHEMAS } from '../schemas/operator.ts'
-import { anything, boolean, object, string } from '../schemas/schema.ts'
+import { anything, boolean, integer, object, string } from '../schemas/schema.ts'
 import { STATE_SCHEMAS } from '../schemas/state.ts'
 
 export const SCHEMAS = {
   Anything: anything,
   Boolean: boolean,
   Text: string,
+  Integer: integer,
   Id: object({ ID: string }),
   Features: object({ Features: { type: 'array', items: string } }),
   ...CATALOG_SCHEMAS,

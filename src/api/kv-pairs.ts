@@ -1,0 +1,94 @@
+/** Decodes lists of KV entries, at once or as their bytes arrive. */
+import type { DirEntry } from '../model/kv.ts'
+import { ApiDecodeError } from './client.ts'
+
+/** A KV entry. A missing value is returned as empty. */
+export type KVPair = Omit<DirEntry, 'Value'> & { Value: Uint8Array<ArrayBuffer> }
+
+type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown
+const parseJson: (text: string, reviver: Reviver) => unknown = JSON.parse
+
+/** Flags that a double may not hold exactly. The quotes of a key's text are escaped, so it cannot match. */
+const LARGE_FLAGS = /"Flags":\s*\d{16}/
+
+const exactFlags: Reviver = (key, value, context) => (key === 'Flags' ? (context?.source ?? value) : value)
+
+/**
+ * Decodes a list of rows with a `Value`, which is base64 or null, and `Flags`. Large flags are parsed from the source
+ * text, since a double cannot hold 64 bits.
+ */
+export function decodePairs<T extends Pick<KVPair, 'Value' | 'Flags'> = KVPair>(text: string): T[] {
+  try {
+    const rows: unknown = LARGE_FLAGS.test(text) ? parseJson(text, exactFlags) : JSON.parse(text)
+    if (!Array.isArray(rows)) return []
+    for (const row of rows) {
+      row.Flags = BigInt(row.Flags ?? 0)
+      row.Value = bytesFromBase64(row.Value)
+    }
+    return rows
+  } catch (error) {
+    throw new ApiDecodeError(`response is not a list of KV entries: ${text.slice(0, 100)}`, { cause: error })
+  }
+}
+
+function bytesFromBase64(value: unknown): Uint8Array<ArrayBuffer> {
+  const chars = typeof value === 'string' ? atob(value) : ''
+  const bytes = new Uint8Array(chars.length)
+  for (let at = 0; at < chars.length; at++) bytes[at] = chars.charCodeAt(at)
+  return bytes
+}
+
+/**
+ * Yields the entries that each chunk completes, so that only one chunk and one entry are held.
+ * @throws ApiDecodeError also if the list is cut off
+ */
+export async function* decodePairChunks(
+  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): AsyncGenerator<KVPair[]> {
+  const decoder = new TextDecoder()
+  const elements = new ElementEnds()
+  let pending = ''
+  /** Once entries have been cut from the front, `pending` starts with a comma or with the list's end. */
+  let isCut = false
+  const asList = (text: string) => (isCut ? `[${text.replace(/^\s*,/, '')}` : text)
+  for await (const chunk of chunks) {
+    const text = decoder.decode(chunk, { stream: true })
+    const end = elements.lastIn(text)
+    if (end === 0) {
+      pending += text
+      continue
+    }
+    yield decodePairs(`${asList(pending + text.slice(0, end))}]`)
+    pending = text.slice(end)
+    isCut = true
+  }
+  yield decodePairs(asList(pending + decoder.decode()))
+}
+
+const QUOTE = 0x22
+const BACKSLASH = 0x5c
+const OPEN_BRACKET = 0x5b
+const CLOSE_BRACKET = 0x5d
+const OPEN_BRACE = 0x7b
+const CLOSE_BRACE = 0x7d
+
+/** Finds where the objects of a JSON array end, in consecutive pieces of its text. */
+class ElementEnds {
+  #depth = 0
+  #inString = false
+  #escaped = false
+
+  /** @returns the offset after the last object that ends in this piece, or 0 */
+  lastIn(text: string): number {
+    let end = 0
+    for (let at = 0; at < text.length; at++) {
+      const code = text.charCodeAt(at)
+      if (this.#escaped) this.#escaped = false
+      else if (code === QUOTE) this.#inString = !this.#inString
+      else if (this.#inString) this.#escaped = code === BACKSLASH
+      else if (code === OPEN_BRACE || code === OPEN_BRACKET) this.#depth += 1
+      else if ((code === CLOSE_BRACE || code === CLOSE_BRACKET) && --this.#depth === 1) end = at + 1
+    }
+    return end
+  }
+}
