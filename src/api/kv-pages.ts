@@ -95,7 +95,8 @@ export function makeKVPages(caller: Caller): KVPages {
       const parameters = { count: true, keys: separator !== undefined, separator }
       const response = await caller.send('GET', kvPath(prefix), options, parameters)
       // An agent that ignores the parameter looks for a single key, and requires one.
-      const isIgnored = response.status === 404 || (response.status === 400 && bodyText(response) === 'Missing key name')
+      const isIgnored =
+        response.status === 404 || (response.status === 400 && bodyText(response) === 'Missing key name')
       expectFeature(caller, isIgnored ? response : expectOk(response), 'kv-paging')
       return { value: decodeJson<number>(response), meta: queryMeta(response) }
     },

@@ -13,7 +13,8 @@ after(() => rmSync(folder, { recursive: true }))
 
 type Row = { Key: string; ModifyIndex: number }
 const line = ({ Key, ModifyIndex }: Row) => `${Key}@${ModifyIndex}\n`
-const tree = (): Row[] => Array.from({ length: UNPAGED_KEYS_MAX + 1 }, (_, n) => ({ Key: `k${1e6 + n}`, ModifyIndex: 7 }))
+const tree = (): Row[] =>
+  Array.from({ length: UNPAGED_KEYS_MAX + 1 }, (_, n) => ({ Key: `k${1e6 + n}`, ModifyIndex: 7 }))
 
 /** @param change runs before the third page is read */
 async function print(options: { change?: (rows: Row[]) => void; TMPDIR?: string; old?: boolean; stale?: boolean }) {

@@ -66,7 +66,8 @@ async function spoolPages(
   try {
     // Only the restore of a snapshot lowers the index. It brings back old entries, which would pass for unchanged.
     isWhole =
-      (await writeAll(untilChanged(), format, spool.write)) === count && (await kv.count(prefix)).meta.index >= meta.index
+      (await writeAll(untilChanged(), format, spool.write)) === count &&
+      (await kv.count(prefix)).meta.index >= meta.index
     return isWhole ? { spool, count } : undefined
   } finally {
     if (!isWhole) spool.close()

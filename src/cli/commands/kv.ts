@@ -82,7 +82,9 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
       }
       if (flags.recurse) {
         await printTree(io, kv, key, { stale, pageSize }, (pair, at) =>
-          detailed ? valueLine(`${at === 0 ? '' : '\n'}${details(pair)}`, pair, base64) : valueLine(`${pair.Key}:`, pair, base64),
+          detailed
+            ? valueLine(`${at === 0 ? '' : '\n'}${details(pair)}`, pair, base64)
+            : valueLine(`${pair.Key}:`, pair, base64),
         )
         return 0
       }

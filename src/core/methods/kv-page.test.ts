@@ -178,7 +178,9 @@ suite('KVS.Page and KVS.Count', () => {
     const store = storeOf(['a/1'])
     for (const method of Object.values(kvPageMethods(true)) as Read<'KVS.Page'>[]) {
       const run = (policy: string) =>
-        store.read((txn) => method.run(txn, { ...ALL, Prefix: 'a/' }, tokenWith(`key_prefix "a/" { policy = "${policy}" }`)))
+        store.read((txn) =>
+          method.run(txn, { ...ALL, Prefix: 'a/' }, tokenWith(`key_prefix "a/" { policy = "${policy}" }`)),
+        )
       assert.throws(() => run('read'), /Permission denied/)
       assert.equal(run('list').Index, 1)
     }

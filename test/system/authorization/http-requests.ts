@@ -190,7 +190,10 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     ...['GET', 'PUT', 'DELETE'].map((method) => `${method} /v1/connect/intentions/`),
   ),
 
-  'GET /v1/kv/': (i) => (i.chance(0.5) ? { rest: i.key() } : { rest: `${i.prefix()}?${i.pick(['recurse', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}` }),
+  'GET /v1/kv/': (i) =>
+    i.chance(0.5)
+      ? { rest: i.key() }
+      : { rest: `${i.prefix()}?${i.pick(['recurse', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}` },
   'PUT /v1/kv/': (i) => ({
     rest: i.key(),
     query: maybe(i, i.pick(['acquire', 'release']), i.id('sessions')),
