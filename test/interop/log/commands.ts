@@ -76,7 +76,23 @@ export function randomCommands(seed: number, count: number, level: Level = '1.16
     next()
     add(gen.one(mixture)(gen))
   }
-  return steps
+  return steps.some(hasWildcardGateway) ? steps.filter((step) => !importsMeshEndpoint(step)) : steps
+}
+
+// Consul adds the destination of an imported proxy to the local wildcard gateways. Proconsul deliberately does not.
+
+function hasWildcardGateway({ command }: Step): boolean {
+  if (command.type !== 'ConfigEntry') return false
+  const { Entry } = command.body
+  if (Entry.Kind === 'terminating-gateway') return Entry.Services?.some(({ Name }) => Name === '*') ?? false
+  if (Entry.Kind !== 'ingress-gateway') return false
+  return Entry.Listeners?.some(({ Services }) => Services?.some(({ Name }) => Name === '*')) ?? false
+}
+
+function importsMeshEndpoint({ command }: Step): boolean {
+  if (command.type !== 'Register' || !command.body.PeerName) return false
+  const { Service } = command.body
+  return Service?.Kind === 'connect-proxy' || Service?.Connect.Native === true
 }
 
 /** Later versions compare names case-insensitively, but Consul 1.8 does so only in some places. */

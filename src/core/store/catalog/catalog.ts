@@ -28,7 +28,7 @@ import {
 import { destroySession, sessionsOfNode } from '../kv/session.ts'
 import { addInstanceToGateways, removeInstanceFromGateways } from '../mesh/gateway-services.ts'
 import { freeVirtualIp, withVirtualIps } from '../mesh/virtual-ip.ts'
-import { localCatalogOf, writableCatalogOf } from '../peering/imported.ts'
+import { writableCatalogOf } from '../peering/imported.ts'
 import { deleteCheck, ensureCheck, raiseServicesOfNode } from './health.ts'
 import { metadataError } from './metadata.ts'
 import { changesNode, matchesRegistration, nodeOf, sameNode, sameService, storedWeights } from './same.ts'
@@ -153,9 +153,9 @@ export function ensureService(txn: WriteTxn, index: Index, nodeName: string, giv
   const requested = withDefaultPort(given)
   const error = metadataError(requested.Kind, requested.Meta)
   if (error !== undefined) return `Invalid Service Meta for node ${nodeName} and serviceID ${requested.ID}: ${error}`
-  // Gateway mappings and virtual IPs are updated first, even if the row turns out unchanged. Gateways front local
-  // services, so they are looked up in the local catalog.
-  addInstanceToGateways(localCatalogOf(txn), index, requested)
+  // Gateway mappings and virtual IPs are updated first, even if the row turns out unchanged. Consul also adds
+  // an imported proxy's destination to the local wildcard gateways, until its next restore; a peer must not do that.
+  if (!requested.PeerName) addInstanceToGateways(txn, index, requested)
   const wanted = withVirtualIps(txn, index, requested)
   if (txn.get('nodes', nodeKey(nodeName)) === undefined) return 'Missing node registration'
   if (wanted.ID === '') return 'failed inserting service: object missing primary index'

@@ -43,7 +43,7 @@ export function deleteGateway(txn: WriteTxn, index: Index, gateway: string): voi
 export function addInstanceToGateways(txn: WriteTxn, index: Index, service: NodeService): void {
   const isProxy = service.Kind === 'connect-proxy'
   const pending = isProxy || service.Connect.Native ? { inMesh: true } : { outOfMesh: true }
-  if (service.Kind === '' && service.Service !== CONSUL_SERVICE && !service.PeerName) {
+  if (service.Kind === '' && service.Service !== CONSUL_SERVICE) {
     addToWildcards(txn, index, service.Service, 'service', pending)
     setServiceKind(txn, index, service.Service, 'service')
   }

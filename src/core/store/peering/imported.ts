@@ -92,10 +92,6 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
 class PeerWrite extends PeerRead<WriteTxn> implements WriteTxn {
   protected override hidden = NEVER_IMPORTED
 
-  get local(): WriteTxn {
-    return this.txn
-  }
-
   /** Catalog rows carry their peer name, so their keys need no translation. */
   put<T extends TableName>(table: T, row: Tables[T]): void {
     if (table !== 'index') this.txn.put((TABLE_OF[table] ?? table) as T, row)
@@ -122,9 +118,4 @@ export function catalogOf(txn: ReadTxn, peer: string | undefined): ReadTxn {
 /** Writable version of `catalogOf`. Rows written through it must carry the peer name. */
 export function writableCatalogOf(txn: WriteTxn, peer: string | undefined): WriteTxn {
   return peer ? new PeerWrite(txn, peer) : txn
-}
-
-/** Returns the transaction of the local catalog that underlies a view. */
-export function localCatalogOf(txn: WriteTxn): WriteTxn {
-  return txn instanceof PeerWrite ? txn.local : txn
 }
