@@ -6,19 +6,20 @@ import { type Caller, escapePath, type ReadOptions, type Reply } from './client.
 export type { HealthCheck } from '../model/health.ts'
 export type { CheckServiceNode } from '../model/health-methods.ts'
 
+export interface InstanceFilters {
+  passing?: boolean
+  tags?: readonly string[]
+  /** Reads the instances imported from this cluster peer instead of the local ones. */
+  peer?: string
+}
+
 export interface Health {
   /** Instances of a service, each with its node and the checks of both. */
-  service(
-    name: string,
-    options?: ReadOptions & { passing?: boolean; tags?: readonly string[] },
-  ): Promise<Reply<CheckServiceNode[]>>
+  service(name: string, options?: ReadOptions & InstanceFilters): Promise<Reply<CheckServiceNode[]>>
   /**
    * Like `service`, for the instances that accept mesh connections: the service's proxies and Connect-native instances.
    */
-  connect(
-    name: string,
-    options?: ReadOptions & { passing?: boolean; tags?: readonly string[] },
-  ): Promise<Reply<CheckServiceNode[]>>
+  connect(name: string, options?: ReadOptions & InstanceFilters): Promise<Reply<CheckServiceNode[]>>
   /** Ingress gateways that route to the service. */
   ingress(name: string, options?: ReadOptions & { passing?: boolean }): Promise<Reply<CheckServiceNode[]>>
   /** All checks of a node, including those of its services. */
@@ -35,6 +36,7 @@ export function makeHealth(caller: Caller): Health {
       caller.read(`/v1/health/${endpoint}/${escapePath(name)}`, options, {
         passing: options?.passing,
         tag: options?.tags,
+        peer: options?.peer,
       })
   return {
     service: instances('service'),

@@ -89,7 +89,7 @@ export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './discover
 export type { EventInput, Events, UserEvent } from './event.ts'
 export { UnsupportedFeatureError } from './features.ts'
 export type { FollowedRead, FollowOptions } from './follow-many.ts'
-export type { CheckServiceNode, Health, HealthCheck } from './health.ts'
+export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './health.ts'
 export type { HeldSession } from './held-session.ts'
 export type { Intention, IntentionInput, Intentions } from './intention.ts'
 export type {

@@ -20,7 +20,12 @@ export interface PreparedQuery {
   Template?: { Type: 'name_prefix_match' | ''; Regexp?: string; RemoveEmptyTags?: boolean }
   Service: {
     Service: string
-    Failover?: { NearestN?: number; Datacenters?: string[] | null }
+    Failover?: {
+      NearestN?: number
+      Datacenters?: string[] | null
+      /** Cluster peers and datacenters to try in order, instead of the other two fields. */
+      Targets?: { Peer?: string; Datacenter?: string }[] | null
+    }
     OnlyPassing?: boolean
     IgnoreCheckIDs?: string[] | null
     Near?: string
@@ -28,6 +33,8 @@ export interface PreparedQuery {
     NodeMeta?: Record<string, string> | null
     ServiceMeta?: Record<string, string> | null
     Connect?: boolean
+    /** Queries the instances imported from this cluster peer. */
+    Peer?: string
   }
   DNS?: { TTL?: string }
 }
@@ -37,6 +44,8 @@ export interface QueryResult {
   Nodes: CheckServiceNode[]
   DNS: { TTL: string }
   Datacenter: string
+  /** The cluster peer that the instances were imported from; otherwise empty or absent. */
+  PeerName?: string
   /** Number of remote datacenters that were queried. */
   Failovers: number
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aRegistration, makeCluster } from '../../../test/support/cluster.ts'
+import { initialize, instance, sidecarOf, uuidOf } from '../../sim/peering/commands.ts'
 import type { Access, Authorizer, Resource } from '../acl/authorizer.ts'
 import { importedAuthorizer } from './imported.ts'
 
@@ -33,4 +34,15 @@ test('a read with PeerName returns the data imported from that peer', () => {
     cluster.call('Catalog.ListNodes', { PeerName: peer }).Nodes?.map(({ Address }) => Address)
   assert.deepEqual([addresses(), addresses('West'), addresses('east')], [['10.0.0.1'], ['10.9.0.1'], undefined])
   assert.throws(() => cluster.call('Catalog.ListServices', { PeerName }), /not supported/)
+})
+
+test("an imported service's virtual IP needs the same permission as its instances", () => {
+  const cluster = makeCluster()
+  for (const command of initialize(uuidOf(1))) cluster.apply(command)
+  const { Service } = instance('n', sidecarOf('web'))
+  cluster.apply({ type: 'Register', body: { Node: 'n', Address: '10.9.0.1', Service, PeerName: 'west' } })
+  const lookUp = (authorizer: Authorizer) =>
+    cluster.call('Catalog.VirtualIPForService', { ServiceName: 'web', PeerName: 'west' }, authorizer)
+  assert.equal(lookUp(allowing(['service', 'write-any', ''])), '240.0.0.1')
+  assert.throws(() => lookUp(allowing(['service', 'read', 'web'])), /Permission denied/)
 })

@@ -5,6 +5,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import { addressOf, manualVirtualIpHolders, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { refused, requirePermission } from './errors.ts'
+import { importedAuthorizer } from './imported.ts'
 import type { MethodTable } from './table.ts'
 
 /** Maximum number of manual virtual IPs per service. */
@@ -15,7 +16,7 @@ export const virtualIpMethods = {
   'Catalog.VirtualIPForService': {
     kind: 'read',
     run(txn, { ServiceName, PeerName = '' }, authorizer) {
-      requirePermission(authorizer, 'service', 'read', ServiceName)
+      requirePermission(PeerName ? importedAuthorizer(authorizer) : authorizer, 'service', 'read', ServiceName)
       const row = virtualIp(txn, ServiceName, PeerName)
       return row === undefined ? '' : addressOf(row)
     },
