@@ -137,6 +137,8 @@ const SAMPLES: Samples = {
     { Op: 'set', DirEnt: entryOf(SECRET) },
     { Op: 'delete-tree', DirEnt: entryOf('') },
   ],
+  'KVS.Page': () => [true, false].map((KeysOnly) => ({ Prefix: '', After: '', Separator: '', Size: 1, KeysOnly })),
+  'KVS.Count': () => [{ Prefix: '', After: '', Separator: '' }],
   'Catalog.Register': () => [
     { ...aRegistration({ Node: SECRET, Address: '10.0.0.2' }), Service: aService({ Service: SECRET }) },
   ],
@@ -264,6 +266,7 @@ suite('method permissions', () => {
         // A prepared query's response always names its service.
         const shown = textOf(reply).replace(/^(.*"KnownLeader":true,)"Service":"hidden"/, '$1')
         assert.ok(!shown.includes(`"${SECRET}"`) && !shown.includes(`"${EXTERNAL}"`), shown)
+        assert.ok(method !== 'KVS.Count' || shown.includes('"Count":0'), shown)
       }
       assert.equal(cluster.store.applied, before, 'nothing was written')
     })
@@ -278,7 +281,9 @@ suite('method permissions', () => {
       const { cluster, ids } = withData()
       const shown = samplesOf(method, ids).map((args) => textOf(cluster.call(method, args, new RecordingAuthorizer())))
       assert.ok(
-        shown.some((text) => text.includes(`"${SECRET}"`) || text.includes(`"${EXTERNAL}"`)),
+        shown.some(
+          (text) => text.includes(`"${SECRET}"`) || text.includes(`"${EXTERNAL}"`) || text.includes('"Count":1'),
+        ),
         `${method}: ${shown}`,
       )
     }
