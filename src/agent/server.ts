@@ -22,6 +22,7 @@ import { openLeader } from './leader/open.ts'
 import { type NodeDeps, type RunningNode, runCommon } from './node.ts'
 import { watchOlderServers } from './older-servers.ts'
 import { openPeeringControl } from './peering/control.ts'
+import { peeringStreams } from './peering/streams.ts'
 import { leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { bindServerPort, type ServerPort } from './rpc/accept.ts'
@@ -77,11 +78,18 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     onReload,
     leader: () => leader,
     peering: () => peeringControl.handlers,
+    peeringStatus: (id) => streams.view(id),
   })
   const peeringControl = openPeeringControl({ ...common, ...raft, ...calls, log: host.log.named('peering') })
   deps.grpc.add(peeringControl.methods)
   deps.grpc.acceptPeers(peeringControl.credentialsFor)
   const { dispatch, snapshot, pool, router, resolveToken, serverSecret: internalToken } = calls
+  const streams = peeringStreams({
+    ...{ config, host, ...raft, serialize: dispatch.serialize, log: host.log.named('peering') },
+    keepsPorts: () => calls.features.refusal({ feature: 'service-ports' }) === undefined,
+    nameOf: (id) => pools.lanMembers().find(({ tags }) => tags.id === id)?.name ?? '',
+  })
+  deps.grpc.add(streams.methods)
   if (federation !== undefined) disposables.adopt(federation.watchGateways(dispatch, internalToken), stop)
   const { backend, cache, local, rejectRequests } = await runCommon({
     ...{ ...deps, config, pools, snapshot, resolveToken, features: calls.features },
@@ -95,7 +103,15 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     }),
     leave,
   })
-  const leader = openLeader({ ...common, dispatch, internalToken, pool, onReload, onLead: local.leaderChanged })
+  const leader = openLeader({
+    ...common,
+    dispatch,
+    internalToken,
+    pool,
+    onReload,
+    streams,
+    onLead: local.leaderChanged,
+  })
   const { store } = raft
   disposables.defer(store.onReplace(cache.expire))
   const activeRoot = () => store.read((txn) => [...txn.prefix('ca-roots', '')].find(({ Active }) => Active))

@@ -23,6 +23,8 @@ export interface Metrics {
    * @param scope 'process' by default
    */
   gauge(name: string, read: () => number, labels?: Labels, scope?: GaugeScope): void
+  /** Removes a gauge whose subject is gone. Only the main thread's registry has it. */
+  removeGauge?(name: string, labels: Labels): void
 }
 
 /**

@@ -83,6 +83,7 @@ export type PeerMessage =
   | ({ type: 'response' } & PeerResponse)
   /** The sender has deleted the peering. */
   | { type: 'terminated' }
-  | { type: 'heartbeat' }
+  /** `IntervalMs` says when the next is due. Consul leaves it 0, and ignores it. */
+  | { type: 'heartbeat'; IntervalMs: number }
   /** Empty, or of a later version. It is ignored. */
   | { type: 'unknown' }

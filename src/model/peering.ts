@@ -20,6 +20,8 @@ export const PEERING_STATES = [
 ] as const
 export const PENDING = 1
 export const ESTABLISHING = 2
+export const ACTIVE = 3
+export const FAILING = 4
 export const DELETING = 5
 export const TERMINATED = 6
 
@@ -83,6 +85,16 @@ export interface StreamStatus extends WithUnknown {
   LastHeartbeat: ProtoTime | null
   LastReceive: ProtoTime | null
   LastSend: ProtoTime | null
+  /** Since when this leader has had no stream. Consul has neither this field nor the next. */
+  FailingSince?: ProtoTime | undefined
+  /** Why there is no stream or, while there is one, why a resource was not replicated. */
+  LastError?: string | undefined
+}
+
+/** What the leader adds to a stored peering. Without a `State`, the stored one applies. */
+export interface StreamView {
+  State: number | undefined
+  StreamStatus: StreamStatus
 }
 
 /**

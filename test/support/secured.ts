@@ -68,6 +68,8 @@ export interface SecuredAgentOptions extends LeakOptions {
   home?: string
   /** An earlier agent whose ports to reuse. */
   after?: SecuredAgent
+  /** Chosen in advance, for settings that name one. */
+  ports?: Ports
   /** For joins without a port, which use the agent's own. */
   serfLanPort?: number
 }
@@ -140,7 +142,7 @@ export function secured(): Secured {
         }),
       )
       const ports = {
-        ...(after?.ports ?? (await freePorts())),
+        ...(after?.ports ?? options.ports ?? (await freePorts())),
         ...(options.serfLanPort && { serfLan: options.serfLanPort }),
       }
       const command = options.command ?? COMMANDS[kind]

@@ -7,6 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
 import { olderServer, serverCrashingOnUnknown } from '../../core/gossip/older-server.ts'
 import { makeLockDelays } from '../../core/leader/lock-delay.ts'
+import { peeringReads, type StreamLookup } from '../../core/methods/peering.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { validateKeyPair } from '../../host/tls/key-pair.ts'
@@ -72,6 +73,7 @@ export interface OpenDispatchDeps extends Required<Pick<Env, 'validateExtension'
   /** A function because the leader is created after the dispatch. Only called while this server leads. */
   leader(): Leader
   peering: HandlersDeps['peering']
+  peeringStatus: StreamLookup
   log: Log
   disposables: Disposables
 }
@@ -96,7 +98,7 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const { config, host, disk, tokens, tls, raft, pools, onReload, leader, gateways, log, disposables } = deps
   const { store, replica } = raft
   const { datacenter } = config
-  const methods = methodTable(config, host)
+  const methods = { ...methodTable(config, host), ...peeringReads(deps.peeringStatus) }
   const pool = disposables.adopt(withGrpcMethods(makePool(host), host), stop)
   const router = disposables.adopt(
     runRouter({ host, pools, area: 'wan', pool, gateways, log: log.named('manager') }),

@@ -26,7 +26,7 @@ import { makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
-import { takeLeadership } from './leadership.ts'
+import { type Duty, takeLeadership } from './leadership.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { reconcileDuty } from './reconcile.ts'
 import { replicationDuty } from './replication.ts'
@@ -46,6 +46,8 @@ export interface LeaderDeps {
   /** The RPC connection pool to other servers. */
   pool: Pool
   onReload: OnReload
+  /** The streams to peers. */
+  streams: Duty
   /** Called whenever this server becomes leader. */
   onLead(): void
   log: Log
@@ -149,6 +151,7 @@ export function openLeader(deps: LeaderDeps): Leader {
     duties: [
       ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
       apiGateways,
+      disposables.adopt(deps.streams, stop),
       { start: onLead, stop: () => {} },
       { start: pools.announceLeader, stop: () => {} },
     ],

@@ -100,6 +100,8 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
     }
     const stream = server.open({
       ...{ path: '', metadata: {}, token: 'secret', remoteAddress: '127.0.0.1:1' },
+      setPaused() {},
+      setMessageBytesMax() {},
       send(message) {
         proxy.received.push(/<(\d+)>/.exec(Buffer.from(message as Uint8Array).toString())?.[1] ?? '')
         return proxy.reads

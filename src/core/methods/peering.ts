@@ -2,43 +2,76 @@
  * RPC methods for cluster peerings: reads stored peerings and their trust bundles, and marks peerings for deletion. The leader then removes their
  * imported data (agent/leader/peerings.ts). Source: Consul's agent/rpc/peering/service.go.
  */
+
+import type { Index } from '../../base/units.ts'
 import type { Empty } from '../../model/catalog.ts'
-import { DELETING, deletionOf, type Peering, peerNameError, type StreamStatus } from '../../model/peering.ts'
+import {
+  DELETING,
+  deletionOf,
+  type Peering,
+  peerNameError,
+  type StreamStatus,
+  type StreamView,
+} from '../../model/peering.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { trustBundlesFor } from '../store/peering/exports.ts'
-import { PEERING_INDEX_KEY, peeringByName, TRUST_BUNDLE_INDEX_KEY } from '../store/peering/peering.ts'
+import {
+  isActive,
+  PEERING_INDEX_KEY,
+  peeringByName,
+  STREAM_INDEX_KEY,
+  TRUST_BUNDLE_INDEX_KEY,
+} from '../store/peering/peering.ts'
 import { refused, requirePermission } from './errors.ts'
 import type { MethodTable } from './table.ts'
 
 const DONE: Empty = {}
 
-/** Proconsul has no peering streams, but Consul agents require a non-nil `StreamStatus` on every peering. */
+/** Consul's agents require a `StreamStatus` on every peering. */
 const NO_STREAM: StreamStatus = {
   ...{ ImportedServices: null, ExportedServices: null, LastHeartbeat: null, LastReceive: null, LastSend: null },
 }
-const withStreamStatus = (row: Peering): Peering => ({ ...row, StreamStatus: NO_STREAM })
+
+/** The leader's status of a peering by its ID, with the index of its last change. */
+export type StreamLookup = (id: string) => (StreamView & { Index: Index }) | undefined
+
+/** The reads that show more than the state. A server replaces the table's with ones that know its streams. */
+export function peeringReads(lookup: StreamLookup) {
+  function withStatus(txn: ReadTxn, row: Peering): { Index: Index; Peering: Peering } {
+    txn.tableIndex(STREAM_INDEX_KEY)
+    const view = isActive(row) ? lookup(row.ID) : undefined
+    const { Index = 0, State = row.State, StreamStatus = NO_STREAM } = view ?? {}
+    return { Index: Math.max(Index, row.ModifyIndex), Peering: { ...row, State, StreamStatus } }
+  }
+
+  return {
+    'Peering.List': {
+      kind: 'read',
+      run(txn, _, authorizer) {
+        requirePermission(authorizer, 'peering', 'read', '')
+        const found = Array.from(txn.by('peerings-by-name', ''), (row) => withStatus(txn, row))
+        return {
+          Index: found.reduce((index, { Index }) => Math.max(index, Index), txn.tableIndex(PEERING_INDEX_KEY)),
+          Peerings: found.map(({ Peering }) => Peering),
+        }
+      },
+    },
+
+    'Peering.Read': {
+      kind: 'read',
+      run(txn, { Name }, authorizer) {
+        requirePermission(authorizer, 'peering', 'read', '')
+        const Index = txn.tableIndex(PEERING_INDEX_KEY)
+        const row = peeringByName(txn, Name)
+        return row === undefined ? { Index, Peering: null } : withStatus(txn, row)
+      },
+    },
+  } satisfies Partial<MethodTable>
+}
 
 export const peeringMethods = {
-  'Peering.List': {
-    kind: 'read',
-    run(txn, _, authorizer) {
-      requirePermission(authorizer, 'peering', 'read', '')
-      return {
-        Index: txn.tableIndex(PEERING_INDEX_KEY),
-        Peerings: Array.from(txn.by('peerings-by-name', ''), withStreamStatus),
-      }
-    },
-  },
-
-  'Peering.Read': {
-    kind: 'read',
-    run(txn, { Name }, authorizer) {
-      requirePermission(authorizer, 'peering', 'read', '')
-      const index = txn.tableIndex(PEERING_INDEX_KEY)
-      const row = peeringByName(txn, Name)
-      return { Index: row?.ModifyIndex ?? index, Peering: row === undefined ? null : withStreamStatus(row) }
-    },
-  },
+  ...peeringReads(() => undefined),
 
   'Peering.TrustBundleRead': {
     kind: 'read',

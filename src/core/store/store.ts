@@ -9,6 +9,7 @@ import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { applyCommand } from './apply.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
+import { tableIndexKey } from './engine/tables.ts'
 import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 
@@ -43,6 +44,8 @@ export interface Store {
   trace<T>(query: (txn: ReadTxn) => T): { value: T; watchSet: WatchSet }
   /** Calls `wake` once, on the first commit that matches the watch set or when the state is replaced. */
   watch(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void
+  /** Wakes the reads of a table index that has no row, because it stands for something outside the state. */
+  notify(index: string): void
   /** Calls the listener for every commit, in order, once its rows are readable. */
   onCommit(listener: (commit: Commit) => void): () => void
   /** Calls the listener when the whole state is replaced, before the watches fire. A restore produces no commit. */
@@ -151,6 +154,11 @@ class RowsStore implements Store {
 
   watch(watchSet: WatchSet, wake: (replaced: boolean) => void): () => void {
     return this.watches.add(watchSet, wake)
+  }
+
+  notify(index: string): void {
+    this.watches.touch([{ table: 'index', key: tableIndexKey(index) }])
+    if (this.batchDepth === 0) this.watches.wake()
   }
 
   onCommit(listener: (commit: Commit) => void): () => void {

@@ -1,6 +1,6 @@
 /** HTTP/2 client for gRPC calls over an established connection. */
 
-import type { ClientHttp2Session } from 'node:http2'
+import type { ClientHttp2Session, ClientHttp2Stream } from 'node:http2'
 import type { Conn } from '../host.ts'
 import { duplexOf } from '../net/conn-duplex.ts'
 import { closeWithPeer } from './session.ts'
@@ -10,6 +10,8 @@ export interface ResponseHandler {
   head?(headers: Readonly<Record<string, string | string[] | undefined>>): void
   /** The handler takes ownership of the chunk. */
   data(chunk: Uint8Array): void
+  /** A bidirectional call may write again. */
+  drain?(): void
   /** The final event, delivered once. @param trailers undefined if the call was aborted */
   close(trailers: Record<string, string> | undefined): void
 }
@@ -20,6 +22,13 @@ export interface Http2ClientCall {
   resume(): void
   /** Cancels the call. */
   cancel(): void
+}
+
+export interface Http2ClientStream extends Http2ClientCall {
+  /** @returns false if the caller should wait for `drain` */
+  write(bytes: Uint8Array): boolean
+  /** Ends the request. */
+  end(): void
 }
 
 /** Memory limit of a session in megabytes; new calls are refused beyond it. There is one call per watched service. */
@@ -44,8 +53,13 @@ export interface Http2Peer {
   destroy(): void
 }
 
+export interface StreamingHttp2Peer extends Http2Peer {
+  /** A bidirectional call. It closes when the response ends. */
+  stream(path: string, headers: Record<string, string>, handler: ResponseHandler): Http2ClientStream
+}
+
 /** @param prefix sent before the HTTP/2 preface, to select the protocol on a multiplexed port */
-export function openHttp2(conn: Conn, prefix?: Uint8Array): Http2Peer {
+export function openHttp2(conn: Conn, prefix?: Uint8Array): StreamingHttp2Peer {
   const { duplex, handler } = duplexOf(conn)
   conn.open(handler)
   if (prefix !== undefined) conn.write(prefix)
@@ -74,6 +88,29 @@ export function openHttp2(conn: Conn, prefix?: Uint8Array): Http2Peer {
     clearInterval(pingTimer)
     clearTimeout(pongTimer)
   })
+
+  function request(path: string, headers: Record<string, string>, { head, data, close }: ResponseHandler) {
+    const stream = session.request({ ':method': 'POST', ':path': path, ...headers })
+    let trailers: Record<string, string> | undefined
+    // A trailers-only response carries its status in the headers.
+    const captureTrailers = (received: object) => {
+      if ('grpc-status' in received) trailers = { ...received } as Record<string, string>
+    }
+    stream.on('response', (received) => {
+      head?.(received)
+      captureTrailers(received)
+    })
+    stream.on('trailers', captureTrailers)
+    stream.on('error', () => {})
+    stream.on('data', data)
+    calls += 1
+    stream.once('close', () => {
+      calls -= 1
+      close(trailers)
+    })
+    return stream
+  }
+
   return {
     get closed() {
       return session.closed || session.destroyed
@@ -81,32 +118,30 @@ export function openHttp2(conn: Conn, prefix?: Uint8Array): Http2Peer {
     get handshakeDone() {
       return handshakeDone
     },
-    call(path, headers, body, { head, data, close }) {
-      const stream = session.request({ ':method': 'POST', ':path': path, ...headers })
-      let trailers: Record<string, string> | undefined
-      // A trailers-only response carries its status in the headers.
-      const captureTrailers = (received: object) => {
-        if ('grpc-status' in received) trailers = { ...received } as Record<string, string>
-      }
-      stream.on('response', (received) => {
-        head?.(received)
-        captureTrailers(received)
-      })
-      stream.on('trailers', captureTrailers)
-      stream.on('error', () => {})
-      stream.on('data', data)
-      calls += 1
-      stream.once('close', () => {
-        calls -= 1
-        close(trailers)
-      })
+    call(path, headers, body, handler) {
+      const stream = request(path, headers, handler)
       stream.end(body)
+      return controlsOf(stream)
+    },
+    stream(path, headers, handler) {
+      const stream = request(path, headers, handler)
+      stream.on('drain', () => handler.drain?.())
+      // Node would wait for the request to end too. The trailers may be emitted just after this event.
+      stream.once('end', () => setImmediate(() => stream.destroy()))
       return {
-        pause: () => void stream.pause(),
-        resume: () => void stream.resume(),
-        cancel: () => stream.close(process.getBuiltinModule('node:http2').constants.NGHTTP2_CANCEL),
+        ...controlsOf(stream),
+        write: (bytes) => stream.writable && stream.write(bytes),
+        end: () => void stream.end(),
       }
     },
     destroy: () => session.destroy(),
+  }
+}
+
+function controlsOf(stream: ClientHttp2Stream): Http2ClientCall {
+  return {
+    pause: () => void stream.pause(),
+    resume: () => void stream.resume(),
+    cancel: () => stream.close(process.getBuiltinModule('node:http2').constants.NGHTTP2_CANCEL),
   }
 }

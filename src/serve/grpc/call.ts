@@ -19,6 +19,10 @@ export interface ServerCall {
   send(message: Uint8Array | readonly Uint8Array[], metadata?: Record<string, string>): boolean
   /** Ends the call, with the status OK unless there is an error. Later calls of `send` and `end` are ignored. */
   end(error?: GrpcError): void
+  /** Applies backpressure. What the flow control window allows still arrives. */
+  setPaused(paused: boolean): void
+  /** Changes the method's `messageBytesMax` for this call, for example once the client is authenticated. */
+  setMessageBytesMax(bytes: number): void
 }
 
 /** For methods that relay messages or share them between calls, and so frame them themselves. */
@@ -30,11 +34,16 @@ export interface FramedCall extends ServerCall {
 /** The events of a call. An exception ends the call, with its status if it is a `GrpcError`. */
 export interface CallListener {
   message(bytes: Uint8Array): void
+  /** Request bytes have arrived, whether or not they complete a message. */
+  progress?(): void
   /** The client will send no more messages. */
   halfClose(): void
   drain(): void
-  /** The final event, delivered exactly once: after `end`, a cancellation, the deadline, or the loss of the connection. */
-  close(): void
+  /**
+   * The final event, delivered exactly once: after `end`, a cancellation, the deadline, or the loss of the connection.
+   * @param error the status that this server ended the call with, if any
+   */
+  close(error?: GrpcError): void
 }
 
 export interface GrpcMethod<Call extends ServerCall = ServerCall> {

@@ -23,6 +23,7 @@ const STATUS_OK = ['grpc-status', String(GRPC.ok)]
 const DEADLINE = new GrpcError(GRPC.deadlineExceeded, 'context deadline exceeded')
 const TRUNCATED = new GrpcError(GRPC.internal, 'the request ended within a message')
 const REQUEST_TIMEOUT = new GrpcError(GRPC.deadlineExceeded, 'timed out waiting for the request message')
+const UNREAD = new GrpcError(GRPC.cancelled, 'the client has stopped reading')
 const NO_MEMORY = new GrpcError(GRPC.resourceExhausted, 'too many large requests are in progress, try again later')
 
 /** Each function returns one to call when the connection or call has closed. */
@@ -70,6 +71,7 @@ export class StreamCall implements FramedCall, StreamHandler {
   #sentHead = false
   #needsDrain = false
   #ended = false
+  #error: GrpcError | undefined
   #cancelDeadline: Cancel | undefined
   #stopMeter: (() => void) | undefined
   #onStatus: ReturnType<CallObserver>
@@ -154,12 +156,23 @@ export class StreamCall implements FramedCall, StreamHandler {
 
   end(error?: GrpcError): void {
     if (this.#ended) return
+    this.#error = error
     this.#release(error?.status ?? GRPC.ok)
     const { session } = this.#owner
     const status = error === undefined ? STATUS_OK : statusFields(error)
     if (this.#sentHead) session.end(this.#stream, status)
     else session.sendHeaders(this.#stream, [...RESPONSE_HEAD, ...status], true)
     this.#owner.scheduleFlush()
+  }
+
+  setPaused(paused: boolean): void {
+    if (this.#ended) return
+    this.#owner.session.setPaused(this.#stream, paused)
+    this.#owner.scheduleFlush()
+  }
+
+  setMessageBytesMax(bytes: number): void {
+    if (this.#reader !== undefined) this.#reader.bytesMax = bytes
   }
 
   /** Called periodically. Ends the call if the client has stalled. */
@@ -175,6 +188,7 @@ export class StreamCall implements FramedCall, StreamHandler {
     server.reportLimit(GRPC_LIMITS.stall, { client, method: this.path })
     if (!isUnread) return this.end(REQUEST_TIMEOUT)
     // A status would wait behind the unread data.
+    this.#error ??= UNREAD
     if (!this.#ended) this.#release(GRPC.cancelled)
     session.reset(this.#stream, ERROR.cancel)
     this.#owner.scheduleFlush()
@@ -202,6 +216,7 @@ export class StreamCall implements FramedCall, StreamHandler {
         return this.#abort(NO_MEMORY)
       }
     }
+    this.#listener?.progress?.()
     for (const message of messages) {
       if (this.#listener === undefined) this.#held.push(message)
       else this.#deliver((listener) => listener.message(message))
@@ -288,13 +303,16 @@ export class StreamCall implements FramedCall, StreamHandler {
     const listener = this.#listener
     this.#listener = undefined
     try {
-      listener?.close()
+      listener?.close(this.#error)
     } catch (error) {
       this.#fail(error)
     }
   }
 }
 
-function statusFields({ status, message }: GrpcError): string[] {
-  return ['grpc-status', String(status), 'grpc-message', messageHeader(message.slice(0, STATUS_MESSAGE_CHARS_MAX))]
+function statusFields({ status, message, details }: GrpcError): string[] {
+  return [
+    ...['grpc-status', String(status), 'grpc-message', messageHeader(message.slice(0, STATUS_MESSAGE_CHARS_MAX))],
+    ...(details === undefined ? [] : ['grpc-status-details-bin', Buffer.from(details).toString('base64')]),
+  ]
 }

@@ -33,10 +33,13 @@ export const GRPC_HEADERS = { 'content-type': 'application/grpc' }
 /** A non-OK status that ends a call. */
 export class GrpcError extends Error {
   readonly status: number
+  /** An encoded `google.rpc.Status`. */
+  readonly details: Uint8Array | undefined
 
-  constructor(status: number, message: string) {
+  constructor(status: number, message: string, details?: Uint8Array) {
     super(message)
     this.status = status
+    this.details = details
   }
 }
 brand(GrpcError, 'GrpcError')
@@ -78,7 +81,7 @@ export function frameParts(parts: readonly Uint8Array[]): Uint8Array[] {
 
 /** Reassembles messages from the chunks of a stream. Memory grows with the bytes received, not with those announced. */
 export class MessageReader {
-  readonly #bytesMax: number
+  bytesMax: number
   #prefixBytes = 0
   /** The size of the current message, once its prefix is complete. */
   #size = 0
@@ -87,7 +90,7 @@ export class MessageReader {
 
   /** @param bytesMax maximum message size */
   constructor(bytesMax: number) {
-    this.#bytesMax = bytesMax
+    this.bytesMax = bytesMax
   }
 
   get isWithinMessage(): boolean {
@@ -125,8 +128,8 @@ export class MessageReader {
     }
     this.#size = this.#size * 256 + byte
     this.#prefixBytes += 1
-    if (this.#prefixBytes === PREFIX_BYTES && this.#size > this.#bytesMax) {
-      const message = `message of ${this.#size} bytes is longer than the ${this.#bytesMax} allowed`
+    if (this.#prefixBytes === PREFIX_BYTES && this.#size > this.bytesMax) {
+      const message = `message of ${this.#size} bytes is longer than the ${this.bytesMax} allowed`
       throw new GrpcError(GRPC.resourceExhausted, message)
     }
   }

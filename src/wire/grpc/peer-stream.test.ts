@@ -69,13 +69,13 @@ const MESSAGES: PeerMessage[] = [
     Operation: UPSERT,
   },
   { type: 'terminated' },
-  { type: 'heartbeat' },
+  { type: 'heartbeat', IntervalMs: 1_000 },
 ]
 
 suite('peering stream messages', () => {
   test("have Consul's field numbers", () => {
     assert.equal(hex(encodePeerMessage({ type: 'terminated' })), '2200')
-    assert.equal(hex(encodePeerMessage({ type: 'heartbeat' })), '2a00')
+    assert.equal(hex(encodePeerMessage({ type: 'heartbeat', IntervalMs: 0 })), '2a00')
     assert.equal(
       hex(encodePeerMessage({ type: 'open', PeerID: 'a', StreamSecretID: 'b', Remote: null })),
       '0a060a0161120162',

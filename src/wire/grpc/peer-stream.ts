@@ -32,9 +32,6 @@ import { BYTES, Reader } from '../protobuf/reader.ts'
 import { remoteCluster, trustBundle } from '../structs/peering.ts'
 import { instance } from './subscribe.ts'
 
-const SERVICE = '/hashicorp.consul.internal.peerstream.PeerStreamService'
-export const STREAM_RESOURCES_PATH = `${SERVICE}/StreamResources`
-
 const LEADER_ADDRESS_URL = 'type.googleapis.com/hashicorp.consul.internal.peerstream.LeaderAddress'
 
 /** Of a message without its resource. */
@@ -53,7 +50,7 @@ interface Envelope {
   request?: PeerRequest | null
   response?: PeerResponse | null
   terminated?: object | null
-  heartbeat?: object | null
+  heartbeat?: { IntervalMs: number } | null
 }
 
 const envelope = message<Envelope>({
@@ -76,7 +73,7 @@ const envelope = message<Envelope>({
     }),
   ),
   terminated: optional(4, empty),
-  heartbeat: optional(5, empty),
+  heartbeat: optional(5, message<{ IntervalMs: number }>({ IntervalMs: uint(1000) })),
 })
 
 export function encodePeerMessage(value: PeerMessage): Uint8Array {
@@ -89,7 +86,8 @@ export function decodePeerMessage(encoded: Uint8Array): PeerMessage {
   if (open) return { type: 'open', ...open }
   if (request) return { type: 'request', ...request }
   if (response) return { type: 'response', ...response }
-  return { type: terminated ? 'terminated' : heartbeat ? 'heartbeat' : 'unknown' }
+  if (heartbeat) return { type: 'heartbeat', ...heartbeat }
+  return { type: terminated ? 'terminated' : 'unknown' }
 }
 
 const names = message<{ items: string[] | null }>({ items: texts(1) })

@@ -29,6 +29,7 @@ const SERVICE = '/hashicorp.consul.internal.peering.PeeringService/'
 
 /** The methods that peers may call. */
 export const PEER_STREAM_SERVICE = '/hashicorp.consul.internal.peerstream.PeerStreamService/'
+export const STREAM_RESOURCES_PATH = `${PEER_STREAM_SERVICE}StreamResources`
 
 type Request<M extends GrpcMethod> = Omit<Args<M>, keyof QueryOptions>
 

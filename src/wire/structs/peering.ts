@@ -20,6 +20,7 @@ import {
   encode,
   type Message,
   map,
+  maybe,
   message,
   openMessage,
   optional,
@@ -55,6 +56,7 @@ export const peering = openMessage<Peering>({
     openMessage<StreamStatus>({
       ...{ ImportedServices: texts(1), ExportedServices: texts(2) },
       ...{ LastHeartbeat: optional(3, SPAN), LastReceive: optional(4, SPAN), LastSend: optional(5, SPAN) },
+      ...{ FailingSince: maybe(1000, SPAN), LastError: { ...text<string>(1001), zero: () => undefined } },
     }),
   ),
   Remote: optional(17, remoteCluster),

@@ -23,6 +23,8 @@ import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold } from '../engine/tables.ts'
 
 export const PEERING_INDEX_KEY = 'peering'
+/** Has no row: the leader notifies its readers when the status of a stream has changed. */
+export const STREAM_INDEX_KEY = 'peering-streams'
 export const TRUST_BUNDLE_INDEX_KEY = 'peering-trust-bundles'
 
 const DONE: Result = { kind: 'done' }

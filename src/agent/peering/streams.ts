@@ -1,0 +1,67 @@
+/** The peering streams as a leader's duty and as a gRPC method. Their code is loaded with the first peering or call. */
+import { messageOf } from '../../base/message-of.ts'
+import type { StreamLookup } from '../../core/methods/peering.ts'
+import { PEERING_INDEX_KEY } from '../../core/store/peering/peering.ts'
+import type { Cancel } from '../../host/host.ts'
+import { lazyModule } from '../../host/process/descriptors.ts'
+import { PEERING_DISABLED } from '../../model/peering.ts'
+import type { GrpcMethods } from '../../serve/grpc/call.ts'
+import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
+import { STREAM_RESOURCES_PATH } from '../../wire/rpc/grpc-methods.ts'
+import type { Links, LinksDeps } from './links.ts'
+
+/** The size limit of a call's messages until it is authenticated. */
+const OPEN_BYTES_MAX = 4 << 10
+
+export interface PeeringStreams {
+  start(): void
+  stop(): void
+  view: StreamLookup
+  methods: GrpcMethods
+}
+
+export function peeringStreams(deps: LinksDeps): PeeringStreams {
+  const { config, store, log } = deps
+  let links: Links | undefined
+  let isLeading = false
+  let unwatch: Cancel | undefined
+
+  const load = lazyModule(async () => {
+    links = (await import('./links.ts')).openLinks(deps)
+    if (isLeading) links.start()
+    return links
+  })
+
+  function loadIfPeered(): void {
+    unwatch?.()
+    if (links !== undefined) return
+    const { watchSet } = store.trace((txn) => txn.tableIndex(PEERING_INDEX_KEY))
+    unwatch = store.watch(watchSet, loadIfPeered)
+    if (store.count('peerings') === 0) return
+    load().catch((error: unknown) => log.error('failed to start the peering streams', { error: messageOf(error) }))
+  }
+
+  return {
+    start() {
+      if (!config.peering.enabled) return
+      isLeading = true
+      links?.start()
+      loadIfPeered()
+    },
+    stop() {
+      isLeading = false
+      unwatch?.()
+      links?.stop()
+    },
+    view: (id) => links?.view(id),
+    methods: {
+      [STREAM_RESOURCES_PATH]: {
+        messageBytesMax: OPEN_BYTES_MAX,
+        open(call) {
+          if (!config.peering.enabled) throw new GrpcError(GRPC.unimplemented, PEERING_DISABLED)
+          return links?.accept(call) ?? load().then((loaded) => loaded.accept(call))
+        },
+      },
+    },
+  }
+}
