@@ -107,7 +107,14 @@ export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv.ts
 export type { KVPages, Page, PageOptions, ScanOptions } from './kv-pages.ts'
 export { type Held, LockConflict, type LockOptions } from './lock.ts'
 export type { AutopilotConfiguration, ClusterHealth, Operator, RaftServer, ServerHealth } from './operator.ts'
-export type { Peering, PeeringInvitation, PeeringStream, Peerings } from './peering.ts'
+export type {
+  ExportedService,
+  Peering,
+  PeeringInvitation,
+  PeeringStream,
+  Peerings,
+  PeeringTokenOptions,
+} from './peering.ts'
 export type { PreparedQuery, Queries, QueryResult } from './query.ts'
 export type { Session, SessionRequest, Sessions } from './session.ts'
 export type { Snapshots } from './snapshot.ts'

@@ -1,6 +1,14 @@
-/** The cluster peering API (`/v1/peering…`). Proconsul servers store and delete peerings but cannot establish them. */
+/** The cluster peering API (`/v1/peering…`), and the services that are exported to peers. */
 import type { Index } from '../base/units.ts'
-import { type Caller, decodeJson, escapePath, expectOk, type RequestOptions } from './client.ts'
+import {
+  type Caller,
+  decodeJson,
+  escapePath,
+  expectOk,
+  type ReadOptions,
+  type Reply,
+  type RequestOptions,
+} from './client.ts'
 
 export interface Peering {
   ID: string
@@ -15,6 +23,8 @@ export interface Peering {
   PeerServerName?: string
   PeerServerAddresses?: string[]
   StreamStatus?: PeeringStream
+  /** The peer's datacenter, once it is known. */
+  Remote?: { Partition: string; Datacenter: string; Locality?: { Region: string; Zone: string } }
   CreateIndex?: Index
   ModifyIndex?: Index
 }
@@ -35,17 +45,30 @@ export interface PeeringInvitation {
   ServerExternalAddresses?: string[]
 }
 
+export interface PeeringTokenOptions extends RequestOptions {
+  /** Called with each reason why the token may not work, such as an address at which no server listens. */
+  onWarning?(message: string): void
+}
+
+export interface ExportedService {
+  Service: string
+  Consumers: { Peers?: string[] }
+}
+
 export interface Peerings {
   list(options?: RequestOptions): Promise<Peering[]>
   /** null if there is no peering with that name. */
   get(name: string, options?: RequestOptions): Promise<Peering | null>
   delete(name: string, options?: RequestOptions): Promise<void>
   /** Generates a peering token. @returns the token with which the other cluster establishes the peering */
-  generateToken(peer: PeeringInvitation, options?: RequestOptions): Promise<string>
+  generateToken(peer: PeeringInvitation, options?: PeeringTokenOptions): Promise<string>
+  /** Rejects with status 403 for a used or replaced token, and with 503 if the peer is unreachable. */
   establish(
     peer: { PeerName: string; PeeringToken: string; Meta?: Record<string, string> },
     options?: RequestOptions,
   ): Promise<void>
+  /** The services of the `exported-services` entry, with the wildcard expanded. Consul has it since 1.17. */
+  exportedServices(options?: ReadOptions): Promise<Reply<ExportedService[]>>
 }
 
 export function makePeerings(caller: Caller): Peerings {
@@ -62,10 +85,15 @@ export function makePeerings(caller: Caller): Peerings {
     },
     async generateToken(peer, options) {
       const response = await caller.send('POST', '/v1/peering/token', options, {}, JSON.stringify(peer))
-      return decodeJson<{ PeeringToken: string }>(expectOk(response)).PeeringToken
+      const { PeeringToken, Warnings = [] } = decodeJson<{ PeeringToken: string; Warnings?: string[] }>(
+        expectOk(response),
+      )
+      for (const message of Warnings) options?.onWarning?.(message)
+      return PeeringToken
     },
     async establish(peer, options) {
       expectOk(await caller.send('POST', '/v1/peering/establish', options, {}, JSON.stringify(peer)))
     },
+    exportedServices: (options) => caller.read('/v1/exported-services', options),
   }
 }

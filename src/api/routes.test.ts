@@ -193,6 +193,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 
   'peering.list': ({ peering }) => peering.list(),
+  'peering.exportedServices': ({ peering }) => peering.exportedServices(),
   'peering.get': ({ peering }) => peering.get('p'),
   'peering.delete': ({ peering }) => peering.delete('p'),
   'peering.generateToken': ({ peering }) => peering.generateToken({ PeerName: 'p' }),

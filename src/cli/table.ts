@@ -57,6 +57,7 @@ const peering = () => import('./commands/peering.ts')
 const reload = () => import('./commands/reload.ts')
 const rtt = () => import('./commands/rtt.ts')
 const servicesExport = () => import('./commands/services-export.ts')
+const servicesExported = () => import('./commands/services-exported.ts')
 const tls = () => import('./commands/tls.ts')
 const troubleshoot = () => import('./commands/troubleshoot.ts')
 const version = () => import('./commands/version.ts')
@@ -194,6 +195,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   peering: { synopsis: 'Manages cluster peering', module: peering },
   'peering delete': { synopsis: 'Deletes a peering', module: peering },
   'peering establish': { synopsis: 'Establishes a peering from a peering token', module: peering },
+  'peering exported-services': { synopsis: 'Lists the services exported to a peer', module: peering },
   'peering generate-token': { synopsis: 'Generates a peering token for another cluster', module: peering },
   'peering list': { synopsis: 'Lists the peerings', module: peering },
   'peering read': { synopsis: 'Shows a peering', module: peering },
@@ -202,6 +204,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   services: { synopsis: 'Interact with services', module: services },
   'services deregister': { synopsis: 'Remove services from the agent', module: services },
   'services export': { synopsis: 'Export a service to peered clusters', module: servicesExport },
+  'services exported-services': {
+    synopsis: 'List the exported services and their consumers',
+    module: servicesExported,
+  },
   'services register': { synopsis: 'Add services to the agent', module: services },
   snapshot: { synopsis: 'Saves, restores and inspects snapshots of Consul server state', module: snapshot },
   'snapshot inspect': { synopsis: 'Summarize the contents of a snapshot file', module: snapshotInspect },

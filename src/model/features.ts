@@ -25,6 +25,7 @@ export const FEATURES = {
   'kv-history': { title: 'KV versions', level: 2 },
   'kv-expiry': { title: 'expiring keys', level: 2 },
   'kv-paging': { title: 'KV pages and counts', level: 2 },
+  'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
 } as const satisfies Record<string, FeatureInfo>
 
 /** The response header with which an agent confirms that a request's feature took effect. */

@@ -1,4 +1,5 @@
 /** The typed RPC interface, used for all calls: local or remote, in any datacenter. */
+
 import type { AclMethods } from './acl-methods.ts'
 import type { AutoConfigMethods } from './auto-config.ts'
 import type { AutoEncryptMethods } from './auto-encrypt.ts'
@@ -8,6 +9,7 @@ import type { ConnectCaMethods } from './connect-ca.ts'
 import type { CoordinateMethods } from './coordinate.ts'
 import type { DiscoveryChainMethods } from './discovery-chain.ts'
 import type { EventMethods } from './event.ts'
+import type { ExportedServicesMethods } from './exported-services.ts'
 import type { FederationStateMethods } from './federation-state.ts'
 import type { GatewayMethods } from './gateway.ts'
 import type { HealthMethods } from './health-methods.ts'
@@ -48,6 +50,7 @@ export interface Methods
     TxnMethods,
     PreparedQueryMethods,
     PeeringMethods,
+    ExportedServicesMethods,
     InternalMethods,
     ProxyQueryMethods,
     VirtualIpMethods {}

@@ -64,7 +64,7 @@ west  ACTIVE   2              0              a=b
     'peering establish -name=new -peering-token=abc',
     {
       code: 1,
-      err: 'Error establishing peering for new: Unexpected response code: 501 (Cluster peering is not implemented yet in Proconsul)\n',
+      err: 'Error establishing peering for new: Unexpected response code: 403 (a new peering token must be generated)\n',
     },
   ],
 ]
@@ -76,7 +76,7 @@ suite('peerings', () => {
     'GET /v1/peering/none': { status: 404, body: 'Peering not found for "none"' },
     'DELETE /v1/peering/west': { body: '' },
     'POST /v1/peering/token': { body: { PeeringToken: 'abc' } },
-    'POST /v1/peering/establish': { status: 501, body: 'Cluster peering is not implemented yet in Proconsul' },
+    'POST /v1/peering/establish': { status: 403, body: 'a new peering token must be generated' },
   })
   for (const [line, expected] of CASES) {
     test(line, async () => {

@@ -1,7 +1,4 @@
-/**
- * `consul peering`: manages cluster peering. Proconsul servers can list and delete peerings created by Consul, but
- * cannot create them.
- */
+/** `consul peering`: manages cluster peering. */
 import type { Peering } from '../../api/peering.ts'
 import { withAgent } from '../client.ts'
 import { columnize } from '../columns.ts'
@@ -24,6 +21,11 @@ function reportInvalidFlags(io: Io, { name, format = 'pretty' }: { name?: string
         : undefined
   if (problem !== undefined) io.err(problem)
   return problem !== undefined
+}
+
+function reportMissing(io: Io, name: string): number {
+  io.err(`No peering with name ${name} found.`)
+  return 1
 }
 
 export const commands = {
@@ -57,10 +59,10 @@ Each subcommand has its own help.`,
       const request = {
         PeerName: name,
         ...(meta !== undefined && { Meta: meta }),
-        ...(addresses !== '' && { ServerExternalAddresses: addresses.split(',') }),
+        ...(addresses !== '' && { ServerExternalAddresses: addresses.split(',').map((address) => address.trim()) }),
       }
       return withAgent(io, flags, `Error generating peering token for ${name}`, async ({ peering }) => {
-        const PeeringToken = await peering.generateToken(request)
+        const PeeringToken = await peering.generateToken(request, { onWarning: (text) => io.err(`Warning: ${text}`) })
         io.out(format === 'json' ? JSON.stringify({ PeeringToken }) : PeeringToken)
         return 0
       })
@@ -113,11 +115,26 @@ Each subcommand has its own help.`,
       if (reportInvalidFlags(io, { name, format })) return 1
       return withAgent(io, flags, 'Error reading peering', async ({ peering }) => {
         const found = await peering.get(name)
-        if (found === null) {
-          io.err(`No peering with name ${name} found.`)
-          return 1
-        }
+        if (found === null) return reportMissing(io, name)
         io.out(format === 'json' ? JSON.stringify(found) : pretty(found))
+        return 0
+      })
+    },
+  }),
+  'peering exported-services': command({
+    usage: 'consul peering exported-services [options] -name <peer name>',
+    about:
+      'Lists the services that this cluster has exported to a peer over their stream. "consul services exported-services" shows what is configured.',
+    flags: [...HTTP, FORMAT, NAME],
+    async run(io, flags) {
+      const { name = '', format } = flags
+      if (reportInvalidFlags(io, { name, format })) return 1
+      return withAgent(io, flags, 'Error reading peering', async ({ peering }) => {
+        const found = await peering.get(name)
+        if (found === null) return reportMissing(io, name)
+        const names = found.StreamStatus?.ExportedServices ?? []
+        if (format === 'json') io.out(JSON.stringify(names))
+        else if (names.length > 0) io.out(names.join('\n'))
         return 0
       })
     },

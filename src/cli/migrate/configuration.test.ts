@@ -32,13 +32,13 @@ suite('configuration check', () => {
     assert.match(later.text, /missing: an agent would not start: .*added in Consul 2\.1.*speling/s)
   })
 
-  test('enable-only settings and the Raft log backend are differences, not losses', () => {
+  test('the Raft log backend is a difference, not a loss', () => {
     const { safe, text } = read(
       'open.hcl',
       'bind_addr = "0.0.0.0"\nadvertise_addr = "10.0.0.1"\nports { grpc = 8502 }\npeering { enabled = true }\nraft_logstore { backend = "wal" }',
     )
     assert.equal(safe, true, text)
-    assert.deepEqual(text.match(/^differs: /gm)?.length, 2, text)
+    assert.deepEqual(text.match(/^differs: /gm)?.length, 1, text)
     const service = read('service.hcl', 'service { name = "web" }')
     assert.deepEqual([service.safe, service.text], [true, 'same: all settings are supported'])
   })

@@ -19,12 +19,6 @@ const DIFFERENCES: Readonly<Record<string, string>> = {
 }
 
 /**
- * Unsupported features that are merely enabled by their settings, not necessarily used. The check of the running
- * datacenter (datacenter.ts) determines whether they are in use.
- */
-const ENABLE_ONLY = new Set(['cluster peering'])
-
-/**
  * @param path a file, or a directory with an agent's configuration
  * @param format `json` or `hcl` for all files; "" to go by the extension
  */
@@ -37,12 +31,11 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     const { settings, given } = gatherSettings({ args }, nodeConfigDisk)
     for (const { part, keys } of inactiveKeys(given, settings)) {
       if (keys.every((key) => Object.hasOwn(DIFFERENCES, key.split('.')[0]!))) continue
-      const standing = ENABLE_ONLY.has(part ?? '') ? 'differs' : 'missing'
       const says =
         part === undefined
           ? `${keys[0]} requires Consul Enterprise`
           : `no support for ${part}: ${keys.join(', ')} would have no effect`
-      findings.push({ standing, subject, says })
+      findings.push({ standing: 'missing', subject, says })
     }
     for (const [key, says] of Object.entries(DIFFERENCES))
       if (given.some((each) => each === key || each.startsWith(`${key}.`)))

@@ -52,10 +52,17 @@ suite('datacenter check', () => {
     assert.match(text, /versions +1\.8\.7 \(2 agents\)/)
   })
 
-  test('Enterprise, peerings and features after 1.16 are missing', async () => {
+  test('peerings are supported, and peering may be disabled', async () => {
+    const peered = await check({ '/v1/peerings': [{ Name: 'east', State: 'ACTIVE' }] })
+    assert.equal(peered.safe, true, peered.text)
+    assert.match(peered.text, /cluster peering +1 peering/)
+    const off = await check({ '/v1/peerings': { status: 500, text: 'peering must be enabled to use this endpoint' } })
+    assert.match(off.text, /cluster peering +not in use/)
+  })
+
+  test('Enterprise and features after 1.16 are missing', async () => {
     const { safe, missing, text } = await check({
       '/v1/agent/members': [member('1.21.5+ent:1a2b3c4d', { segment: 'alpha', ap: 'team' }), member('1.16.4:1a2b')],
-      '/v1/peerings': [{ Name: 'east', State: 'ACTIVE' }],
       '/v1/acl/auth-methods': [{ Name: 'cloud', Type: 'future' }],
       '/v1/acl/tokens': [
         { AccessorID: 'x', TemplatedPolicies: [{ TemplateName: 'builtin/dns' }, { TemplateName: 'builtin/later' }] },
@@ -63,7 +70,7 @@ suite('datacenter check', () => {
       '/v1/acl/roles': [],
     })
     assert.equal(safe, false)
-    assert.deepEqual([...new Set(missing)], ['versions', 'Consul Enterprise', 'cluster peering', 'access control'])
+    assert.deepEqual([...new Set(missing)], ['versions', 'Consul Enterprise', 'access control'])
     for (const word of [
       /1\.21\.5 \(1 agent\): newer/,
       /alpha/,

@@ -56,8 +56,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
 
   async 'cluster peering'(consul) {
     const peerings = await consul.peering.list().catch(ifUnsupported<[]>([]))
-    if (peerings.length === 0) return finding('same', 'not in use')
-    return finding('missing', `${plural(peerings.length, 'peering')}: ${listed(peerings.map(({ Name }) => Name))}`)
+    return finding('same', peerings.length === 0 ? 'not in use' : plural(peerings.length, 'peering'))
   },
 
   async 'service mesh'(consul) {
@@ -154,10 +153,10 @@ function isOlder(
   return major < otherMajor || (major === otherMajor && minor < otherMinor)
 }
 
-/** Treats a missing endpoint, as on older versions, as an empty result. */
+/** Treats an endpoint that is disabled, or missing as on older versions, as an empty result. */
 function ifUnsupported<T>(none: T): (error: unknown) => T {
   return (error) => {
-    if (error instanceof ApiError && (error.status === 404 || /peering.*disabled/i.test(error.body))) return none
+    if (error instanceof ApiError && (error.status === 404 || /peering must be enabled/.test(error.body))) return none
     throw error
   }
 }

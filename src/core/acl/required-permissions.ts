@@ -134,6 +134,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'AutoConfig.InitialConfiguration': NO_PERMISSIONS,
   'DiscoveryChain.Get': requires('service:read'),
 
+  'ConfigEntry.ResolveExports': requires('mesh:read'),
   'Peering.List': requires('peering:read'),
   'Peering.Read': requires('peering:read'),
   'Peering.TrustBundleRead': requires('service:write'),

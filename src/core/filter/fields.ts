@@ -131,3 +131,8 @@ function fieldFrom(field: StructField): Field | undefined {
 }
 
 export const SERVICE_DEFAULTS_FIELDS: Fields = fieldsFrom(serviceDefaults)
+
+export const EXPORTED_SERVICE_FIELDS: Fields = {
+  Service: text,
+  Consumers: struct({ Peers: list(text), Partitions: list(text) }),
+}

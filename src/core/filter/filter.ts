@@ -10,6 +10,7 @@ import { FilterSyntaxError, parseFilter } from './parse.ts'
 export {
   AGENT_SERVICE_FIELDS,
   CHECK_SERVICE_NODE_FIELDS,
+  EXPORTED_SERVICE_FIELDS,
   type Field,
   type Fields,
   HEALTH_CHECK_FIELDS,

@@ -28,10 +28,16 @@ function txnUse({ Service: op }: TxnOp): FeatureUse | undefined {
   return op?.Verb === 'set' || op?.Verb === 'cas' ? serviceUse(op.Service) : undefined
 }
 
+/** An earlier Proconsul stores peerings, but does not run them while it leads. */
+const PEERING_USE: FeatureUse = { feature: 'cluster-peering' }
+
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
   'KVS.Page': () => ({ feature: 'kv-paging' }),
   'KVS.Count': () => ({ feature: 'kv-paging' }),
+  'Peering.GenerateToken': () => PEERING_USE,
+  'Peering.Establish': () => PEERING_USE,
+  'Peering.Write': () => PEERING_USE,
   'ACL.RoleSet': ({ Role }) => roleUse(Role),
   'Catalog.Register': ({ Service }) => serviceUse(Service),
   'Txn.Apply': ({ Ops }) => Ops?.map(txnUse).find(Boolean),
@@ -49,6 +55,7 @@ export type RowUses = { readonly [T in TableName]?: (row: Tables[T]) => FeatureU
 export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'templated-policies': { 'acl-roles': roleUse, 'acl-tokens': tokenUse, 'acl-binding-rules': bindingRuleUse },
   'policy-bindings': { 'acl-binding-rules': bindingRuleUse },
+  'cluster-peering': { peerings: () => PEERING_USE },
   'service-ports': { services: ({ Service }) => serviceUse(Service) },
   'kv-history': {},
   'kv-expiry': {},

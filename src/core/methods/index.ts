@@ -7,6 +7,7 @@ import { connectCaMethods } from './connect-ca.ts'
 import { coordinateMethods } from './coordinate.ts'
 import { discoveryChainMethods } from './discovery-chain.ts'
 import { eventMethods } from './event.ts'
+import { exportedServicesMethods } from './exported-services.ts'
 import { federationStateMethods } from './federation-state.ts'
 import { healthMethods } from './health.ts'
 import { intentionMethods } from './intention.ts'
@@ -44,6 +45,7 @@ export const methods: MethodTable = {
   ...preparedQueryMethods,
   ...peeringMethods,
   ...peeringSecretMethods,
+  ...exportedServicesMethods,
   ...internalMethods,
   ...proxyQueryMethods,
   ...virtualIpMethods,

@@ -107,7 +107,12 @@ import {
   preparedQueryRequest,
   preparedQuerySpecificRequest,
 } from '../structs/prepared-query.ts'
-import { indexedExportedServiceList, indexedPeeredServiceList, indexedServiceList } from '../structs/proxy-queries.ts'
+import {
+  indexedExportedServiceList,
+  indexedPeeredServiceList,
+  indexedResolvedExports,
+  indexedServiceList,
+} from '../structs/proxy-queries.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, querySource, TO_DATACENTER } from '../structs/query.ts'
 import { session, sessionRequest } from '../structs/session.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
@@ -241,6 +246,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'ConfigEntry.Apply': { args: configEntryRequest, reply: bool },
   'ConfigEntry.Delete': { args: configEntryRequest, reply: configEntryDeleteResponse },
   'ConfigEntry.Get': { args: configEntryQuery, reply: configEntryResponse },
+  'ConfigEntry.ResolveExports': { args: dcSpecific, reply: indexedResolvedExports },
   'ConfigEntry.List': { args: configEntryQuery, reply: indexedConfigEntries },
   'ConfigEntry.ListAll': { args: configEntryList, reply: indexedGenericConfigEntries },
   'ConfigEntry.ResolveServiceConfig': { args: serviceConfigRequest, reply: serviceConfigResponse },

@@ -1,4 +1,5 @@
 /** Wire structs of the methods from which agents configure proxies and gateways (docs/internals/rpc.md). */
+import type { IndexedResolvedExports, ResolvedExport } from '../../model/exported-services.ts'
 import type {
   IndexedExportedServiceList,
   IndexedPeeredServiceList,
@@ -20,4 +21,9 @@ export const indexedPeeredServiceList = struct<IndexedPeeredServiceList & Consis
 export const indexedExportedServiceList = struct<IndexedExportedServiceList & Consistency>({
   ...QUERY_META,
   Services: map(serviceList),
+})
+
+export const indexedResolvedExports = struct<IndexedResolvedExports & Consistency>({
+  ...QUERY_META,
+  Services: list(struct<ResolvedExport>({ Service: text, Peers: list(text) })),
 })

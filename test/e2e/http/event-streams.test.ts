@@ -75,7 +75,6 @@ suite('event streams of all blocking endpoints', () => {
       if (NO_CHANGE.includes(pattern)) continue
       const { status, headers, body } = await fetch(url(pattern, rest))
       await body?.cancel()
-      if (status === 501) continue
       const hasIndex = headers.has('X-Consul-Index') || headers.has('X-Consul-ContentHash')
       assert.equal(hasIndex, blocks === true, `${pattern}: ${status}`)
     }

@@ -35,11 +35,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   },
   {
     request: /./,
-    reason: 'the endpoint is not implemented yet, and says so',
-    applies: (ours) => ours.status === 501 && ours.body.includes('is not implemented yet in Proconsul'),
-  },
-  {
-    request: /./,
     reason: 'Proconsul explains why a path with a non-printable character is rejected',
     applies: (ours, theirs) =>
       ours.body.includes('unprintable character') && theirs.status === 400 && theirs.body.length === 0,

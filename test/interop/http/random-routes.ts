@@ -10,7 +10,7 @@ import type { Request } from '../harness/request-table.ts'
 
 /** Routes of later Consul versions are left out, so that the seeded requests stay those that were recorded. */
 const ROUTES = ALL_ROUTES.filter(
-  ({ pattern }) => !/^\/v1\/(acl\/templated-|agent\/metrics\/certificates)/.test(pattern),
+  ({ pattern }) => !/^\/v1\/(acl\/templated-|agent\/metrics\/certificates|exported-services)/.test(pattern),
 )
 
 /** Operations (`METHOD pattern`) that are not covered here, and why. */
@@ -19,6 +19,7 @@ export const NOT_COVERED: Record<string, string> = {
   'PUT /v1/agent/reload': 'briefly removes services and checks; covered by the CLI tests',
   'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
   'GET /v1/agent/metrics/certificates': 'added in Consul 2.0; covered by the certificate telemetry tests',
+  'GET /v1/exported-services': 'added in Consul 1.17; covered by the peering tests',
   'GET /v1/agent/metrics/stream': 'streams until the client disconnects; covered by the metrics tests',
   'POST /v1/operator/raft/transfer-leader':
     'briefly leaves a single server without a leader; covered by the operator tests',

@@ -31,11 +31,6 @@ const ENV = {
   HTTPS_PROXY: 'http://127.0.0.1:8500',
   NO_PROXY: 'localhost',
 }
-/** These must fail with status 501, until cluster peering is implemented. */
-const NEED_PEERING = [
-  ...['TestAccConsulPeering_basic', 'TestAccConsulPeeringToken_basic'],
-  ...['TestAccDataConsulPeering_basic', 'TestAccDataConsulPeerings_basic'],
-]
 /** Races in the suite itself. A run that fails with one of these is repeated. */
 const RACES = [
   // Agents get 4 s to start and to join, which is too little on a busy machine.
@@ -61,11 +56,9 @@ async function runTest(name: string): Promise<{ passed: boolean; output: string 
 
 suite("the acceptance suite of Terraform's provider", { skip: NO_SUITE }, () => {
   for (const name of testNames()) {
-    const needsPeering = NEED_PEERING.includes(name)
-    test(needsPeering ? `${name} needs cluster peering` : name, { timeout: 900_000 }, async (t) => {
+    test(name, { timeout: 900_000 }, async (t) => {
       const { passed, output } = await runTest(name)
-      if (needsPeering) assert.match(output, /501 \(Cluster peering is not implemented/)
-      else assert.ok(passed, output)
+      assert.ok(passed, output)
       if (output.includes(`--- SKIP: ${name} `)) t.diagnostic('skips itself')
     })
   }

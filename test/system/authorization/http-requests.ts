@@ -66,7 +66,7 @@ const WITHOUT_ROWS = [
   ...['GET', 'POST', 'PUT', 'DELETE'].map((method) => `${method} /v1/operator/keyring`),
   ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage'].map((path) => `GET /v1/operator/${path}`),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']
-    .concat('status/leader', 'status/peers', 'peerings', 'openapi.json', 'features')
+    .concat('status/leader', 'status/peers', 'peerings', 'exported-services', 'openapi.json', 'features')
     .map((path) => `GET /v1/${path}`),
   ...['federation-states', 'federation-states/mesh-gateways', 'ui/catalog-overview', 'ui/exported-services']
     .concat('ui/metrics-proxy/')

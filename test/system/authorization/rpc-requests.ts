@@ -141,6 +141,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'AutoEncrypt.Sign': csr,
   'AutoConfig.InitialConfiguration': (i) => byNode(i) as Args<'AutoConfig.InitialConfiguration'>,
 
+  'ConfigEntry.ResolveExports': none,
   'Peering.List': none,
   'Peering.Read': () => ({ Name: 'other' }),
   'Peering.TrustBundleRead': () => ({ Name: 'other' }),

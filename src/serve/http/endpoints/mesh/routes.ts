@@ -12,6 +12,7 @@ import {
 } from '../common.ts'
 import { applyConfig, config, discoveryChain } from './config.ts'
 import { configuration, roots } from './connect-ca.ts'
+import { exportedServices } from './exported-services.ts'
 import { federationMeshGateways, federationState, federationStates } from './federation-state.ts'
 import { checkIntention, exactIntention, intentionEndpoint, intentionsEndpoint, matchIntentions } from './intention.ts'
 import { establish, generateToken, peering, peerings } from './peering.ts'
@@ -301,7 +302,7 @@ export const PEERING_ENDPOINTS: readonly Endpoint[] = [
         summary: 'List peerings',
         permission: requires('peering:read'),
         parameters: BLOCKING_PARAMS,
-        response: 'Anything[]',
+        response: 'Peering[]',
         headers: QUERY_HEADERS,
         blocking: true,
       },
@@ -341,12 +342,29 @@ export const PEERING_ENDPOINTS: readonly Endpoint[] = [
       GET: {
         summary: 'Read a peering',
         permission: requires('peering:read'),
-        response: 'Anything',
+        parameters: BLOCKING_PARAMS,
+        response: 'Peering',
+        headers: QUERY_HEADERS,
+        blocking: true,
         statuses: { 404: { description: 'The peering does not exist', response: 'text' } },
       },
       DELETE: {
         summary: 'Delete a peering and the data imported through it',
         permission: requires('peering:write'),
+      },
+    },
+  },
+  {
+    path: '/v1/exported-services',
+    handler: exportedServices,
+    methods: {
+      GET: {
+        summary: 'List the exported services and their consumers',
+        permission: viaRpc('ConfigEntry.ResolveExports'),
+        parameters: LIST_PARAMS,
+        response: 'ExportedService[]',
+        headers: QUERY_HEADERS,
+        blocking: true,
       },
     },
   },

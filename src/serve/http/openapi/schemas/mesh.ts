@@ -1,16 +1,19 @@
 /** Schemas of config entries, intentions, discovery chains, the mesh CA and federation states. */
+
 import { meshGateway } from '../../../../model/config-entries/common.ts'
 import { CONFIG_KINDS, type ConfigKind, ENTRY_FIELDS } from '../../../../model/config-entries/config-entry.ts'
 import { httpMatch, resolverSubset, routeDestination, serviceRoute } from '../../../../model/config-entries/routing.ts'
 import { discoveryChain, discoveryNode, discoveryTarget } from '../../../../model/discovery-chain.ts'
 import type { Field } from '../../../../model/fields.ts'
 import { intention } from '../../../../model/intention.ts'
+import { PEERING_STATES } from '../../../../model/peering.ts'
 import { caConfiguration, caRoot } from '../../../../wire/structs/connect-ca.ts'
 import { federationState } from '../../../../wire/structs/federation-state.ts'
 import { bodyOf, responseOf } from './fields.ts'
 import {
   body,
   boolean,
+  choice,
   integer,
   list,
   listOrNull,
@@ -95,6 +98,23 @@ export const MESH_SCHEMAS = {
     Found: boolean,
     UnassignedFrom: listOrNull(object({ ServiceName: object({ Name: string }), Peer: string })),
   }),
+  Peering: object(
+    {
+      ...{ ID: string, Name: string, Partition: string, DeletedAt: time, Meta: map(string) },
+      State: choice(...PEERING_STATES),
+      ...{ PeerID: string, PeerCAPems: list(string), PeerServerName: string, PeerServerAddresses: list(string) },
+      ...{ StreamStatus: ref('PeeringStreamStatus'), CreateIndex: integer, ModifyIndex: integer },
+      Remote: object({ Partition: string, Datacenter: string, Locality: object({ Region: string, Zone: string }) }, [
+        'Locality',
+      ]),
+    },
+    ['Partition', 'DeletedAt', 'Meta', 'PeerID', 'PeerCAPems', 'PeerServerName', 'PeerServerAddresses'],
+  ),
+  PeeringStreamStatus: object({
+    ...{ ImportedServices: listOrNull(string), ExportedServices: listOrNull(string) },
+    ...{ LastHeartbeat: orNull(time), LastReceive: orNull(time), LastSend: orNull(time) },
+  }),
+  ExportedService: object({ Service: string, Consumers: object({ Peers: list(string) }) }),
   PeeringTokenRequest: body({ PeerName: string, Meta: map(string), ServerExternalAddresses: list(string) }, [
     'PeerName',
   ]),

@@ -1,0 +1,31 @@
+/** `consul services exported-services`: lists the exported services with their consumers. */
+import { withAgent } from '../client.ts'
+import { columnize } from '../columns.ts'
+import { command } from '../command.ts'
+import { FORMAT, stringFlag } from '../flag-kinds.ts'
+import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
+
+export const commands = {
+  'services exported-services': command({
+    usage: 'consul services exported-services [options]',
+    about: `Lists the services of the exported-services config entry with the peers that may import them. The wildcard is expanded.
+
+    $ consul services exported-services -filter='"west" in Consumers.Peers'`,
+    flags: [...CLIENT_FLAGS, PARTITION_FLAG, FORMAT, stringFlag('filter', 'Filter on Service and Consumers.Peers.')],
+    async run(io, flags) {
+      const { format = 'pretty', filter } = flags
+      if (format !== 'pretty' && format !== 'json') {
+        io.err('Invalid format, valid formats are {json|pretty}')
+        return 1
+      }
+      return withAgent(io, flags, 'Error listing exported services', async ({ peering }) => {
+        const { value } = await peering.exportedServices(filter === undefined ? {} : { filter })
+        const rows = value.map(({ Service, Consumers }) => [Service, (Consumers.Peers ?? []).join(', ')])
+        if (format === 'json') io.out(JSON.stringify(value))
+        else
+          io.out(rows.length === 0 ? 'No exported services found' : columnize([['Service', 'Consumer Peers'], ...rows]))
+        return 0
+      })
+    },
+  }),
+}

@@ -1,0 +1,49 @@
+/** `/v1/exported-services`, as documented for Consul 1.17 and later. */
+import { EXPORTED_SERVICE_FIELDS, makeFilter } from '../../../../core/filter/filter.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import { exportsWildcard, type IndexedResolvedExports, resolveExports } from '../../../../model/exported-services.ts'
+import type { QueryOptions } from '../../../../model/query.ts'
+import { atDepth } from '../../../../wire/json/json.ts'
+import { type Exchange, refusePartition } from '../../framework/exchange.ts'
+import { listWithMeta } from '../../framework/lists.ts'
+import { readFilter, readOptions } from '../../framework/options.ts'
+import { permit } from '../../framework/permit.ts'
+import { contextOf } from '../../framework/read.ts'
+
+const UNKNOWN_METHOD = /runs a version without ConfigEntry\.ResolveExports/
+
+export async function exportedServices(exchange: Exchange): Promise<HttpResponse> {
+  refusePartition(exchange)
+  const options = readOptions(exchange)
+  const filter = makeFilter(readFilter(exchange).Filter, EXPORTED_SERVICE_FIELDS) ?? (() => true)
+  const reply = await exchange.backend
+    .call('ConfigEntry.ResolveExports', options, contextOf(exchange))
+    .catch((error: unknown) => {
+      if (error instanceof ConsulError && UNKNOWN_METHOD.test(error.message)) return resolveHere(exchange, options)
+      throw error
+    })
+  const rows = (reply.Services ?? []).map(({ Service, Peers }) => ({ Service, Consumers: { Peers } })).filter(filter)
+  return listWithMeta(exchange, reply, rows, (row, depth) => atDepth(JSON.stringify(row), depth))
+}
+
+/**
+ * For servers of Consul 1.16 or an earlier Proconsul. Only a change of the entry ends a blocking query, and the wildcard
+ * stands for the services that the token may read.
+ */
+async function resolveHere(exchange: Exchange, options: QueryOptions): Promise<IndexedResolvedExports> {
+  const { backend } = exchange
+  const context = contextOf(exchange)
+  await permit(exchange, 'mesh', 'read')
+  const { Entries, ...meta } = await backend.call(
+    'ConfigEntry.List',
+    { ...options, Kind: 'exported-services' },
+    context,
+  )
+  const entries = Entries ?? []
+  const typical = { ...options, MinQueryIndex: 0, Filter: 'ServiceKind == ""' }
+  const registered = exportsWildcard(entries)
+    ? (await backend.call('Catalog.ListServices', typical, context)).Services
+    : {}
+  return { ...meta, Services: resolveExports(entries, Object.keys(registered ?? {})) }
+}
