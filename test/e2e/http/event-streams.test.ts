@@ -31,7 +31,7 @@ const QUERIES: Record<string, string> = {
 const NO_CHANGE = [
   ...['/v1/query/', '/v1/operator/raft/configuration'],
   // There are no peers.
-  ...['/v1/peerings', '/v1/internal/ui/exported-services'],
+  ...['/v1/peerings', '/v1/peering/', '/v1/internal/ui/exported-services'],
 ]
 const SKIPPED = ['/v1/agent/monitor', '/v1/snapshot', '/v1/agent/connect/ca', '/v1/connect/ca', '/v1/acl', '/debug']
 
@@ -156,6 +156,11 @@ suite('event streams of all blocking endpoints', () => {
     await put('/v1/config', { Kind: 'service-resolver', Name: 'es-service', ConnectTimeout: '7s' })
     await put('/v1/config', { Kind: 'service-defaults', Name: 'es-web', Protocol: 'tcp' })
     await put('/v1/agent/service/register', { Name: 'es-own', Port: 9 })
+    await put('/v1/config', {
+      Kind: 'exported-services',
+      Name: 'default',
+      Services: [{ Name: 'es-own', Consumers: [{ Peer: 'es-peer' }] }],
+    })
     await put('/v1/kv/es/key', 'v')
     await put(`/v1/connect/intentions/${names.intention}`, {
       ...{ ID: names.intention, SourceName: 'es-a', DestinationName: 'es-b', Action: 'deny' },
