@@ -3,7 +3,11 @@ import type { DirEntry } from '../model/kv.ts'
 import { ApiDecodeError } from './client.ts'
 
 /** A KV entry. A missing value is returned as empty. */
-export type KVPair = Omit<DirEntry, 'Value'> & { Value: Uint8Array<ArrayBuffer> }
+export type KVPair = Omit<DirEntry, 'Value' | 'ExpiresAt' | 'Deadline'> & {
+  Value: Uint8Array<ArrayBuffer>
+  /** Only on expiring entries: an RFC 3339 time, by the leader's clock. */
+  ExpiresAt?: string
+}
 
 type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown
 const parseJson: (text: string, reviver: Reviver) => unknown = JSON.parse

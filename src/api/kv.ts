@@ -12,6 +12,7 @@ import {
   type Reply,
   type RequestOptions,
 } from './client.ts'
+import { expectFeature, requireFeature } from './features.ts'
 import { type KVPages, kvPath, makeKVPages } from './kv-pages.ts'
 import { decodePairs, type KVPair } from './kv-pairs.ts'
 
@@ -25,6 +26,11 @@ export interface PutOptions extends RequestOptions {
   /** The session that acquires the key's lock. `release` names the session that releases it. */
   acquire?: string
   release?: string
+  /**
+   * Delete the key after this time, such as "30s". A put without it clears the expiry. If the agent does not support
+   * it, the call throws `UnsupportedFeatureError`.
+   */
+  expireAfter?: string
 }
 
 export interface FencedWrite {
@@ -62,9 +68,18 @@ export function makeKV(caller: Caller): KV {
     return { found: response.status === 200, response, meta: queryMeta(response) }
   }
   const write = async (key: string, value: string | Uint8Array<ArrayBuffer>, options: PutOptions, fenced: boolean) => {
-    const { flags, cas, acquire, release } = options
-    const parameters = { flags: flags || undefined, cas, acquire, release, 'fencing-token': fenced }
+    const { flags, cas, acquire, release, expireAfter } = options
+    const parameters = {
+      flags: flags || undefined,
+      cas,
+      acquire,
+      release,
+      'fencing-token': fenced,
+      'expire-after': expireAfter,
+    }
+    if (expireAfter !== undefined) await requireFeature(caller, 'kv-expiry', options)
     const response = expectOk(await caller.send('PUT', kvPath(key), requestOptions(options), parameters, value))
+    if (expireAfter !== undefined) expectFeature(caller, response, 'kv-expiry')
     return { written: bodyText(response).includes('true'), fencingToken: fencingTokenOf(response) }
   }
   return {

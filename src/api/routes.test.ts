@@ -180,7 +180,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'kv.count': ({ kv }) => kv.count('k', { separator: '/' }),
   'kv.scan': ({ kv }) => kv.scan('k')[Symbol.asyncIterator]().next(),
   'kv.put': ({ kv }) => kv.put('k', 'v', { flags: 1n, cas: 1, acquire: 's', release: 's' }),
-  'kv.putFenced': ({ kv }) => kv.putFenced('k', 'v', { cas: 1 }),
+  'kv.putFenced': ({ kv }) => kv.putFenced('k', 'v', { cas: 1, expireAfter: '1s' }),
   'kv.delete': ({ kv }) => kv.delete('k', { recurse: true, cas: 1 }),
 
   'operator.raftServers': ({ operator }) => operator.raftServers(),

@@ -1,5 +1,6 @@
 /** Atomic transactions of up to 64 operations. KV values may be bytes or strings. */
 import { type Caller, decodeJson, expectOk, fencingTokenOf, type RequestOptions } from './client.ts'
+import { expectFeature, requireFeature } from './features.ts'
 
 export interface KVOp {
   Verb:
@@ -21,6 +22,8 @@ export interface KVOp {
   Flags?: number
   Index?: number
   Session?: string
+  /** For set, cas, lock and unlock: delete the key after this time, such as "30s". */
+  ExpireAfter?: string
 }
 
 /** A catalog operation, with the fields that Consul documents for `/v1/txn`. */
@@ -48,9 +51,12 @@ const CONFLICT = 409
 export function makeTxn(caller: Caller): Txn {
   return async (ops, options) => {
     const body = JSON.stringify(ops.map(encodeOp))
+    const expires = ops.some((op) => 'KV' in op && op.KV.ExpireAfter)
+    if (expires) await requireFeature(caller, 'kv-expiry', options)
     const response = await caller.send('PUT', '/v1/txn', options, {}, body)
     const committed = response.status !== CONFLICT
     if (committed) expectOk(response)
+    if (expires) expectFeature(caller, response, 'kv-expiry')
     const { Results, Errors } = decodeJson<{
       Results: TxnResponse['results'] | null
       Errors: TxnResponse['errors'] | null

@@ -1,5 +1,6 @@
 /** The key/value store: rows, commands, methods. */
-import type { Index } from '../base/units.ts'
+import type { Index, Nanos, WallMs } from '../base/units.ts'
+import type { ClockMs } from './kv-expiry.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from './query.ts'
 
 /** A KV entry. `Flags` is an arbitrary 64-bit value, so it is a bigint. */
@@ -11,6 +12,10 @@ export interface DirEntry extends RaftIndex {
   Value: Uint8Array | null
   /** ID of the session that holds the lock, or "". */
   Session: string
+  /** Only on expiring entries, for display: the leader's time at the write, plus the duration. */
+  ExpiresAt?: WallMs
+  /** Set together with `ExpiresAt`: the reading of the expiry clock at which the entry is deleted. */
+  Deadline?: ClockMs
 }
 
 /** Records a deleted key or prefix, so that the index of a list query never decreases. */
@@ -27,6 +32,8 @@ export interface KVSRequest extends WriteRequest, ToDatacenter {
   DirEnt: DirEntry
   /** Reply to a successful write with its Raft index. A Proconsul extension that is not written to the log. */
   WantIndex?: boolean
+  /** For a put: delete the entry after this time. The leader turns it into the entry's deadline. */
+  ExpireAfter?: Nanos
 }
 
 /** The response header with the fencing token of a successful acquire. */

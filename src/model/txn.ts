@@ -1,9 +1,10 @@
 /** Transactions: atomic batches of operations on keys, nodes, services and checks. */
-import type { Index } from '../base/units.ts'
+import type { Index, Nanos } from '../base/units.ts'
 import type { Node, NodeService } from './catalog.ts'
 import type { HealthCheck } from './health.ts'
 import type { IntentionRequest } from './intention.ts'
 import type { DirEntry, KVOp } from './kv.ts'
+import type { ClockMs } from './kv-expiry.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 import type { Session } from './session.ts'
 
@@ -21,6 +22,10 @@ export type TxnCatalogVerb = 'get' | 'set' | 'cas' | 'delete' | 'delete-cas'
 export interface TxnKVOp {
   Verb: TxnKVVerb
   DirEnt: DirEntry
+  /** In requests only; see `KVSRequest`. */
+  ExpireAfter?: Nanos
+  /** In the log only: the first half of the put that follows (core/methods/kv-expiry.ts). It has no result of its own. */
+  Touch?: boolean
 }
 
 export interface TxnNodeOp {
@@ -59,6 +64,8 @@ export interface TxnOp {
   Session: TxnSessionOp | null
 }
 
+export const NO_TXN_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+
 /** Maximum number of operations in a transaction, enforced by the HTTP API. */
 export const TXN_OPS_MAX = 128
 
@@ -66,6 +73,8 @@ export interface TxnRequest extends WriteRequest, ToDatacenter {
   Ops: TxnOp[] | null
   /** Asks for `AppliedIndex`. A Proconsul extension that is not written to the log. */
   WantIndex?: boolean
+  /** In the log only: the leader's reading of the expiry clock. */
+  ExpiryClock?: ClockMs
 }
 
 export interface TxnReadRequest extends QueryOptions, ToDatacenter {

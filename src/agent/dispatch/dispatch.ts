@@ -140,7 +140,9 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
       await conflict
       return writeNow(definition, args, since)
     }
-    const { index, result } = await replica.propose(proposal.command)
+    const outcome = replica.propose(proposal.command)
+    proposal.onProposed?.(outcome)
+    const { index, result } = await outcome
     if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)
     return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
   }

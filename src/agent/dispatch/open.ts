@@ -51,6 +51,7 @@ export interface Leader extends Pick<HandlersDeps, 'renewSession' | 'queueCoordi
   health(): Promise<OperatorHealthReply>
   aclReplication(): AclReplicationStatus
   ca: LeaderCa
+  expiry: Env['expiry']
   /** Reruns the leader's initialization after a snapshot restore has replaced the state. */
   reassert(): Promise<void>
 }
@@ -191,7 +192,7 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
 
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
-  { config, host, tokens, raft, pools, log, disposables, validateExtension }: OpenDispatchDeps,
+  { config, host, tokens, raft, pools, leader, log, disposables, validateExtension }: OpenDispatchDeps,
   { check: validateAuthMethod }: Validators,
   features: FeatureGate,
 ): Env {
@@ -204,6 +205,9 @@ function environment(
     },
     uuid: () => uuid(host.random),
     lockDelayed: (key) => lockDelays.delayed(host.now(), key),
+    get expiry() {
+      return leader().expiry
+    },
     datacenter: config.datacenter,
     node: config.nodeName,
     sessionTtlMin: config.sessionTtlMin,

@@ -26,6 +26,7 @@ import { makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
+import { keyExpiryDuty } from './kv-expiry.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { reconcileDuty } from './reconcile.ts'
@@ -74,6 +75,7 @@ export function openLeader(deps: LeaderDeps): Leader {
   const members = () => pools.lanMembers()
   const common = { config, host, store, log, olderServer: () => olderServer(members()) }
   const timers = disposables.adopt(leaderDuties(config, host, store, replica), stop)
+  const expiry = disposables.adopt(keyExpiryDuty({ ...common, propose: replica.propose }), (duty) => duty.end())
   const catalog = disposables.adopt(
     reconcileDuty({ ...common, members, isRejoining: pools.isRejoiningLan, propose: replica.propose }),
     stop,
@@ -152,6 +154,7 @@ export function openLeader(deps: LeaderDeps): Leader {
       ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
       apiGateways,
       disposables.adopt(deps.streams, stop),
+      expiry,
       { start: onLead, stop: () => {} },
       { start: pools.announceLeader, stop: () => {} },
     ],
@@ -164,6 +167,7 @@ export function openLeader(deps: LeaderDeps): Leader {
     queueCoordinate: timers.queueCoordinate,
     health: autopilot.health,
     ca,
+    expiry: expiry.env,
     reassert,
   }
 }

@@ -166,6 +166,7 @@ export const DESCRIPTIONS = {
     'runtime.total_gc_pause_ns': 'Total garbage collection time, in nanoseconds.',
     'runtime.total_gc_runs': 'Number of garbage collections.',
     'server.isLeader': '1 on the leader, 0 elsewhere.',
+    'kvs.expiring': 'Keys with an expiry, on each server.',
     'session_ttl.active': 'Sessions with a TTL, on the leader.',
     ...STATE,
     ...withLegacyNames(STATE),

@@ -4,6 +4,7 @@ import type { KVPair } from '../../api/kv.ts'
 import { decodeBase64 } from '../../base/base64.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { WallMs } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
@@ -15,7 +16,7 @@ import { oneKey } from './kv.ts'
 
 const exportTree = command({
   usage: 'consul kv export [KEY_OR_PREFIX]',
-  about: `Prints all keys with the given prefix, with their flags and values, as JSON. "consul kv import" reads this format, so a tree can be copied between clusters.
+  about: `Prints all keys with the given prefix, with their flags and values, as JSON. "consul kv import" reads this format, so a tree can be copied between clusters. An expiring key has "expires_at".
 
     $ consul kv export vault`,
   flags: [...ALL_HTTP_FLAGS, PAGE_SIZE_FLAG],
@@ -42,7 +43,9 @@ const importTree = command({
 
 Use -prefix to import the keys under another path:
 
-    $ consul kv import -prefix=backup @tree.json`,
+    $ consul kv import -prefix=backup @tree.json
+
+A key with "expires_at" expires at that time, by this machine's clock. It is skipped if that time has passed.`,
   flags: [...ALL_HTTP_FLAGS, stringFlag('prefix', 'Prefix to add to every key, separated by a slash.')],
   async run(io, flags, args) {
     let entries: Entry[]
@@ -60,8 +63,14 @@ Use -prefix to import the keys under another path:
           io.err(`Error base 64 decoding value for key ${entry.key}: ${value.problem}`)
           return 1
         }
+        const leftMs = entry.expiresAt === undefined ? undefined : entry.expiresAt - Date.now()
+        if (leftMs !== undefined && leftMs <= 0) {
+          io.out(`Skipped, expired: ${key}`)
+          continue
+        }
+        const expireAfter = leftMs === undefined ? undefined : `${leftMs}ms`
         try {
-          await consul.kv.put(key, value.bytes, { flags: entry.flags, namespace: entry.namespace })
+          await consul.kv.put(key, value.bytes, { flags: entry.flags, namespace: entry.namespace, expireAfter })
         } catch (error) {
           io.err(`Error! Failed writing data for key ${key}: ${messageOf(error)}`)
           return 1
@@ -84,6 +93,7 @@ interface Entry {
   /** Base64-encoded. */
   value: string
   namespace?: string
+  expiresAt?: WallMs
 }
 
 /**
@@ -92,6 +102,7 @@ interface Entry {
 function entryText(pair: KVPair): string {
   const value = Buffer.from(pair.Value).toString('base64')
   const fields = [`"key": ${goJson(pair.Key)}`, `"flags": ${pair.Flags}`, `"value": "${value}"`]
+  if (pair.ExpiresAt !== undefined) fields.push(`"expires_at": ${goJson(pair.ExpiresAt)}`)
   return `\t{\n${fields.map((field) => `\t\t${field}`).join(',\n')}\n\t}`
 }
 
@@ -118,6 +129,7 @@ function dataOf(args: string[], io: Io): string {
   }
 }
 
+const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 const FLAGS_MAX = 2n ** 64n - 1n
 
 /** Keeps all 64 bits. Tools that rewrite JSON may spell an integer as `1234.0` or `1e3`; other numbers stay as they are. */
@@ -147,12 +159,15 @@ function readEntry(item: unknown, at: number): Entry {
   const fields: Partial<Record<string, unknown>> = Object.fromEntries(
     given.map(([name, value]) => [name.toLowerCase(), value]),
   )
-  const { key = '', flags = 0n, value = '', namespace } = fields
+  const { key = '', flags = 0n, value = '', namespace, expires_at: expiry } = fields
   if (typeof key !== 'string' || typeof value !== 'string') throw invalid('key and value must be strings')
   if (typeof flags !== 'bigint' || flags < 0n || flags > FLAGS_MAX) {
     throw invalid(`flags must be an integer from 0 to ${FLAGS_MAX}`)
   }
-  return { key, flags, value, namespace: typeof namespace === 'string' ? namespace : undefined }
+  const expiresAt =
+    expiry === undefined ? undefined : RFC_3339.test(String(expiry)) ? Date.parse(String(expiry)) : Number.NaN
+  if (Number.isNaN(expiresAt)) throw invalid('expires_at must be an RFC 3339 time')
+  return { key, flags, value, namespace: typeof namespace === 'string' ? namespace : undefined, expiresAt }
 }
 
 export const commands = { 'kv export': exportTree, 'kv import': importTree }

@@ -1,7 +1,9 @@
 /** `consul kv get`, `put` and `delete`. Export and import are in kv-transfer.ts. */
 import type { Consul } from '../../api/index.ts'
 import type { KV, KVPair } from '../../api/kv.ts'
+import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv-expiry.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
@@ -115,7 +117,11 @@ Write only if the key has not changed since it was read:
 
 Write only if the key does not exist:
 
-    $ consul kv put -cas config/redis/maxconns 5`,
+    $ consul kv put -cas config/redis/maxconns 5
+
+Delete the key after 30 seconds, unless it is written again:
+
+    $ consul kv put -expire-after=30s workers/7 busy`,
   flags: [
     ...ALL_HTTP_FLAGS,
     {
@@ -128,6 +134,11 @@ Write only if the key does not exist:
       name: 'cas',
       kind: 'bool',
       help: "Check-and-set: write only if the key's ModifyIndex equals -modify-index. If that is 0 or omitted, write only if the key does not exist.",
+    },
+    {
+      name: 'expire-after',
+      kind: 'duration',
+      help: 'Delete the key after this time, such as "30s". A put without it clears the expiry.',
     },
     {
       name: 'flags',
@@ -165,6 +176,10 @@ Write only if the key does not exist:
     if (key.startsWith('/')) {
       return fail(io, `Error! Failed writing data: Invalid key. Key must not begin with a '/': ${key}`)
     }
+    const duration = flags['expire-after'] === undefined ? undefined : Number(flags['expire-after'])
+    if (duration !== undefined && !isExpireAfter(duration))
+      return fail(io, `Error! -expire-after must be ${EXPIRE_AFTER_RANGE}`)
+    const expireAfter = duration === undefined ? undefined : formatGoDuration(duration)
     const errorPrefix = cas ? `Error! Did not write to ${key}` : 'Error! Failed writing data'
     return withAgent(io, flags, errorPrefix, async (consul) => {
       const condition = cas
@@ -174,7 +189,7 @@ Write only if the key does not exist:
           : release
             ? { release: session }
             : {}
-      const written = await consul.kv.put(key, value, { flags: flags.flags, ...condition })
+      const written = await consul.kv.put(key, value, { flags: flags.flags, expireAfter, ...condition })
       if (written || !(cas || acquire || release)) {
         io.out(
           `Success! ${cas || !(acquire || release) ? 'Data written to' : acquire ? 'Lock acquired on' : 'Lock released on'}: ${key}`,
@@ -268,6 +283,7 @@ function valueLine(before: string, pair: KVPair, base64: boolean | undefined): U
 function details(pair: KVPair): string {
   const rows = [
     ['CreateIndex', String(pair.CreateIndex)],
+    ...(pair.ExpiresAt === undefined ? [] : [['ExpiresAt', pair.ExpiresAt] as const]),
     ['Flags', String(pair.Flags)],
     ['Key', pair.Key],
     ['LockIndex', String(pair.LockIndex)],

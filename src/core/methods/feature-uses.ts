@@ -5,6 +5,7 @@ import type { Args, Method } from '../../model/rpc.ts'
 import type { NodeService } from '../../model/service.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { TableName, Tables } from '../store/engine/rows.ts'
+import { EXPIRY_CLOCK_KEY } from '../store/kv/expiry-clock.ts'
 
 export function tokenUse({ TemplatedPolicies, Local }: AclToken): FeatureUse | undefined {
   return TemplatedPolicies?.length ? { feature: 'templated-policies', federated: !Local } : undefined
@@ -23,8 +24,11 @@ export function serviceUse(service: NodeService | null | undefined): FeatureUse 
   return service?.Ports?.length ? { feature: 'service-ports' } : undefined
 }
 
+const EXPIRY_USE: FeatureUse = { feature: 'kv-expiry' }
+
 /** Only `set` and `cas` store the service of an operation. */
-function txnUse({ Service: op }: TxnOp): FeatureUse | undefined {
+function txnUse({ KV, Service: op }: TxnOp): FeatureUse | undefined {
+  if (KV?.ExpireAfter !== undefined) return EXPIRY_USE
   return op?.Verb === 'set' || op?.Verb === 'cas' ? serviceUse(op.Service) : undefined
 }
 
@@ -40,7 +44,12 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'Peering.Write': () => PEERING_USE,
   'ACL.RoleSet': ({ Role }) => roleUse(Role),
   'Catalog.Register': ({ Service }) => serviceUse(Service),
-  'Txn.Apply': ({ Ops }) => Ops?.map(txnUse).find(Boolean),
+  'KVS.Apply': ({ ExpireAfter }) => (ExpireAfter === undefined ? undefined : EXPIRY_USE),
+  // A server with expiry has named ports too, so the former takes precedence.
+  'Txn.Apply': ({ Ops }) => {
+    const uses = Ops?.map(txnUse) ?? []
+    return uses.includes(EXPIRY_USE) ? EXPIRY_USE : uses.find(Boolean)
+  },
   'ACL.BindingRuleSet': ({ BindingRule }) => bindingRuleUse(BindingRule),
 }
 
@@ -58,6 +67,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'cluster-peering': { peerings: () => PEERING_USE },
   'service-ports': { services: ({ Service }) => serviceUse(Service) },
   'kv-history': {},
-  'kv-expiry': {},
+  'kv-expiry': { index: ({ Key }) => (Key === EXPIRY_CLOCK_KEY ? EXPIRY_USE : undefined) },
   'kv-paging': {},
 }

@@ -10,6 +10,7 @@ import type { AclAuthMethod } from '../../model/acl.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type { FeatureUse } from '../../model/features.ts'
+import type { ClockMs } from '../../model/kv-expiry.ts'
 import type { Found, QueryMeta } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -24,6 +25,14 @@ export interface Env {
   uuid(): string
   /** Whether a lock delay currently prevents locking this key. */
   lockDelayed(key: string): boolean
+  /** The leader's side of expiring keys (core/leader/kv-expiry.ts). Without it, an expiry is refused. */
+  expiry?: {
+    clock(): ClockMs
+    /** Whether a proposed write is about to give the key an expiry. */
+    isWriting(key: string): boolean
+    /** Reports such a write. */
+    writing(keys: readonly string[], outcome: Promise<unknown>): void
+  }
   /** The server's own datacenter and node name. */
   datacenter: string
   node: string
@@ -76,6 +85,12 @@ export function sliced<M extends Method>(
   return { kind: 'read', run: (txn, args, authorizer) => drain(slices(txn, args, authorizer)), slices }
 }
 
+export interface Proposal {
+  command: Command
+  /** Called as soon as the command is proposed. `outcome` settles once it is applied or has failed. */
+  onProposed?(outcome: Promise<unknown>): void
+}
+
 export type Write<M extends Method> = {
   kind: 'write'
   /**
@@ -97,7 +112,7 @@ export type Write<M extends Method> = {
     args: Args<M>,
     authorizer: Authorizer,
     env: Env,
-  ): { command: Command; done?: Reply<M> } | { response: Reply<M> }
+  ): (Proposal & { done?: Reply<M> }) | { response: Reply<M> }
   /** Prefix for the error message when applying the command fails. */
   errorPrefix?: string
   /**

@@ -30,6 +30,7 @@ import {
 } from './catalog-acl.ts'
 import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
+import { txnProposal, validateExpireAfter } from './kv-expiry.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 import { isDelete } from './write-scope.ts'
@@ -43,7 +44,7 @@ export const txnMethods = {
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
-      return { command: { type: 'Txn', body: { Datacenter: args.Datacenter, Token: args.Token, Ops: ops } } }
+      return txnProposal(txn, args, ops, env)
     },
     reply(result, _command, index, authorizer, state, { WantIndex }) {
       if (result.kind !== 'txn') throw refused(`unexpected return type ${result.kind}`)
@@ -142,8 +143,9 @@ function vetIntention(txn: ReadTxn, { Op, Intention, Mutation }: IntentionReques
     requireStoredPermission(authorizer, 'intention', 'write', stored.DestinationName, `intention ID ${quoteGo(ID)}`)
 }
 
-function vetKey({ Verb, DirEnt: { Key } }: TxnKVOp, authorizer: Authorizer, env: TxnEnv): void {
+function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Authorizer, env: TxnEnv): void {
   if (Key === '' && Verb !== 'delete-tree') throw refused('Must provide key')
+  validateExpireAfter(Verb, ExpireAfter)
   switch (Verb) {
     // The results of these verbs are filtered afterwards.
     case 'get':

@@ -35,6 +35,7 @@ import { deleteCheck, ensureCheck } from './catalog/health.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { setTableIndex } from './engine/table-indexes.ts'
 import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
+import { setExpiryClock } from './kv/expiry-clock.ts'
 import { kvCas, kvDelete, kvDeleteCas, kvDeleteTree, kvLock, kvSet, kvUnlock } from './kv/kv.ts'
 import { applyIntention } from './mesh/intention.ts'
 import { catalogOf, writableCatalogOf } from './peering/imported.ts'
@@ -48,6 +49,7 @@ class OpError {
 }
 
 export function applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Result {
+  if (body.ExpiryClock !== undefined) setExpiryClock(txn, body.ExpiryClock)
   return { kind: 'txn', response: runAll(body.Ops ?? [], (op) => run({ read: txn, write: txn, index }, op)) }
 }
 
@@ -66,14 +68,19 @@ interface TxnContext {
 function runAll(ops: readonly TxnOp[], one: (op: TxnOp) => TxnResult[]): TxnResponse {
   const results: TxnResult[] = []
   const errors: TxnError[] = []
-  ops.forEach((op, at) => {
+  // A touch and the put after it are one operation of the request.
+  let at = 0
+  for (const op of ops) {
+    const isTouch = op.KV?.Touch === true
     try {
-      for (const result of one(op)) results.push(result)
+      const found = errors.at(-1)?.OpIndex === at ? NO_RESULTS : one(op)
+      if (!isTouch) for (const result of found) results.push(result)
     } catch (error) {
       if (!(error instanceof OpError)) throw error
       errors.push({ OpIndex: at, What: error.what })
     }
-  })
+    if (!isTouch) at += 1
+  }
   return errors.length > 0 ? { Results: null, Errors: errors } : { Results: results, Errors: null }
 }
 

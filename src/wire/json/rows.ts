@@ -36,7 +36,8 @@ const NO_TEXTS: readonly string[] = []
  */
 export function kvJson(entry: DirEntry, depth: Depth): string {
   const session = entry.Session === '' ? '' : jsonText(entry.Session)
-  if (depth === 1) {
+  const { ExpiresAt } = entry
+  if (depth === 1 && ExpiresAt === undefined) {
     return `{
         "LockIndex": ${entry.LockIndex},
         "Key": ${jsonText(entry.Key)},
@@ -46,9 +47,10 @@ export function kvJson(entry: DirEntry, depth: Depth): string {
         "ModifyIndex": ${entry.ModifyIndex}
     }`
   }
+  const expiry = ExpiresAt === undefined ? '' : `,"ExpiresAt":"${new Date(ExpiresAt).toISOString()}"`
   const compact = `{"LockIndex":${entry.LockIndex},"Key":${jsonText(entry.Key)},"Flags":${entry.Flags},"Value":${jsonBytes(
     entry.Value,
-  )}${session === '' ? '' : `,"Session":${session}`},"CreateIndex":${entry.CreateIndex},"ModifyIndex":${entry.ModifyIndex}}`
+  )}${session === '' ? '' : `,"Session":${session}`},"CreateIndex":${entry.CreateIndex},"ModifyIndex":${entry.ModifyIndex}${expiry}}`
   return atDepth(compact, depth)
 }
 

@@ -23,6 +23,8 @@ const anyDirEntry = struct<DirEntry>({
   Flags: u64,
   Value: bytes,
   Session: text,
+  ExpiresAt: sparse(int),
+  Deadline: sparse(int),
 })
 
 /** The field keys in the order in which every peer writes them: sorted by name. */
@@ -71,6 +73,7 @@ export const kvsRequest = struct<KVSRequest>({
   Op: textOf<KVOp>(),
   DirEnt: dirEntry,
   WantIndex: sparse(bool),
+  ExpireAfter: sparse(int),
 })
 
 const TRUE = Uint8Array.of(0xc3)

@@ -26,7 +26,9 @@ import { session } from './session.ts'
 const catalogVerb = textOf<TxnCatalogVerb>()
 
 const txnOp = struct<TxnOp>({
-  KV: pointer(struct<TxnKVOp>({ Verb: textOf<TxnKVVerb>(), DirEnt: dirEntry })),
+  KV: pointer(
+    struct<TxnKVOp>({ Verb: textOf<TxnKVVerb>(), DirEnt: dirEntry, ExpireAfter: sparse(int), Touch: sparse(bool) }),
+  ),
   Intention: pointer(intentionRequest),
   Node: pointer(struct<TxnNodeOp>({ Verb: catalogVerb, Node: node })),
   Service: pointer(struct<TxnServiceOp>({ Verb: catalogVerb, Node: text, Service: nodeService })),
@@ -34,7 +36,12 @@ const txnOp = struct<TxnOp>({
   Session: pointer(struct<TxnSessionOp>({ Verb: textOf<'delete'>(), Session: session })),
 })
 
-export const txnRequest = struct<TxnRequest>({ ...WRITE_REQUEST, Ops: list(txnOp), WantIndex: sparse(bool) })
+export const txnRequest = struct<TxnRequest>({
+  ...WRITE_REQUEST,
+  Ops: list(txnOp),
+  WantIndex: sparse(bool),
+  ExpiryClock: sparse(int),
+})
 export const txnReadRequest = struct<TxnReadRequest>({ ...QUERY_OPTIONS, ...TO_DATACENTER, Ops: list(txnOp) })
 
 const txnResult = struct<TxnResult>({

@@ -114,12 +114,15 @@ export function kvUnlock(txn: WriteTxn, index: Index, entry: DirEntry): Result {
   return TRUE
 }
 
-/** Releases the lock of an entry whose session was destroyed. */
+/** Releases the lock of an entry whose session was destroyed. The entry keeps its expiry. */
 export function kvRelease(txn: WriteTxn, index: Index, existing: DirEntry): void {
   store(txn, index, existing, existing, existing.LockIndex, '')
 }
 
-/** Writes the entry unless it is unchanged, in which case no index advances either. */
+/**
+ * Writes the entry unless it is unchanged, in which case no index advances either. The expiry is replaced but is no
+ * change, so that the indexes are those of a server without expiry (core/methods/kv-expiry.ts).
+ */
 function store(
   txn: WriteTxn,
   index: Index,
@@ -128,25 +131,28 @@ function store(
   lockIndex: Index,
   session: string,
 ): void {
-  if (
+  const isUnchanged =
     existing !== undefined &&
     existing.LockIndex === lockIndex &&
     existing.Session === session &&
     existing.Flags === entry.Flags &&
     bytesEqual(existing.Value, entry.Value)
-  ) {
-    return
-  }
-  txn.put('kvs', {
+  if (isUnchanged && existing.Deadline === entry.Deadline) return
+  const row: DirEntry = {
     LockIndex: lockIndex,
     Key: existing === undefined ? entry.Key : existing.Key,
     Flags: entry.Flags,
     Value: entry.Value,
     Session: session,
     CreateIndex: existing === undefined ? index : existing.CreateIndex,
-    ModifyIndex: index,
-  })
-  setTableIndex(txn, 'kvs', index)
+    ModifyIndex: isUnchanged ? existing.ModifyIndex : index,
+  }
+  if (entry.Deadline !== undefined) {
+    row.ExpiresAt = entry.ExpiresAt
+    row.Deadline = entry.Deadline
+  }
+  txn.put('kvs', row)
+  if (!isUnchanged) setTableIndex(txn, 'kvs', index)
 }
 
 function addTombstone(txn: WriteTxn, index: Index, key: string): void {

@@ -4,8 +4,8 @@
  * it overwrites the bytes in place, unless a snapshot is open.
  *
  * Entry layout: create, modify and lock index (three doubles); flags (low, high), value length plus one (0 for null),
- * session length, key length with an ASCII flag (32 bits each); key; session; and the value, aligned to four bytes so
- * that it can be copied in words.
+ * session length, key length with two flags (32 bits each); key; session; and the value, aligned to four bytes so
+ * that it can be copied in words. Only expiring entries have ExpiresAt and Deadline (two doubles), before the value.
  *
  * Large prefixes are deleted in bulk: the tree drops whole nodes, which makes the deletion visible at once. The hash
  * table keeps the addresses for a while, recognized as dead by their pending range, and each later write reclaims some
@@ -30,7 +30,10 @@ const POOLED_BYTES_MAX = 1024
 const POOL_BYTES = 16 * 1024
 /** Flag in the key length field: the key is ASCII and needs no decoding. */
 const ASCII_KEY = 0x8000_0000
-const KEY_LENGTH = 0x7fff_ffff
+/** Flag in the key length field: the entry has an expiry. */
+const EXPIRING = 0x4000_0000
+const EXPIRY_BYTES = 16
+const KEY_LENGTH = 0x3fff_ffff
 
 /** Limits of bulk deletion. Tests use smaller ones. */
 export interface BulkDeleteLimits {
@@ -56,6 +59,10 @@ interface PendingRange {
   /** Addresses allocated under the prefix since the deletion; their entries are live. */
   fresh: Set<number>
 }
+
+/** Converts an expiry's doubles, which are not aligned in the arena. */
+const expiryDoubles = new Float64Array(2)
+const expiryWords = new Uint32Array(expiryDoubles.buffer)
 
 const padded = (bytes: number) => (bytes + 3) & ~3
 
@@ -118,7 +125,9 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   set(key: string, row: DirEntry): DirEntry | undefined {
     this.latest.record(key, row.ModifyIndex)
     const session = byteKey(row.Session)
-    const size = padded(HEADER_BYTES + key.length + session.length) + (row.Value === null ? 0 : row.Value.length)
+    const expiryBytes = row.Deadline === undefined ? 0 : EXPIRY_BYTES
+    const size =
+      padded(HEADER_BYTES + key.length + session.length) + expiryBytes + (row.Value === null ? 0 : row.Value.length)
     const address = this.find(key)
     if (address < 0) {
       const fresh = this.allocate(key, size)
@@ -248,7 +257,15 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     const body = at + HEADER_BYTES
     for (let i = 0; i < key.length; i++) u8[body + i] = key.charCodeAt(i)
     for (let i = 0; i < session.length; i++) u8[body + key.length + i] = session.charCodeAt(i)
-    if (row.Value !== null) u8.set(row.Value, padded(body + key.length + session.length))
+    let rest = padded(body + key.length + session.length)
+    if (row.Deadline !== undefined) {
+      u32[(at >>> 2) + 10]! |= EXPIRING
+      expiryDoubles[0] = row.ExpiresAt ?? 0
+      expiryDoubles[1] = row.Deadline
+      u32.set(expiryWords, rest >>> 2)
+      rest += EXPIRY_BYTES
+    }
+    if (row.Value !== null) u8.set(row.Value, rest)
   }
 }
 
@@ -265,7 +282,10 @@ class EntryReader {
   size(address: number): number {
     const { u32 } = this.arena.page(address)
     const at = this.arena.offset(address) >>> 2
-    return padded(HEADER_BYTES + (u32[at + 10]! & KEY_LENGTH) + u32[at + 9]!) + Math.max(0, u32[at + 8]! - 1)
+    const expiryBytes = u32[at + 10]! & EXPIRING ? EXPIRY_BYTES : 0
+    return (
+      padded(HEADER_BYTES + (u32[at + 10]! & KEY_LENGTH) + u32[at + 9]!) + expiryBytes + Math.max(0, u32[at + 8]! - 1)
+    )
   }
 
   hasKey(address: number, key: string): boolean {
@@ -287,15 +307,22 @@ class EntryReader {
     const length = u32[(at >>> 2) + 8]! - 1
     const sessionLength = u32[(at >>> 2) + 9]!
     const body = at + HEADER_BYTES + key.length
-    return {
+    const rest = padded(body + sessionLength)
+    const isExpiring = (u32[(at >>> 2) + 10]! & EXPIRING) !== 0
+    const entry: DirEntry = {
       LockIndex: f64[(at >>> 3) + 2]!,
       Key: u32[(at >>> 2) + 10]! >= ASCII_KEY ? key : textFromByteKey(key),
       Flags: low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low),
-      Value: length < 0 ? null : this.bytes(page, padded(body + sessionLength), length),
+      Value: length < 0 ? null : this.bytes(page, isExpiring ? rest + EXPIRY_BYTES : rest, length),
       Session: sessionLength === 0 ? '' : readText(page.u8, body, sessionLength),
       CreateIndex: f64[at >>> 3]!,
       ModifyIndex: f64[(at >>> 3) + 1]!,
     }
+    if (!isExpiring) return entry
+    for (let i = 0; i < expiryWords.length; i++) expiryWords[i] = u32[(rest >>> 2) + i]!
+    entry.ExpiresAt = expiryDoubles[0]!
+    entry.Deadline = expiryDoubles[1]!
+    return entry
   }
 
   /** Returns a copy, because the arena's bytes may be overwritten. */

@@ -1,4 +1,6 @@
 /** `/v1/kv/…`: the KV store (agent/kvs_endpoint.go). The key is the rest of the path and may contain any bytes. */
+
+import type { Nanos } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVOp } from '../../../../model/kv.ts'
 import { jsonText, lineBreak } from '../../../../wire/json/json.ts'
@@ -9,6 +11,7 @@ import { listWithMeta } from '../../framework/lists.ts'
 import { type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
 import { NO_PARAMS } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
+import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
 import { isPaged, readPage } from './pages.ts'
 
@@ -85,8 +88,10 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
   requireKey(exchange)
   let Op: KVOp = 'set'
   const DirEnt = entryFor(exchange.rest)
+  let ExpireAfter: Nanos | undefined
   if (params !== NO_PARAMS) {
     rejectConflictingFlags(exchange, ['cas', 'acquire', 'release'])
+    if (params.has('expire-after')) ExpireAfter = parseExpireAfter('expire-after', params.get('expire-after'))
     if (params.has('flags')) DirEnt.Flags = requireUint64(params.get('flags'))
     if (params.has('cas')) {
       DirEnt.ModifyIndex = Number(requireUint64(params.get('cas')))
@@ -109,16 +114,25 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
     )
   }
   DirEnt.Value = request.body.byteLength === 0 ? null : request.body
-  const WantIndex = Op === 'lock' || (params !== NO_PARAMS && params.has('fencing-token')) || undefined
+  const isFenced = Op === 'lock' || (params !== NO_PARAMS && params.has('fencing-token'))
+  const WantIndex = isFenced || ExpireAfter !== undefined || undefined
   return exchange.backend
-    .call('KVS.Apply', { Datacenter, Token, Op, DirEnt, WantIndex })
-    .then((applied) => withFencingToken(json(exchange, Op === 'set' || applied ? 'true' : 'false'), applied))
+    .call('KVS.Apply', { Datacenter, Token, Op, DirEnt, WantIndex, ExpireAfter })
+    .then((applied) => {
+      const written = Op === 'set' || applied !== false
+      const response = json(exchange, written ? 'true' : 'false')
+      if (isFenced) withFencingToken(response, applied)
+      return ExpireAfter === undefined
+        ? response
+        : confirmExpiry(response, { written, hasIndex: typeof applied === 'number' })
+    })
 }
 
 function remove(exchange: Exchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {
   const { params } = exchange
   refuseNamespace(exchange)
   rejectConflictingFlags(exchange, ['recurse', 'cas'])
+  if (params.has('expire-after')) throw new HttpError(400, 'expire-after is valid only for PUT')
   let Op: KVOp = 'delete'
   const DirEnt = entryFor(exchange.rest)
   if (params.has('recurse')) Op = 'delete-tree'

@@ -26,10 +26,10 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create or update a key',
         permission: viaRpc('KVS.Apply'),
-        parameters: ['dc', 'flags', 'cas', 'acquire', 'release', 'fencing-token'],
+        parameters: ['dc', 'flags', 'cas', 'acquire', 'release', 'fencing-token', 'expire-after'],
         body: 'binary',
         response: 'Boolean',
-        headers: ['FencingToken'],
+        headers: ['FencingToken', 'Feature'],
       },
       DELETE: {
         summary: 'Delete a key, or all keys with a prefix',
@@ -141,12 +141,12 @@ export const TXN_ENDPOINTS: readonly Endpoint[] = [
         parameters: ['dc'],
         body: 'TxnOps',
         response: 'TxnResponse',
-        headers: ['ReadKnownLeader', 'ReadLastContact', 'FencingToken'],
+        headers: ['ReadKnownLeader', 'ReadLastContact', 'FencingToken', 'Feature'],
         statuses: {
           409: {
             description: 'The transaction was rolled back',
             response: 'TxnResponse',
-            headers: ['ReadKnownLeader', 'ReadLastContact'],
+            headers: ['ReadKnownLeader', 'ReadLastContact', 'Feature'],
           },
         },
       },

@@ -7,7 +7,9 @@ import { quoteGo } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { Node, NodeService } from '../../../../model/catalog.ts'
 import type { HealthCheck } from '../../../../model/health.ts'
+import { isPut } from '../../../../model/kv-expiry.ts'
 import {
+  NO_TXN_OP,
   TXN_OPS_MAX,
   type TxnCatalogVerb,
   type TxnKVVerb,
@@ -25,6 +27,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, metaFields } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
+import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
 
 const LIMIT_DOCS = 'https://www.consul.io/docs/agent/options.html#txn_max_req_len'
@@ -35,11 +38,15 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
     const args = { ...readOptions(exchange), Ops: ops }
     return callRpc(exchange, 'Txn.Read', args, (_, reply) => readResponse(exchange, reply))
   }
-  const WantIndex = ops.some(({ KV }) => KV?.Verb === 'lock') || undefined
+  const isFenced = ops.some(({ KV }) => KV?.Verb === 'lock')
+  const expires = ops.some(({ KV }) => KV?.ExpireAfter !== undefined)
+  const WantIndex = isFenced || expires || undefined
   const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops, WantIndex }
   return exchange.backend.call('Txn.Apply', args).then((reply) => {
     const response = jsonCompact(exchange, `{${responseJson(reply)}}`, reply.Errors === null ? 200 : 409)
-    return withFencingToken(response, reply.AppliedIndex)
+    if (isFenced) withFencingToken(response, reply.AppliedIndex)
+    if (!expires) return response
+    return confirmExpiry(response, { written: reply.Errors === null, hasIndex: reply.AppliedIndex !== undefined })
   })
 }
 
@@ -51,6 +58,7 @@ interface KVOpBody {
   Index: number
   Session: string
   Namespace: string
+  ExpireAfter: string
 }
 
 interface OpBody {
@@ -69,6 +77,7 @@ const kvOp = struct<KVOpBody>(
     Index: uint64,
     Session: text,
     Namespace: text,
+    ExpireAfter: text,
   },
   { type: 'api.KVTxnOp' },
 )
@@ -108,7 +117,6 @@ async function decode(exchange: Exchange): Promise<Partial<OpBody>[]> {
 }
 
 const KV_WRITES = new Set<string>(['set', 'delete', 'delete-cas', 'delete-tree', 'cas', 'lock', 'unlock'])
-const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 function convert(exchange: Exchange, input: readonly Partial<OpBody>[]): { ops: TxnOp[]; writes: boolean } {
   if (input.length > TXN_OPS_MAX) {
@@ -119,22 +127,22 @@ function convert(exchange: Exchange, input: readonly Partial<OpBody>[]): { ops: 
   for (const { KV, Node, Service, Check } of input) {
     if (KV !== undefined) {
       writes ||= KV_WRITES.has(KV.Verb ?? '')
-      converted.push({ ...NO_OP, KV: kvOf(exchange, KV) })
+      converted.push({ ...NO_TXN_OP, KV: kvOf(exchange, KV) })
     } else if (Node !== undefined) {
       const Verb = Node.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
-      converted.push({ ...NO_OP, Node: { Verb, Node: nodeOf(Node.Node, exchange.backend.self.datacenter) } })
+      converted.push({ ...NO_TXN_OP, Node: { Verb, Node: nodeOf(Node.Node, exchange.backend.self.datacenter) } })
     } else if (Service !== undefined) {
       const Verb = Service.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
       converted.push({
-        ...NO_OP,
+        ...NO_TXN_OP,
         Service: { Verb, Node: Service.Node ?? '', Service: serviceOf(Service.Service) },
       })
     } else if (Check !== undefined) {
       const Verb = Check.Verb ?? ('' as TxnCatalogVerb)
       writes ||= Verb !== 'get'
-      converted.push({ ...NO_OP, Check: { Verb, Check: checkOf(Check.Check) } })
+      converted.push({ ...NO_TXN_OP, Check: { Verb, Check: checkOf(Check.Check) } })
     }
   }
   return { ops: converted, writes }
@@ -156,7 +164,10 @@ function kvOf({ context }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnO
     CreateIndex: 0,
     ModifyIndex: input.Index ?? 0,
   }
-  return { Verb: input.Verb ?? ('' as TxnKVVerb), DirEnt }
+  const Verb = input.Verb ?? ('' as TxnKVVerb)
+  if (!input.ExpireAfter) return { Verb, DirEnt }
+  if (!isPut(Verb)) throw new HttpError(400, 'ExpireAfter is valid only for set, cas, lock and unlock')
+  return { Verb, DirEnt, ExpireAfter: parseExpireAfter('ExpireAfter', input.ExpireAfter) }
 }
 
 function readResponse(exchange: Exchange, reply: TxnReadResponse): HttpResponse {

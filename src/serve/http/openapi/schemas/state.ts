@@ -15,6 +15,7 @@ import {
   boolean,
   bytes,
   choice,
+  goDuration,
   integer,
   list,
   listOrNull,
@@ -26,6 +27,7 @@ import {
   requestDuration,
   row,
   string,
+  time,
 } from './schema.ts'
 
 /** Query metadata that some response bodies repeat from the headers. */
@@ -46,7 +48,7 @@ const verb = choice('get', 'set', 'cas', 'delete', 'delete-cas')
 const QUERY: readonly (keyof PreparedQuery)[] = ['Service']
 
 export const STATE_SCHEMAS = {
-  KVPair: row(dirEntry, { optional: ['Session'] }),
+  KVPair: row(dirEntry, { optional: ['Session'], hidden: ['Deadline'], as: { ExpiresAt: time } }),
   Session: row(session, { optional: ['Checks'], as: { LockDelay: nanos } }),
   SessionRequest: requestBody(session, {
     as: { LockDelay: requestDuration, Behavior: choice('', 'release', 'delete') },
@@ -63,7 +65,15 @@ export const STATE_SCHEMAS = {
     maxItems: TXN_OPS_MAX,
     items: body({
       KV: body(
-        { Verb: choice(...KV_VERBS), Key: string, Value: bytes, Flags: integer, Index: integer, Session: string },
+        {
+          Verb: choice(...KV_VERBS),
+          Key: string,
+          Value: bytes,
+          Flags: integer,
+          Index: integer,
+          Session: string,
+          ExpireAfter: goDuration,
+        },
         ['Verb'],
       ),
       Node: body({ Verb: verb, Node: requestBody(node) }),

@@ -1,0 +1,62 @@
+/** Drives the expiry of keys (core/leader/kv-expiry.ts). It runs on every server, and proposes on the leader. */
+import { concernsExpiry, makeKeyExpiry } from '../../core/leader/kv-expiry.ts'
+import type { Env } from '../../core/methods/table.ts'
+import type { Store } from '../../core/store/store.ts'
+import { drive } from '../../host/drive.ts'
+import type { Host } from '../../host/host.ts'
+import type { Replica } from '../raft/replica.ts'
+import type { Duty } from './leadership.ts'
+
+export interface KeyExpiryDeps {
+  config: { datacenter: string }
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'soon' | 'metrics'>
+  store: Store
+  propose: Replica['propose']
+}
+
+export interface KeyExpiryDuty extends Duty {
+  /** For the methods that write keys. */
+  env: NonNullable<Env['expiry']>
+  /** Stops for good. */
+  end(): void
+}
+
+export function keyExpiryDuty({ config, host, store, propose }: KeyExpiryDeps): KeyExpiryDuty {
+  const core = makeKeyExpiry(store, config.datacenter)
+  host.metrics.gauge('kvs.expiring', core.size)
+  const driven = drive(core, host, ({ id, command }) => {
+    propose(command).then(
+      ({ result }) => {
+        const isApplied = result.kind === 'txn' && result.response.Errors === null
+        driven.send({ kind: 'outcome', id, outcome: isApplied ? 'applied' : 'conflict' })
+      },
+      () => driven.send({ kind: 'outcome', id, outcome: 'failed' }),
+    )
+  })
+  const replaced = () => driven.send({ kind: 'replaced', date: host.date() })
+  const subscriptions = [
+    store.onReplace(replaced),
+    store.onCommit(({ changes }) => {
+      if (changes.some(concernsExpiry)) driven.send({ kind: 'commit', changes })
+    }),
+  ]
+  replaced()
+  return {
+    start: () => driven.send({ kind: 'lead' }),
+    stop: () => driven.send({ kind: 'follow' }),
+    env: {
+      clock: () => core.clock(host.now()),
+      isWriting: core.isWriting,
+      writing(keys, outcome) {
+        const written = () => driven.send({ kind: 'written', keys })
+        driven.send({ kind: 'writing', keys })
+        outcome.then(written, written)
+      },
+    },
+    end() {
+      for (const cancel of subscriptions) cancel()
+      driven.stop()
+      core.close()
+    },
+  }
+}
