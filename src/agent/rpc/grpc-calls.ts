@@ -1,7 +1,4 @@
-/**
- * Client for the methods that Consul servers offer only over gRPC. They are rare, so each call opens its own
- * connection.
- */
+/** Client for the methods that Consul servers offer only over gRPC. */
 import type { Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
@@ -22,21 +19,28 @@ import {
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { type CallOptions, ConnectionLost, type Pool, parseHostPort, UnknownMethod } from './pool.ts'
 import { dialServer } from './protocols.ts'
+import { sharedConnections } from './shared-connections.ts'
 
 /** grpc-go's default maximum message size. */
 const REPLY_BYTES_MAX = 4 << 20
 
 /** @param pool handles all other methods */
 export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'wake'>): Pool {
+  const connect = sharedConnections(async (address) => {
+    const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc').catch((cause: Error) => {
+      throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
+    })
+    return openHttp2(conn)
+  })
   return {
     ...pool,
     call(address, method, args, options) {
       if (!isGrpcMethod(method)) return pool.call(address, method, args, options)
-      if (methodCodec(method) === undefined) return call(host, address, method, args, options) as never
+      if (methodCodec(method) === undefined) return call(host, connect, address, method, args, options) as never
       // Try net/rpc first, which every Proconsul release supports. Consul has the method only over gRPC.
       return pool.call(address, method, args, options).catch(async (rpcError: unknown) => {
         if (!(rpcError instanceof UnknownMethod)) throw rpcError
-        return call(host, address, method, args, options).catch((error: unknown) => {
+        return call(host, connect, address, method, args, options).catch((error: unknown) => {
           // Server versions without gRPC close the connection; report the original net/rpc error in that case.
           throw error instanceof ConnectionLost ? rpcError : error
         })
@@ -46,7 +50,8 @@ export function withGrpcMethods(pool: Pool, host: Pick<Host, 'dial' | 'now' | 'w
 }
 
 async function call<M extends GrpcMethod>(
-  host: Pick<Host, 'dial' | 'now' | 'wake'>,
+  host: Pick<Host, 'now' | 'wake'>,
+  connect: (address: string) => Promise<Http2Peer>,
   address: string,
   method: M,
   args: Args<M>,
@@ -54,13 +59,11 @@ async function call<M extends GrpcMethod>(
 ): Promise<Reply<M>> {
   const { path, args: argsType, reply } = GRPC_METHODS[method]
   const request = encode(argsType as Message<unknown>, args)
-  const conn = await dialServer(host, parseHostPort(address), 'consul/rpc-grpc').catch((cause: Error) => {
-    throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
-  })
+  const peer = await connect(address)
   try {
     const outgoing = { path, request, headers: optionHeaders(args as QueryOptions) }
     const limits = { ...options, replyBytesMax: REPLY_BYTES_MAX }
-    const { head, message } = await unaryCall(host, openHttp2(conn), outgoing, limits)
+    const { head, message } = await unaryCall(host, peer, outgoing, limits)
     return { ...decode(reply as Message<object>, message), ...metaOf(head) } as Reply<M>
   } catch (error) {
     if (error instanceof ProtobufError) throw new ConnectionLost(error.message, true, { cause: error })
