@@ -2,6 +2,7 @@
 import type { CatalogRequest, DCSpecificRequest, ServiceKind, ServiceSpecificRequest } from './catalog.ts'
 import type { PeeredServiceName } from './config-entries/config-entry.ts'
 import type { IndexedCheckServiceNodes } from './health-methods.ts'
+import type { ServiceDumpRequest } from './internal.ts'
 import type { QueryMeta } from './query.ts'
 
 export interface IndexedServiceList extends QueryMeta {
@@ -35,4 +36,6 @@ export interface ProxyQueryMethods {
   /** The mesh services imported from peers. */
   'Internal.PeeredUpstreams': { args: DCSpecificRequest; reply: IndexedPeeredServiceList }
   'Internal.ExportedPeeredServices': { args: DCSpecificRequest; reply: IndexedExportedServiceList }
+  /** The services that are exported to `PeerName`. */
+  'Internal.ExportedServicesForPeer': { args: ServiceDumpRequest; reply: IndexedServiceList }
 }

@@ -196,4 +196,5 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Internal.ServiceGateways': { ...requires('service:read'), ...INSTANCES },
   'Internal.PeeredUpstreams': requires('service:write'),
   'Internal.ExportedPeeredServices': filters('service:read'),
+  'Internal.ExportedServicesForPeer': filters('service:read', 'mesh:write'),
 }

@@ -46,6 +46,7 @@ const READS: [Method, object][] = [
   ['Internal.ServiceDump', { UseServiceKind: true, ServiceKind: 'mesh-gateway' }],
   ['Internal.PeeredUpstreams', {}],
   ['Internal.ExportedPeeredServices', {}],
+  ['Internal.ExportedServicesForPeer', { PeerName: 'west' }],
   ['Peering.TrustBundleRead', { Name: 'West' }],
 ]
 

@@ -97,5 +97,14 @@ test('imported and exported services and trust bundles follow the stored peering
   assert.deepEqual([exported(), trusted('db'), trusted('web')], [['alias'], ['West'], []])
   exportTo('West', '*')
   assert.deepEqual([exported(), trusted('web')], [['alias', 'api', 'db', 'web'], ['West']])
+  const forPeer = (PeerName: string) => namesOf(call('Internal.ExportedServicesForPeer', { PeerName }))
+  assert.deepEqual([forPeer('west'), forPeer('East')], [exported(), undefined])
+  assert.throws(() => forPeer(''), /must provide PeerName/)
+  const Services = [
+    ['*', 'West'],
+    ['web', 'East'],
+  ].map(([Name, Peer]) => ({ Name, Consumers: [{ Peer }] }))
+  write({ Kind: 'exported-services', Name: 'default', Services })
+  assert.deepEqual(trusted('web'), ['West'])
   assert.equal(call('Peering.TrustBundleRead', { Name: 'west' }).Bundle?.TrustDomain, 'a.consul')
 })

@@ -3,11 +3,13 @@
  * agent/consul/internal_endpoint.go and catalog_endpoint.go.
  */
 import type { Authorizer } from '../acl/authorizer.ts'
+import { trackVisibility } from '../acl/denial-tracker.ts'
 import { services } from '../store/catalog/catalog-reads.ts'
 import { serviceGateways } from '../store/mesh/connect-reads.ts'
 import { intentionUpstreams } from '../store/mesh/intention-upstreams.ts'
 import { importedMeshServices } from '../store/mesh/virtual-ip.ts'
 import { exportedServices } from '../store/peering/exports.ts'
+import { peeringByName } from '../store/peering/peering.ts'
 import { serviceNamesIndex } from '../store/read-indexes.ts'
 import { refused, requirePermission } from './errors.ts'
 import { mayReadInstance } from './health.ts'
@@ -49,6 +51,25 @@ export const proxyQueryMethods = {
     const { Index, byPeer } = yield* exportedServices(txn)
     const visible = Array.from(byPeer, ([peer, names]) => [peer, readable(names, authorizer)] as const)
     return { Index, Services: Object.fromEntries(visible.filter(([, names]) => names.length > 0)) }
+  }),
+
+  'Internal.ExportedServicesForPeer': sliced<'Internal.ExportedServicesForPeer'>(function* (
+    txn,
+    { PeerName },
+    authorizer,
+  ) {
+    if (!PeerName) throw refused('must provide PeerName')
+    const { Index, byPeer } = yield* exportedServices(txn)
+    const names = byPeer.get(peeringByName(txn, PeerName)?.Name ?? '') ?? []
+    // A token that may change the exports may see them all.
+    const seesAll = trackVisibility(
+      authorizer,
+      (each) => each.allowed('mesh', 'write', '') || names.every((name) => each.allowed('service', 'read', name)),
+    )
+    return {
+      Index,
+      Services: names.length === 0 ? null : seesAll ? names.map((Name) => ({ Name })) : readable(names, authorizer),
+    }
   }),
 } satisfies Partial<MethodTable>
 

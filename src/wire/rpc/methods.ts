@@ -307,6 +307,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Internal.ServiceGateways': { args: serviceOfKind, reply: indexedCheckServiceNodes },
   'Internal.PeeredUpstreams': { args: dcSpecific, reply: indexedPeeredServiceList },
   'Internal.ExportedPeeredServices': { args: dcSpecific, reply: indexedExportedServiceList },
+  'Internal.ExportedServicesForPeer': { args: serviceDumpRequest, reply: indexedServiceList },
   'Txn.Apply': { args: txnRequest, reply: txnResponse },
   'Txn.Read': { args: txnReadRequest, reply: txnReadResponse },
   'PreparedQuery.Apply': { args: preparedQueryRequest, reply: text },

@@ -206,4 +206,5 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Internal.ServiceGateways': (i) => ({ ServiceName: i.service(), ServiceKind: 'terminating-gateway' }),
   'Internal.PeeredUpstreams': none,
   'Internal.ExportedPeeredServices': none,
+  'Internal.ExportedServicesForPeer': () => ({ PeerName: 'west' }),
 }

@@ -44,8 +44,9 @@ export function trustBundlesFor(txn: ReadTxn, service: string): { Index: Index; 
   const exports = exportsOf(txn)
   const consumers = new Set<string>()
   for (const route of namesRoutedTo(txn, service)) {
-    const found = exports.findLast(({ name }) => name === route) ?? exports.findLast(({ name }) => name === WILDCARD)
-    for (const peer of found?.peers ?? []) consumers.add(fold(peer))
+    // An entry for the name adds to the wildcard's peers. Consul exports to both, but then does not trust the latter.
+    for (const { name, peers } of exports)
+      if (name === route || name === WILDCARD) for (const peer of peers) consumers.add(fold(peer))
   }
   const Bundles = all.filter(({ PeerName }) => {
     const peering = peeringByName(txn, PeerName)
