@@ -55,6 +55,11 @@ export function settingsOf(registered: AgentService, warn: (text: string) => voi
   const config = proxy.Config ?? {}
   const upstreams = (proxy.Upstreams ?? []).flatMap((each) => {
     const { DestinationName: name, DestinationType, Datacenter, LocalBindAddress, LocalBindPort: port } = each
+    if (each.DestinationPeer) {
+      // Without this, the traffic would go to the local service of the same name.
+      warn(`skipping upstream "${name}" of peer "${each.DestinationPeer}": only Envoy can reach peers`)
+      return []
+    }
     if (port < 1) {
       warn(`upstream "${name}" has no local_bind_port: this proxy supports only TCP ports for upstreams`)
       return []

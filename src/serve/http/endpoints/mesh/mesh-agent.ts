@@ -58,7 +58,11 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
   if (Target === '') throw badRequest('Target service must be specified')
   const source = serviceOf(ClientCertURI)
   requirePermission(await authorizer(exchange), 'service', 'write', Target)
-  if (source.partition !== 'default') {
+  const peers = await peersOf(exchange, source, Target)
+  if (peers?.length === 0) {
+    return authorizeResponse(exchange, false, "The target is not exported to the peer of the client's trust domain")
+  }
+  if (peers === undefined && source.partition !== 'default') {
     return authorizeResponse(exchange, false, `Mismatched partitions: "${source.partition}" != "default"`)
   }
   const Match = { Type: 'destination', Entries: [{ Namespace: 'default', Name: Target }] } as const
@@ -69,10 +73,7 @@ export async function authorize(exchange: Exchange): Promise<HttpResponse> {
     Token: token(exchange),
   }
   const respond = ({ Matches }: Reply<'Intention.Match'>) =>
-    responseFor(
-      exchange,
-      Matches?.[0]?.find((each) => isFrom(each, source)),
-    )
+    responseFor(exchange, decidingIntention(exchange, Matches?.[0] ?? [], source, peers))
   if (!context.useCache) return respond(await backend.call('Intention.Match', args, contextOf(exchange)))
   const { reply, hit, ageMs } = await backend.cached('Intention.Match', args, contextOf(exchange))
   const response = respond(reply)
@@ -92,10 +93,61 @@ function serviceOf(uri: string) {
   return id
 }
 
-function isFrom(intention: Intention, { namespace, service }: { namespace: string; service: string }): boolean {
-  const { SourceNS, SourceName, SourcePeer } = intention
+/** The errors of servers that have peering disabled, or are older than it. */
+const NO_PEERING = /peering must be enabled|can't find method/
+
+type Source = ReturnType<typeof serviceOf>
+
+/**
+ * Of the peers with the client's trust domain, those that the target is exported to. Undefined if no peer has that trust
+ * domain: as in Consul, the client then counts as a local service, whatever its trust domain.
+ */
+async function peersOf(exchange: Exchange, source: Source, target: string): Promise<string[] | undefined> {
+  const { backend } = exchange
+  const domain = source.host.toLowerCase()
+  const args = { Datacenter: backend.self.datacenter, Token: token(exchange) }
+  const context = contextOf(exchange)
+  // Without a CA, the servers are asked for the peers in any case.
+  const roots = await backend.cached('ConnectCA.Roots', args, context).catch(() => undefined)
+  if (roots?.reply.TrustDomain === domain) return undefined
+  const bundles = async (Kind: string) => {
+    const { Bundles } = await backend.call(
+      'Peering.TrustBundleListByService',
+      { ...args, ServiceName: target, Kind },
+      context,
+    )
+    return Bundles.filter(({ TrustDomain }) => TrustDomain.toLowerCase() === domain)
+  }
+  try {
+    // Servers that are older than peering refuse this method, whereas they drop the connection of a gRPC call.
+    await backend.call('Internal.PeeredUpstreams', args, context)
+    if ((await bundles('mesh-gateway')).length === 0) return undefined
+  } catch (error) {
+    if (NO_PEERING.test(String(error))) return undefined
+    throw error
+  }
+  return (await bundles(''))
+    .filter(({ ExportedPartition }) => (ExportedPartition || 'default') === source.partition)
+    .map(({ PeerName }) => PeerName.toLowerCase())
+}
+
+/** As in Envoy, a local wildcard that denies also denies the peers' services that no intention matches. */
+function decidingIntention(
+  { context }: Exchange,
+  intentions: Intention[],
+  { namespace, service }: Source,
+  peers: string[] | undefined,
+): Intention | undefined {
   const matches = (pattern: string, name: string) => pattern === WILDCARD || pattern === name
-  return SourcePeer === '' && matches(SourceNS, namespace) && matches(SourceName, service)
+  const own = intentions.find(
+    ({ SourceNS, SourceName, SourcePeer }) =>
+      (peers ?? ['']).includes(SourcePeer.toLowerCase()) &&
+      matches(SourceNS, namespace) &&
+      matches(SourceName, service),
+  )
+  if (own !== undefined || peers === undefined || context.acl.defaultPolicy === 'deny') return own
+  const wildcard = intentions.find(({ SourceName, SourcePeer }) => SourcePeer === '' && SourceName === WILDCARD)
+  return wildcard?.Action === 'allow' ? undefined : wildcard
 }
 
 function responseFor(exchange: Exchange, match: Intention | undefined): HttpResponse {
