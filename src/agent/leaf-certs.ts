@@ -66,9 +66,15 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   const ended = new AbortController()
 
   function touch(request: LeafRequest): Entry {
-    const key = JSON.stringify([request.service, request.agent, request.names, request.token])
+    const key = JSON.stringify([
+      request.service,
+      request.agent,
+      request.meshGateway === true,
+      request.names,
+      request.token,
+    ])
     const entry = entries.get(key) ?? {
-      service: request.agent === undefined ? request.service : undefined,
+      service: request.meshGateway ? 'mesh-gateway' : request.agent === undefined ? request.service : undefined,
       issued: undefined,
       signerId: '',
       notAfter: 0,
@@ -119,8 +125,9 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   async function issue(entry: Entry, request: LeafRequest): Promise<void> {
     const { TrustDomain: domain } = await roots()
     const at = { host: domain, partition: 'default', datacenter }
-    const id: MeshId =
-      request.agent === undefined
+    const id: MeshId = request.meshGateway
+      ? { kind: 'mesh-gateway', ...at }
+      : request.agent === undefined
         ? { kind: 'service', ...at, namespace: 'default', service: request.service }
         : { kind: 'agent', ...at, agent: request.agent }
     const names: AlternativeName[] = [...request.names, { type: 'url', value: meshIdText(id) }]

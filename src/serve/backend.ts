@@ -164,6 +164,8 @@ export interface LeafRequest {
   service: string
   /** Set instead of `service` to request an agent certificate: the client agent's node name. */
   agent?: string
+  /** Set instead of `service` to request the certificate of the datacenter's mesh gateways. */
+  meshGateway?: boolean
   /** Additional DNS and IP subject alternative names. */
   names: { type: 'dns' | 'ip'; value: string }[]
   token: string

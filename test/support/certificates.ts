@@ -24,9 +24,10 @@ export interface Pair {
 }
 
 export interface CertOptions {
-  /** DNS and IP subject alternative names. */
+  /** DNS, IP and URI subject alternative names. */
   names?: string[]
   ips?: string[]
+  uris?: string[]
   /** Validity period, in days from now. */
   fromDays?: number
   untilDays?: number
@@ -64,6 +65,7 @@ async function signed(
   const alternatives = [
     ...names.map((value) => ({ type: 'dns', value }) as const),
     ...ips.map((value) => ({ type: 'ip', value }) as const),
+    ...(options.uris ?? []).map((value) => ({ type: 'url', value }) as const),
   ]
   const flags = x509.KeyUsageFlags
   const certificate = await x509.X509CertificateGenerator.create({

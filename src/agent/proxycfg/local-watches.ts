@@ -31,17 +31,20 @@ export function localSource<T>(self: Pick<Self, 'nextChange'>, key: string, read
  */
 export function watchLeaf(
   { backend, loops }: { backend: Pick<Backend, 'leaf'>; loops: Loops },
-  { service, dnsNames = [] }: ProxyQueries['leaf']['args'],
+  { service, meshGateway, dnsNames = [] }: ProxyQueries['leaf']['args'],
   token: string,
   publish: (leaf: IssuedCert | null) => void,
 ): () => void {
   const names = dnsNames.map((value) => ({ type: 'dns' as const, value }))
   let index = 0
   return loops.run({
-    describe: () => `leaf certificate of ${service}`,
+    describe: () => `leaf certificate of ${meshGateway ? 'the mesh gateway' : service}`,
     async step(signal) {
       try {
-        const { issued } = await backend.leaf({ service, names, token, index, waitMs: WAIT_MS }, { signal })
+        const { issued } = await backend.leaf(
+          { service, meshGateway: meshGateway === true, names, token, index, waitMs: WAIT_MS },
+          { signal },
+        )
         index = issued.ModifyIndex
         publish(issued)
         return undefined

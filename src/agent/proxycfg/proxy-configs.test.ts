@@ -28,6 +28,7 @@ async function watch(t: TestContext, service: NodeService) {
     'ConfigEntry.ResolveServiceConfig': () => ({ ProxyConfig: {}, Destination: {} }),
     'Catalog.GatewayServices': () => ({ Services: [link('refused'), link('db')] }),
     'Health.ServiceNodes': () => ({ Nodes: [] }),
+    'Internal.ExportedPeeredServices': () => ({ Services: null }),
     'Intention.Match': () => ({
       Matches: [state.sources.map((SourceName) => ({ ...NO_INTENTION, SourceName, Action: 'allow' }))],
     }),

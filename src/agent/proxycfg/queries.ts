@@ -1,10 +1,13 @@
 /** The RPC behind each query of the generator (core/xds/reader.ts). */
 import type { Millis } from '../../base/units.ts'
-import type { ProxyQueries } from '../../core/xds/reader.ts'
-import { certificateHosts } from '../../host/tls/key-pair.ts'
+import { parsePeerAddress } from '../../core/peering/addresses.ts'
+import type { DialedPeer, PeerBundle, ProxyQueries } from '../../core/xds/reader.ts'
+import { canonicalCertificate, certificateHosts } from '../../host/tls/key-pair.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { type ConfigEntry, type EntryOf, MESH_NAME } from '../../model/config-entries/config-entry.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
+import { DELETING, type Peering, type PeeringTrustBundle, TERMINATED } from '../../model/peering.ts'
+import type { IndexedExportedServiceList } from '../../model/proxy-queries.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 
 /** Queries that the agent answers without an RPC of this table. */
@@ -58,6 +61,37 @@ const compare = (a: string, b: string) => (a < b ? -1 : a > b ? 1 : 0)
 
 const names = ({ Services }: { Services: { Name: string }[] | null }): readonly string[] =>
   (Services ?? []).map(({ Name }) => Name).sort()
+
+function bundleOf({ PeerName, TrustDomain, ExportedPartition, RootPEMs }: PeeringTrustBundle): PeerBundle {
+  const roots = (RootPEMs ?? []).flatMap((pem) => canonicalCertificate(pem) ?? [])
+  return { peer: PeerName, trustDomain: TrustDomain, partition: ExportedPartition, roots }
+}
+
+function exportsByService({ Services }: IndexedExportedServiceList): RpcQueries['exportedServices']['result'] {
+  const pairs = Object.entries(Services ?? {}).flatMap(([peer, list]) =>
+    names({ Services: list }).map((service) => ({ peer, service })),
+  )
+  return Array.from(
+    Map.groupBy(pairs, ({ service }) => service),
+    ([service, own]) => ({ service, peers: own.map(({ peer }) => peer).sort() }),
+  ).sort((a, b) => compare(a.service, b.service))
+}
+
+/** Of peerings with the same servers, the one that changed last has their current addresses. */
+function dialedPeers(peerings: readonly Peering[]): DialedPeer[] {
+  const byServerName = new Map<string, DialedPeer>()
+  for (const peering of peerings.toSorted((a, b) => a.ModifyIndex - b.ModifyIndex)) {
+    const { Name: peer, State, PeerServerName: serverName, PeerServerAddresses, ManualServerAddresses } = peering
+    const addresses = (ManualServerAddresses?.length ? ManualServerAddresses : PeerServerAddresses) ?? []
+    if (addresses.length > 0 && State !== DELETING && State !== TERMINATED)
+      byServerName.set(serverName, {
+        peer,
+        serverName,
+        addresses: addresses.toSorted().flatMap((text) => parsePeerAddress(text) ?? []),
+      })
+  }
+  return [...byServerName.values()].sort((a, b) => compare(a.serverName, b.serverName))
+}
 
 export const RPC_QUERIES: { [K in keyof RpcQueries]: (args: RpcQueries[K]['args']) => Rpc<RpcQueries[K]['result']> } = {
   trustDomain: () => rpc('ConnectCA.Roots', {}, ({ TrustDomain }) => TrustDomain, { shared: true }),
@@ -152,6 +186,46 @@ export const RPC_QUERIES: { [K in keyof RpcQueries]: (args: RpcQueries[K]['args'
       ({ Entry }) => Entry as EntryOf<'mesh'> | null,
       SHARED_OPTIONAL,
     ),
+
+  exportedServices: () => rpc('Internal.ExportedPeeredServices', {}, exportsByService, SHARED_LIST),
+
+  hasExports: () =>
+    rpc(
+      'Internal.ExportedPeeredServices',
+      {},
+      ({ Services, ResultsFilteredByACLs }) => Object.keys(Services ?? {}).length > 0 || ResultsFilteredByACLs === true,
+      { shared: true, fallback: false },
+    ),
+
+  importedServices: () =>
+    rpc(
+      'Internal.PeeredUpstreams',
+      {},
+      ({ Services }) =>
+        (Services ?? [])
+          .map(({ Peer, ServiceName }) => ({ peer: Peer, service: ServiceName.Name }))
+          .sort((a, b) => compare(a.peer, b.peer) || compare(a.service, b.service)),
+      SHARED_LIST,
+    ),
+
+  importedInstances: ({ peer, service }) =>
+    rpc('Health.ServiceNodes', { ServiceName: service, PeerName: peer, Connect: true }, sorted, SHARED_LIST),
+
+  peerBundle: ({ peer }) =>
+    rpc('Peering.TrustBundleRead', { Name: peer }, ({ Bundle }) => Bundle && bundleOf(Bundle), SHARED_OPTIONAL),
+
+  peerBundles: ({ service, all }) =>
+    rpc(
+      'Peering.TrustBundleListByService',
+      { ServiceName: service, Kind: all ? 'mesh-gateway' : '' },
+      ({ Bundles }) => Bundles.map(bundleOf).sort((a, b) => compare(a.peer, b.peer)),
+      { fallback: [] },
+    ),
+
+  dialedPeers: () =>
+    rpc('Peering.List', {}, ({ Peerings }): RpcQueries['dialedPeers']['result'] => dialedPeers(Peerings), {
+      fallback: null,
+    }),
 
   entry: ({ kind, name }) =>
     rpc('ConfigEntry.Get', { Kind: kind, Name: name }, ({ Entry }) => Entry, { fallback: null }),

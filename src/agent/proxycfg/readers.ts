@@ -78,9 +78,11 @@ export function makeReaders(deps: ReadersDeps): Readers {
     }
     if (name === 'canRepresent') {
       const { authorizer } = own
+      const { service, meshGateway } = request
       return (
-        authorizer.allowed('service', 'write', request.service) &&
-        authorizer.allowed('intention', 'read', request.service) &&
+        (meshGateway
+          ? authorizer.allowed('mesh', 'write', '')
+          : authorizer.allowed('service', 'write', service) && authorizer.allowed('intention', 'read', service)) &&
         // A computation of its own, so that a renewal does not run the generator.
         graph.get({ key: `has ${leaf.key}`, compute: () => graph.get(leaf) !== null })
       )

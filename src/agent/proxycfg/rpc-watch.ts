@@ -20,8 +20,8 @@ const WAIT_NANOS = 600_000 * NANOS_PER_MS
 export const SETTLE_MS = 10_000
 /** Errors after which a fallback is the true result. */
 const FINAL: readonly (ErrorCode | undefined)[] = ['permission-denied', 'query-not-found']
-/** Errors of servers that are older than the query, such as Consul 1.8's. */
-const UNSUPPORTED = /invalid config entry kind|can't find method/
+/** Errors of servers that are older than the query, such as Consul 1.8's, or that have peering disabled. */
+const UNSUPPORTED = /invalid config entry kind|can't find method|peering must be enabled/
 /** Errors that say nothing about the query. */
 const TRANSIENT: readonly (ErrorCode | undefined)[] = [
   ...(['no-servers', 'shutting-down', 'acl-not-found'] as const),

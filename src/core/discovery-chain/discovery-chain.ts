@@ -323,7 +323,8 @@ class Compiler {
           continue
         }
       }
-      if (target.ServiceSubset === '' && entry.DefaultSubset !== '') {
+      // Consul also applies a local default subset to a peer's service, and so turns it into the local one.
+      if (target.ServiceSubset === '' && entry.DefaultSubset !== '' && (target.Peer === '' || !forFailover)) {
         target = this.rewritten(target, { Service: '', ServiceSubset: entry.DefaultSubset })
         continue
       }

@@ -31,6 +31,29 @@ export interface ChainRequest {
   meshGateway?: MeshGatewayConfig
 }
 
+/** A service that a peer exports. */
+export interface PeeredService {
+  peer: string
+  service: string
+}
+
+/** A peer's trust bundle, as the peer sent it. */
+export interface PeerBundle {
+  peer: string
+  trustDomain: string
+  /** The peer's own partition; "" or `default` unless it runs Consul Enterprise. */
+  partition: string
+  /** The PEM certificates that are valid, each with a final newline. */
+  roots: readonly string[]
+}
+
+/** A peering that this cluster dials. */
+export interface DialedPeer {
+  peer: string
+  serverName: string
+  addresses: readonly { host: string; port: number }[]
+}
+
 /** Queries whose results are the same for all tokens that may read every service and node. */
 export interface CatalogQueries {
   /** `CLUSTER-ID.consul`. Unlike `roots`, it does not change when the CA rotates. */
@@ -62,14 +85,24 @@ export interface CatalogQueries {
   serviceDefaults: Query<{ service: string }, EntryOf<'service-defaults'> | null>
   resolvers: Query<None, readonly EntryOf<'service-resolver'>[]>
   meshConfig: Query<None, EntryOf<'mesh'> | null>
+  /** The exported services, sorted, each with its peers. */
+  exportedServices: Query<None, readonly { service: string; peers: readonly string[] }[]>
+  /** Whether any service is exported, even one that the token may not read. */
+  hasExports: Query<None, boolean>
+  /** The mesh services that peers export to this cluster, sorted. */
+  importedServices: Query<None, readonly PeeredService[]>
+  /** The peer's mesh gateways, as the proxies of its service. */
+  importedInstances: Query<PeeredService, Instances>
+  /** Null until the peer has sent one. */
+  peerBundle: Query<{ peer: string }, PeerBundle | null>
 }
 
 /** Queries whose results depend on the proxy or its token. */
 export interface ProxyQueries extends CatalogQueries {
   /** Whether the token gets the service's certificate and intentions. Otherwise `leaf` or `intentions` has no result. */
-  canRepresent: Query<{ service: string }, boolean>
+  canRepresent: Query<LeafSubject, boolean>
   /** The service's certificate and key. It changes with every renewal: read it only in a secret's derivation. */
-  leaf: Query<{ service: string; dnsNames?: readonly string[] }, IssuedCert>
+  leaf: Query<LeafSubject & { dnsNames?: readonly string[] }, IssuedCert>
   /** An `inline-certificate` entry. Null if there is none, or the token may not read it. */
   inlineCertificate: Query<{ name: string }, InlineKeyPair | null>
   /**
@@ -81,6 +114,16 @@ export interface ProxyQueries extends CatalogQueries {
   intentionUpstreams: Query<{ source: string; destinations: boolean }, readonly string[]>
   /** The HTTP and gRPC checks of a service on this agent, with their exposed ports; none for an agentless proxy. */
   exposedChecks: Query<{ serviceId: string }, readonly ExposedCheck[]>
+  /** The bundles of the peers to which exports lead the proxy's own service, or with `all` of every peer. */
+  peerBundles: Query<{ service: string; all?: true }, readonly PeerBundle[]>
+  /** Null if the token may not read peerings. */
+  dialedPeers: Query<None, readonly DialedPeer[] | null>
+}
+
+/** A service, or with an empty `service` the identity that all mesh gateways of the datacenter share. */
+interface LeafSubject {
+  service: string
+  meshGateway?: true
 }
 
 export interface InlineKeyPair {

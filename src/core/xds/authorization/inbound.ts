@@ -6,57 +6,97 @@
  */
 import type { JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import { pack } from '../../../model/envoy/any.ts'
-import type { Any, Filter, HttpFilter, Permission } from '../../../model/envoy/types.ts'
+import type { Any, Filter, HttpFilter, Permission, Principal } from '../../../model/envoy/types.ts'
 import type { Intention } from '../../../model/intention.ts'
+import type { HttpOptions } from '../common/listeners.ts'
 import { adsSource } from '../common/values.ts'
 import { isAtLeast } from '../common/versions.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
-import type { ProxyReader } from '../reader.ts'
+import type { PeerBundle, ProxyReader } from '../reader.ts'
+import { byCertificate, byGateway, meshGateway, XFCC } from './callers.ts'
 import { ALWAYS, NEVER, withSourcedMetadata } from './conditions.ts'
 import { headerCopier } from './headers.ts'
 import { JWT_FILTER, jwtVerification } from './jwt.ts'
 import { exceptions } from './permissions.ts'
-import { decidingIntentions, rbacRules } from './rbac.ts'
+import { decidingIntentions, peerIntentions, rbacRules } from './rbac.ts'
 
-/** The first network filter of a chain that does not speak HTTP. */
-export function networkAuthorization(reader: ProxyReader, proxy: ProxyInput, service: string): Filter {
-  const [intentions, trustDomain] = readIntentions(reader, service)
+/**
+ * The first network filter of a chain that does not speak HTTP.
+ * @param peer set for the chain that accepts this peer's certificates, instead of the local ones
+ */
+export function networkAuthorization(
+  reader: ProxyReader,
+  proxy: ProxyInput,
+  service: string,
+  peer?: PeerBundle,
+): Filter {
+  const { defaultAllow } = proxy
+  const [all, trustDomain] = readIntentions(reader, service)
+  const intentions = peer === undefined ? decidingIntentions(all) : peerIntentions(all, peer.peer, defaultAllow)
   const bySource = intentions.map((intention) => {
     const needsHttp = (intention.Permissions ?? []).length > 0 || (intention.JWT?.Providers ?? []).length > 0
     if (needsHttp && intention.Action !== 'deny') {
       reader.warn(`denying "${intention.SourceName}": its intention needs HTTP, which "${service}" does not use`)
     }
     const allow = intention.Action === 'allow' && !needsHttp
-    return [intention.SourceName, allow === proxy.defaultAllow ? NEVER : ALWAYS] as const
+    return [intention.SourceName, allow === defaultAllow ? NEVER : ALWAYS] as const
   })
+  const sources = { callers: byCertificate(peer ?? { trustDomain, partition: '' }), exceptions: new Map(bySource) }
+  // A gateway calls for a peer's service, which cannot be identified without HTTP.
+  const denied =
+    peer === undefined && all.some(({ SourcePeer }) => SourcePeer !== '') ? meshGateway(trustDomain) : undefined
   return {
     name: 'envoy.filters.network.rbac',
     typed_config: pack('envoy.extensions.filters.network.rbac.v3.RBAC', {
       stat_prefix: 'connect_authz',
-      rules: rbacRules(new Map(bySource), proxy.defaultAllow, trustDomain),
+      rules: rbacRules([sources], defaultAllow, denied),
     }),
   }
 }
 
 /**
- * The HTTP filters that go first in the connection manager, after the gRPC filters. It needs no other settings. Adds
- * their configurations and the JWKS clusters to `config`, once per service.
+ * The HTTP filters that go first in the connection manager, after the gRPC filters. Adds their configurations and the
+ * JWKS clusters to `config`, once per service.
+ * @param peers those whose requests a local mesh gateway may forward; see `forwardedIdentity`
  */
 export function httpAuthorization(
   reader: ProxyReader,
   proxy: ProxyInput,
   config: ProxyConfig,
   service: string,
+  peers: readonly PeerBundle[] = [],
 ): HttpFilter[] {
-  const [intentions, trustDomain] = readIntentions(reader, service)
+  const { defaultAllow } = proxy
+  const [all, trustDomain] = readIntentions(reader, service)
+  const gateway = meshGateway(trustDomain)
+  const remote = peers.map((peer) => ({
+    callers: byGateway(peer, trustDomain),
+    own: peerIntentions(all, peer.peer, defaultAllow),
+  }))
+  const local = {
+    callers: {
+      ...byCertificate({ trustDomain, partition: '' }),
+      ...(peers.length > 0 && { anyone: { not_id: gateway } }),
+    },
+    own: decidingIntentions(all),
+  }
+  const intentions = [...new Set([local, ...remote].flatMap(({ own }) => own))]
   const permissions = intentions.flatMap(({ Permissions }) => Permissions ?? [])
   const requirements: (JwtRequirement | null)[] = [...intentions, ...permissions].map(({ JWT }) => JWT)
   const jwt = jwtVerification(reader, proxy, requirements)
-  const { defaultAllow } = proxy
   const context = { ...jwt, defaultAllow, warn: (message: string) => reader.warn(message) }
   const forEnvoy = (each: Permission) => (isAtLeast(proxy.envoyVersion, '1.33') ? withSourcedMetadata(each) : each)
-  const bySource = new Map(intentions.map((each) => [each.SourceName, forEnvoy(exceptions(each, context))]))
-  const rules = rbacRules(bySource, defaultAllow, trustDomain)
+  const clusters = [local, ...remote].map(({ callers, own }) => ({
+    callers,
+    exceptions: new Map(own.map((each) => [each.SourceName, forEnvoy(exceptions(each, context))])),
+  }))
+  // Even under default allow, a gateway passes only with the identity of a peer that the service is exported to.
+  const unknown = remote.map(({ callers }): Principal => ({ not_id: callers.anyone }))
+  const rules = rbacRules(
+    clusters,
+    defaultAllow,
+    unknown.length === 0 ? gateway : { and_ids: { ids: [gateway, ...unknown] } },
+  )
 
   config.clusters.push(...jwt.clusters.filter(({ name }) => !config.clusters.some((other) => other.name === name)))
   // A filter's name is also the name of its ECDS resource, and a gateway has filters for each of its services.
@@ -72,10 +112,36 @@ export function httpAuthorization(
   ]
 }
 
+const REMOVE_XFCC: HttpFilter = {
+  name: 'consul.intentions.sanitize',
+  typed_config: pack('envoy.extensions.filters.http.header_to_metadata.v3.Config', {
+    request_rules: [
+      {
+        header: XFCC,
+        remove: true,
+        on_header_present: { metadata_namespace: 'consul.intentions', key: 'forwarded', value: '1' },
+      },
+    ],
+  }),
+}
+
+/**
+ * The settings of a connection manager for `x-forwarded-client-cert`. The intentions of peers need the header, so if the
+ * application must not get it, a filter right after those of `httpAuthorization` removes it.
+ */
+export function forwardedIdentity(
+  peers: readonly PeerBundle[],
+  reachesApplication: boolean,
+): { forwardClientCert: HttpOptions['forwardClientCert']; filters: HttpFilter[] } {
+  if (reachesApplication) return { forwardClientCert: 'APPEND_FORWARD', filters: [] }
+  if (peers.length === 0) return { forwardClientCert: undefined, filters: [] }
+  return { forwardClientCert: 'APPEND_FORWARD', filters: [REMOVE_XFCC] }
+}
+
 const headersOf = ({ HTTP }: NonNullable<Intention['Permissions']>[number]) => HTTP?.Header ?? []
 
-function readIntentions(reader: ProxyReader, destination: string): [Intention[], trustDomain: string] {
-  return [decidingIntentions(reader.read('intentions', { destination })), reader.read('trustDomain', {})]
+function readIntentions(reader: ProxyReader, destination: string): [readonly Intention[], trustDomain: string] {
+  return [reader.read('intentions', { destination }), reader.read('trustDomain', {})]
 }
 
 /** Without a default configuration, the listener waits for the resource, and Envoy fails requests while it is missing. */

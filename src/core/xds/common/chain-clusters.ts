@@ -2,8 +2,10 @@
 import { type Millis, NANOS_PER_MS } from '../../../base/units.ts'
 import type { CompiledDiscoveryChain, DiscoveryNode, DiscoveryTarget } from '../../../model/discovery-chain.ts'
 import type { Cluster } from '../../../model/envoy/types.ts'
+import { type PeerRoute, peerRoute } from '../peering/imports.ts'
+import { addPeerRootsSecret } from '../peering/trust.ts'
 import type { ProxyConfig } from '../proxy.ts'
-import { type CatalogReader, derivation } from '../reader.ts'
+import { type CatalogReader, derivation, type PeerBundle } from '../reader.ts'
 import {
   circuitBreakers,
   edsDiscovery,
@@ -24,6 +26,8 @@ export interface ChainClusterOptions {
   limits?: Limits | null | undefined
   passiveHealthCheck?: PassiveCheck | null | undefined
   fetchTimeoutMs?: Millis | undefined
+  /** Leaves the clusters of targets in other datacenters and in peers without hosts. */
+  onlyLocal?: boolean
 }
 
 /** Plain JSON, so that a derivation can return it. */
@@ -31,6 +35,8 @@ export interface ChainCluster {
   cluster: Cluster
   /** Null for a cluster that does not use EDS. */
   endpoints: ServiceEndpoints | null
+  /** The peer whose roots the cluster refers to. */
+  bundle?: PeerBundle | null
 }
 
 export function chainNode(chain: CompiledDiscoveryChain, key: string): DiscoveryNode {
@@ -100,22 +106,33 @@ function targetCluster(
   options: ChainClusterOptions,
 ): ChainCluster {
   const target = chainTarget(chain, id)
-  if (target.Peer !== '') {
-    // An empty cluster fails or fails over this target's traffic, instead of sending it to the next route.
-    reader.warn(`service "${target.Service}" of peer "${target.Peer}" is unreachable: proxies do not support peering`)
+  const { Service: service, Datacenter: datacenter, Peer: peer } = target
+  if (options.onlyLocal && (peer !== '' || datacenter !== options.localDatacenter)) {
+    // An empty cluster fails this target's traffic, instead of sending it to the next route.
+    reader.warn(
+      `not routing "${chain.ServiceName}" to "${target.ID}": exports lead only to services of this datacenter`,
+    )
     return { cluster: { ...basics(name, node), type: 'STATIC' }, endpoints: null }
   }
-  const { Service: service, Datacenter: datacenter } = target
+  const traffic: Cluster = {
+    ...loadBalancing(node.LoadBalancer),
+    ...circuitBreakers(options.limits),
+    outlier_detection: outlierDetection(options.passiveHealthCheck),
+    ...protocolOptions(chain.Protocol),
+  }
+  if (peer !== '') {
+    const { localDatacenter, fetchTimeoutMs } = options
+    const gatewayMode = target.MeshGateway.Mode
+    const route = peerRoute(reader, { peer, service, localDatacenter, gatewayMode, fetchTimeoutMs })
+    return peerCluster({ ...basics(name, node), ...traffic, name }, route)
+  }
   const identity = serviceIdentity(service, { datacenter, trustDomain: reader.read('trustDomain', {}) })
   return {
     cluster: {
       ...basics(name, node),
       ...edsDiscovery(options.fetchTimeoutMs),
       ...NO_PANIC,
-      ...loadBalancing(node.LoadBalancer),
-      ...circuitBreakers(options.limits),
-      outlier_detection: outlierDetection(options.passiveHealthCheck),
-      ...protocolOptions(chain.Protocol),
+      ...traffic,
       transport_socket: upstreamTls(reader, target.SNI, [identity]),
     },
     endpoints: {
@@ -131,13 +148,28 @@ function targetCluster(
   }
 }
 
+/**
+ * Completes the cluster of an imported service. The health of a peer's gateways says nothing about the instances behind
+ * them, so passive health checks may eject them all unless a limit is set.
+ */
+export function peerCluster(base: Cluster & { name: string }, { fields, endpoints, bundle }: PeerRoute): ChainCluster {
+  const { name } = base
+  const cluster: Cluster = {
+    ...{ ...base, ...fields },
+    ...(fields.load_assignment && { load_assignment: { ...fields.load_assignment, cluster_name: name } }),
+    outlier_detection: { max_ejection_percent: 100, ...base.outlier_detection },
+  }
+  return { cluster, endpoints: endpoints && { name, ...endpoints }, bundle }
+}
+
 /** Adds clusters and their endpoints. Chains can share a target: of the clusters with one name, the first is kept. */
 export function addChainClusters(config: ProxyConfig, clusters: Iterable<ChainCluster>): void {
   const names = new Set(config.clusters.map(({ name }) => name))
-  for (const { cluster, endpoints } of clusters) {
+  for (const { cluster, endpoints, bundle } of clusters) {
     if (names.has(cluster.name)) continue
     names.add(cluster.name)
     config.clusters.push(cluster)
+    if (bundle) addPeerRootsSecret(config, bundle)
     if (endpoints !== null) config.endpoints.set(endpoints.name, derivation(serviceEndpoints, endpoints))
   }
 }

@@ -1,7 +1,7 @@
 /** The parts of a cluster: discovery, protocol, limits, passive health checks and load balancing. */
 import type { Millis } from '../../../base/units.ts'
 import type { LoadBalancer } from '../../../model/config-entries/routing.ts'
-import type { Cluster, OutlierDetection } from '../../../model/envoy/types.ts'
+import type { Cluster, LbEndpoint, OutlierDetection } from '../../../model/envoy/types.ts'
 import type { GatewaySettings, Limits, PassiveCheck } from './config.ts'
 import { adsSource, duration, isHttp2, UINT32_MAX } from './values.ts'
 
@@ -11,6 +11,16 @@ const RING_SIZE_MAX = 8_388_608
 
 export function edsDiscovery(fetchTimeoutMs?: Millis): Cluster {
   return { type: 'EDS', eds_cluster_config: { eds_config: adsSource(fetchTimeoutMs) } }
+}
+
+/** EDS carries only IP addresses, so an endpoint with a hostname needs a DNS cluster. */
+export function hostnameDiscovery(
+  name: string,
+  endpoint: LbEndpoint,
+  type: GatewaySettings['dnsDiscoveryType'],
+): Cluster {
+  const load_assignment = { cluster_name: name, endpoints: [{ lb_endpoints: [endpoint] }] }
+  return { type, dns_lookup_family: 'V4_ONLY', load_assignment }
 }
 
 /** Without it, Envoy sends traffic to unhealthy endpoints when fewer than half are healthy. */

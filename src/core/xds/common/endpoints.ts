@@ -79,6 +79,8 @@ export interface ServiceEndpoints {
   /** The cluster's name. */
   name: string
   service: string
+  /** Set for an imported service, which is always reached through gateways. */
+  peer?: string
   datacenter: string
   /** The datacenter of the proxy. */
   localDatacenter: string
@@ -94,6 +96,7 @@ export interface ServiceEndpoints {
 /** Derives the load assignment of a service or subset. Gateways are unhealthy while no instance behind them is healthy. */
 export function serviceEndpoints(reader: CatalogReader, args: ServiceEndpoints): ClusterLoadAssignment {
   const { name, service, datacenter, localDatacenter, connect, filter, onlyPassing, gatewayMode } = args
+  if (args.peer !== undefined) return peerEndpoints(reader, args, args.peer)
   const instances = reader.read('instances', { service, datacenter, connect, ...(filter !== '' && { filter }) })
   const remote = datacenter !== localDatacenter
   if (!remote || (gatewayMode !== 'local' && gatewayMode !== 'remote'))
@@ -102,4 +105,12 @@ export function serviceEndpoints(reader: CatalogReader, args: ServiceEndpoints):
   const gateways = reader.read('meshGateways', { datacenter: wan ? datacenter : localDatacenter })
   const unhealthy = !instances.some((instance) => isHealthy(instance, onlyPassing))
   return loadAssignment(reader, name, gateways, { wan, unhealthy })
+}
+
+function peerEndpoints(reader: CatalogReader, args: ServiceEndpoints, peer: string): ClusterLoadAssignment {
+  const { name, service, localDatacenter: datacenter, gatewayMode } = args
+  const remote = reader.read('importedInstances', { peer, service })
+  if (gatewayMode !== 'local') return loadAssignment(reader, name, remote, { wan: true })
+  const unhealthy = !remote.some((gateway) => isHealthy(gateway))
+  return loadAssignment(reader, name, reader.read('meshGateways', { datacenter }), { wan: false, unhealthy })
 }

@@ -38,8 +38,29 @@ export function serviceIdentity(service: string, { datacenter, trustDomain }: Sc
   return meshIdText({ kind: 'service', host: trustDomain, ...tenancy, datacenter, service })
 }
 
+/** The start of the SPIFFE IDs of a cluster's services, up to the namespace. */
+export function peerIdentityPrefix({ trustDomain, partition }: { trustDomain: string; partition: string }): string {
+  const name = partition.toLowerCase()
+  return `spiffe://${trustDomain}${name === '' || name === 'default' ? '' : `/ap/${name}`}/ns/`
+}
+
+/** The SNI with which a peer dials an exported service. `peer` and `trustDomain` are those of the exporting cluster. */
+export function exportedSni(service: string, peer: string, trustDomain: string): string {
+  return `${service}.default.default.${peer}.external.${trustDomain}`
+}
+
+/** The cluster of an imported service. @param trustDomain the peer's; undefined while it is unknown */
+export function peerClusterName(service: string, peer: string, trustDomain?: string): string {
+  return `${service}.default.${peer}.external${trustDomain === undefined ? '' : `.${trustDomain}`}`
+}
+
+/** The SNI with which peers dial a datacenter's servers. */
+export function peeringServerSni({ datacenter, trustDomain }: Scope): string {
+  return `server.${datacenter}.peering.${trustDomain}`
+}
+
 export function targetClusterName(chain: CompiledDiscoveryChain, target: DiscoveryTarget): string {
-  const name = target.Peer === '' ? target.Name : `${target.Service}.default.${target.Peer}.external`
+  const name = target.Name || peerClusterName(target.Service, target.Peer)
   return chain.CustomizationHash === '' ? name : `${chain.CustomizationHash}~${name}`
 }
 
@@ -48,8 +69,11 @@ export function failoverClusterName(cluster: string, position: number): string {
 }
 
 /** The name of an upstream's routes, and the first part of its listener's name. */
-export function upstreamId(upstream: Pick<Upstream, 'DestinationType' | 'DestinationName' | 'Datacenter'>): string {
+export function upstreamId(
+  upstream: Pick<Upstream, 'DestinationType' | 'DestinationName' | 'DestinationPeer' | 'Datacenter'>,
+): string {
   const type = upstream.DestinationType === 'prepared_query' ? 'prepared_query:' : ''
+  if (upstream.DestinationPeer) return `${type}${upstream.DestinationName}?peer=${upstream.DestinationPeer}`
   return `${type}${upstream.DestinationName}${upstream.Datacenter === '' ? '' : `?dc=${upstream.Datacenter}`}`
 }
 

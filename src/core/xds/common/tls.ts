@@ -21,6 +21,12 @@ export function addMeshSecrets(
   config.secrets.set(name, derivation(leafSecret, { name, service, ...listField('dnsNames', dnsNames) }))
 }
 
+/** Like `addMeshSecrets`, for a mesh gateway's own certificate. */
+export function addGatewaySecrets(config: ProxyConfig): void {
+  config.secrets.set(ROOTS_SECRET, derivation(rootsSecret, {}))
+  config.secrets.set(LEAF_SECRET, derivation(leafSecret, { name: LEAF_SECRET, service: '', meshGateway: true }))
+}
+
 const withNewline = (pem: string) => (pem.endsWith('\n') ? pem : `${pem}\n`)
 
 function rootsSecret(reader: ProxyReader): Secret {
@@ -98,7 +104,12 @@ export function sniField(sni: string): { sni?: string } {
 }
 
 /** Mutual TLS to a service, which must present one of the SPIFFE IDs. */
-export function upstreamTls(reader: CatalogReader, sni: string, identities: readonly string[]): TransportSocket {
+export function upstreamTls(
+  reader: CatalogReader,
+  sni: string,
+  identities: readonly string[],
+  roots = ROOTS_SECRET,
+): TransportSocket {
   // Envoy accepts any certificate if the list is empty.
   const accepted = identities.length > 0 ? identities : ['spiffe://none.invalid']
   return {
@@ -112,7 +123,7 @@ export function upstreamTls(reader: CatalogReader, sni: string, identities: read
           default_validation_context: {
             match_typed_subject_alt_names: accepted.map((exact) => ({ san_type: 'URI', matcher: { exact } })),
           },
-          validation_context_sds_secret_config: secretRef(ROOTS_SECRET),
+          validation_context_sds_secret_config: secretRef(roots),
         },
       },
     },
@@ -120,7 +131,12 @@ export function upstreamTls(reader: CatalogReader, sni: string, identities: read
 }
 
 /** Mutual TLS for connections from the mesh. `protocol` selects ALPN. */
-export function downstreamTls(reader: CatalogReader, protocol: string, leaf = LEAF_SECRET): TransportSocket {
+export function downstreamTls(
+  reader: CatalogReader,
+  protocol: string,
+  leaf = LEAF_SECRET,
+  roots = ROOTS_SECRET,
+): TransportSocket {
   return {
     name: 'tls',
     typed_config: {
@@ -128,7 +144,7 @@ export function downstreamTls(reader: CatalogReader, protocol: string, leaf = LE
       require_client_certificate: true,
       common_tls_context: {
         ...commonContext(reader, 'Incoming', leaf),
-        validation_context_sds_secret_config: secretRef(ROOTS_SECRET),
+        validation_context_sds_secret_config: secretRef(roots),
         ...listField('alpn_protocols', alpnProtocols(protocol)),
       },
     },

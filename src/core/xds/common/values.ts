@@ -21,6 +21,10 @@ export function isIp(address: string): boolean {
   return parseIp(address) !== undefined
 }
 
+export function isHostname(address: string): boolean {
+  return /^\w[\w.-]{0,252}$/.test(address)
+}
+
 /** One spelling per address, so that addresses can be compared; undefined if the text is not an IP address. */
 export function canonicalIp(text: string): string | undefined {
   const address = parseIp(text)

@@ -12,6 +12,7 @@ import { type GatewaySettings, parseGatewayConfig } from '../common/config.ts'
 import { baseListener, httpConnectionManager } from '../common/listeners.ts'
 import { alpnProtocols, type TlsVersions, tlsParameters } from '../common/tls.ts'
 import { listField } from '../common/values.ts'
+import { readChain } from '../peering/imports.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
 import type { ProxyReader } from '../reader.ts'
 import { bindHosts } from './bind-addresses.ts'
@@ -43,9 +44,9 @@ export class EntryPoints {
   upstream(service: string, protocol: string, limits: ClusterLimits = {}): CompiledDiscoveryChain | null {
     const { reader, settings } = this
     const { datacenter } = this.proxy
-    let chain = reader.read('chain', { service, datacenter })
+    let chain = readChain(reader, { service, datacenter })
     if (chain !== null && protocol === 'tcp' && chainNode(chain, chain.StartNode).Type !== 'resolver')
-      chain = reader.read('chain', { service, datacenter, protocol })
+      chain = readChain(reader, { service, datacenter, protocol })
     if (chain === null) {
       reader.warn(`service "${service}" is unreachable: the gateway's token needs service:read on it`)
       return null

@@ -1,6 +1,6 @@
 /** The clusters of a mesh gateway. Each is named after the SNI that leads to it. */
 import type { Cluster, ClusterLoadAssignment } from '../../../model/envoy/types.ts'
-import { edsDiscovery, keepalive, loadBalancing, NO_PANIC } from '../common/clusters.ts'
+import { edsDiscovery, hostnameDiscovery, keepalive, loadBalancing, NO_PANIC } from '../common/clusters.ts'
 import type { GatewaySettings } from '../common/config.ts'
 import { serviceEndpoints } from '../common/endpoints.ts'
 import { type Scope, serviceSni } from '../common/names.ts'
@@ -30,13 +30,8 @@ export function addDatacenterCluster(context: MeshContext, sni: string, datacent
     addEdsCluster(context, name, derivation(gatewayEndpoints, { name, datacenter, federates }), keepalive(settings))
     return name
   }
-  config.clusters.push({
-    ...baseCluster(name, settings),
-    ...keepalive(settings),
-    type: settings.dnsDiscoveryType,
-    dns_lookup_family: 'V4_ONLY',
-    load_assignment: { cluster_name: name, endpoints: [{ lb_endpoints: [hostname] }] },
-  })
+  const discovery = hostnameDiscovery(name, hostname, settings.dnsDiscoveryType)
+  config.clusters.push({ ...baseCluster(name, settings), ...keepalive(settings), ...discovery })
   return name
 }
 
@@ -83,7 +78,7 @@ export function addServiceClusters(context: MeshContext): void {
  * Envoy converts an SNI to lower case. It rejects the whole listener for a repeated name or a misplaced wildcard, which
  * one registration must not be able to cause.
  */
-function claimName({ reader, names }: MeshContext, sni: string): string | undefined {
+export function claimName({ reader, names }: MeshContext, sni: string): string | undefined {
   const name = sni.toLowerCase()
   if (!names.has(name) && !name.includes('*')) {
     names.add(name)
@@ -93,7 +88,7 @@ function claimName({ reader, names }: MeshContext, sni: string): string | undefi
   return undefined
 }
 
-function addEdsCluster(
+export function addEdsCluster(
   { config, settings }: MeshContext,
   name: string,
   endpoints: Derivation<CatalogReader, ClusterLoadAssignment>,
@@ -103,6 +98,6 @@ function addEdsCluster(
   config.endpoints.set(name, endpoints)
 }
 
-function baseCluster(name: string, { connectTimeoutMs }: GatewaySettings): Cluster {
+export function baseCluster(name: string, { connectTimeoutMs }: GatewaySettings): Cluster {
   return { name, connect_timeout: durationMs(connectTimeoutMs), outlier_detection: {} }
 }

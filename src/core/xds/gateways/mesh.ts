@@ -1,6 +1,6 @@
 /**
- * A mesh gateway. It routes TLS connections by their SNI and never decrypts them: to the local services, to the gateways
- * of other datacenters and, for WAN federation, to servers.
+ * A mesh gateway. It routes TLS connections by their SNI: to the local services, to the gateways of other datacenters
+ * and peers, and to servers. It decrypts only the HTTP traffic that peers send to exported services.
  */
 import type { Filter, FilterChain, Listener } from '../../../model/envoy/types.ts'
 import { exposesServers } from '../../mesh/gateway-routes.ts'
@@ -13,6 +13,8 @@ import type { ProxyReader } from '../reader.ts'
 import { bindAddresses } from './bind-addresses.ts'
 import { addDatacenterCluster, addServerCluster, addServiceClusters, type MeshContext } from './mesh-clusters.ts'
 import { otherDatacenters, serverNodes } from './mesh-endpoints.ts'
+import { addExports } from './mesh-exports.ts'
+import { addImportClusters, addPeeringServerCluster, addPeerServerClusters, gatewayPeers } from './mesh-peers.ts'
 
 /** Selects the cluster whose name is the SNI. */
 const SNI_CLUSTER: Filter = {
@@ -25,8 +27,9 @@ interface SniRoute {
   serverName: string
   cluster: string
   /** For the stat prefix. */
-  kind: 'remote' | 'local_server'
-  datacenter: string
+  kind: 'remote' | 'local_server' | 'local_peering_server' | 'remote_peering_servers'
+  /** Absent for a peer's servers. */
+  datacenter?: string
 }
 
 export function generateMeshGateway(reader: ProxyReader, proxy: ProxyInput): ProxyConfig {
@@ -59,18 +62,29 @@ export function generateMeshGateway(reader: ProxyReader, proxy: ProxyInput): Pro
     }
   }
   addServiceClusters(context)
+  const throughGateways = reader.read('meshConfig', {})?.Peering?.PeerThroughMeshGateways === true
+  const servers = throughGateways ? addPeeringServerCluster(context) : undefined
+  if (servers !== undefined)
+    routes.push({ serverName: servers, cluster: servers, kind: 'local_peering_server', datacenter })
+  const peers = gatewayPeers(context, service.Service)
+  const exported = addExports(context, proxy, peers)
+  // Names that peers choose come last, so that they cannot displace this cluster's.
+  for (const cluster of throughGateways ? addPeerServerClusters(context) : [])
+    routes.push({ serverName: cluster, cluster, kind: 'remote_peering_servers' })
+  addImportClusters(context, peers)
 
   const accessLogs = service.Proxy.AccessLogs
   const listeners = bindAddresses(service, settings, reader.warn).map(({ name, ...bind }): Listener => {
-    const routed = routes.map(
-      ({ serverName, cluster, kind, datacenter }): FilterChain => ({
+    const routed = routes.map(({ serverName, cluster, kind, datacenter }): FilterChain => {
+      const statPrefix = `mesh_gateway_${kind}.${datacenter === undefined ? cluster : `${name}.${datacenter}`}`
+      return {
         filter_chain_match: { server_names: [serverName] },
-        filters: [tcpProxy({ statPrefix: `mesh_gateway_${kind}.${name}.${datacenter}`, cluster, accessLogs })],
-      }),
-    )
+        filters: [tcpProxy({ statPrefix, cluster, accessLogs })],
+      }
+    })
     const bySni = [SNI_CLUSTER, tcpProxy({ statPrefix: `mesh_gateway_local.${name}`, cluster: '', accessLogs })]
     const { traffic_direction: _, ...base } = baseListener({ name, bind, direction: 'INBOUND', accessLogs })
-    return { ...base, listener_filters: [TLS_INSPECTOR], filter_chains: [...routed, { filters: bySni }] }
+    return { ...base, listener_filters: [TLS_INSPECTOR], filter_chains: [...exported, ...routed, { filters: bySni }] }
   })
   return { ...context.config, listeners }
 }

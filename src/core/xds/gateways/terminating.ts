@@ -7,18 +7,26 @@ import type { ServiceResolver } from '../../../model/config-entries/config-entry
 import type { Cluster, FilterChain, LbEndpoint, RouteAction, TransportSocket } from '../../../model/envoy/types.ts'
 import type { GatewayService } from '../../../model/gateway.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import { httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
+import { forwardedIdentity, httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
 import { hashPolicies, routeConfiguration } from '../common/chain-routes.ts'
-import { edsDiscovery, keepalive, loadBalancing, NO_PANIC, protocolOptions } from '../common/clusters.ts'
+import {
+  edsDiscovery,
+  hostnameDiscovery,
+  keepalive,
+  loadBalancing,
+  NO_PANIC,
+  protocolOptions,
+} from '../common/clusters.ts'
 import { type GatewaySettings, parseGatewayConfig, parseProxyConfig } from '../common/config.ts'
 import { hostnameEndpoint, type ServiceEndpoints, serviceEndpoints, staticAssignment } from '../common/endpoints.ts'
 import { baseListener, httpConnectionManager, TLS_INSPECTOR, type Tracing, tcpProxy } from '../common/listeners.ts'
-import { destinationSni, type Scope, serviceSni, upstreamStatPrefix } from '../common/names.ts'
+import { destinationSni, exportedSni, type Scope, serviceSni, upstreamStatPrefix } from '../common/names.ts'
 import { parseTracing } from '../common/overrides.ts'
 import { addMeshSecrets, downstreamTls, sniField } from '../common/tls.ts'
 import { duration, isIp, listField, socketAddress } from '../common/values.ts'
+import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
-import { type CatalogReader, derivation, type ProxyReader } from '../reader.ts'
+import { type CatalogReader, derivation, type PeerBundle, type ProxyReader } from '../reader.ts'
 import { bindAddresses } from './bind-addresses.ts'
 import { matchBySni, type SniChain } from './hosts.ts'
 
@@ -52,15 +60,11 @@ export function generateTerminatingGateway(reader: ProxyReader, proxy: ProxyInpu
   const targets = reader.each(links, (link) => targetsOf(context, link)).flat()
   // Names can collide, such as those of service `v1.web` and of subset `v1` of `web`.
   const distinct = Array.from(Map.groupBy(targets, ({ name }) => name).values(), ([first]) => first!)
-  const candidates = reader.each(distinct, (target): SniChain => {
+  const candidates = reader.each(distinct, (target) => {
     config.clusters.push(targetCluster(context, target))
-    return {
-      owner: `service "${target.link.Service.Name}"`,
-      serverNames: [target.name],
-      chain: filterChain(context, target),
-    }
+    return targetChains(context, target)
   })
-  const chains = matchBySni(candidates, reader.warn)
+  const chains = matchBySni(candidates.flat(), reader.warn)
   for (const { name, ...bind } of bindAddresses(service, settings, reader.warn)) {
     config.listeners.push({
       ...baseListener({ name, bind, direction: 'INBOUND', accessLogs: service.Proxy.AccessLogs }),
@@ -101,31 +105,51 @@ function targetsOf({ reader, scope, config }: Context, link: GatewayService): Ta
   return [...subsets, ...destinations]
 }
 
-function filterChain({ reader, proxy, config, settings, tracing }: Context, target: Target): FilterChain {
+/** Peers reach a TCP service with an SNI and certificates of their own, and an HTTP service through a mesh gateway. */
+function targetChains(context: Context, target: Target): SniChain[] {
+  const { name, protocol, source } = target
+  const service = target.link.Service.Name
+  const owner = `service "${service}"`
+  const peers = 'subset' in source ? callingPeers(context.reader, service) : []
+  const local = { owner, serverNames: [name], chain: filterChain(context, target, peers) }
+  if (isHttpLike(protocol) || !('subset' in source) || source.subset !== '') return [local]
+  const exported = peers.map((peer) => ({
+    owner,
+    serverNames: [exportedSni(service, peer.peer, context.scope.trustDomain)],
+    chain: filterChain(context, target, peers, peer),
+  }))
+  return [local, ...exported]
+}
+
+/** @param peer set for the chain that accepts this peer's certificates */
+function filterChain(context: Context, target: Target, peers: readonly PeerBundle[], peer?: PeerBundle): FilterChain {
+  const { reader, proxy, config, settings, tracing } = context
   const { name, protocol } = target
   const service = target.link.Service.Name
   const leaf = `leaf:${service}`
   addMeshSecrets(config, service, leaf)
-  const transport_socket = downstreamTls(reader, protocol, leaf)
+  if (peer !== undefined) addPeerCallersSecret(config, peer)
+  const transport_socket = downstreamTls(reader, protocol, leaf, peer && peerCallersSecret(peer.peer))
   const common = {
     statPrefix: upstreamStatPrefix(service, proxy.datacenter),
     accessLogs: proxy.service.Proxy.AccessLogs,
   }
   if (!isHttpLike(protocol)) {
-    const filters = [networkAuthorization(reader, proxy, service), tcpProxy({ ...common, cluster: name })]
+    const filters = [networkAuthorization(reader, proxy, service, peer), tcpProxy({ ...common, cluster: name })]
     return { filters, transport_socket }
   }
   const routes = [{ match: { prefix: '/' }, route: routeAction(target) }]
   config.routes.push(routeConfiguration(name, [{ name, domains: ['*'], routes }]))
   const sanitize = reader.read('meshConfig', {})?.HTTP?.SanitizeXForwardedClientCert === true
+  const { forwardClientCert, filters } = forwardedIdentity(peers, !sanitize)
   const manager = httpConnectionManager({
     ...common,
     protocol,
     routes: name,
     tracing,
     fetchTimeoutMs: settings.fetchTimeoutMs,
-    filters: httpAuthorization(reader, proxy, config, service),
-    forwardClientCert: sanitize ? undefined : 'APPEND_FORWARD',
+    filters: [...httpAuthorization(reader, proxy, config, service, peers), ...filters],
+    forwardClientCert,
   })
   return { filters: [manager], transport_socket }
 }
@@ -156,7 +180,6 @@ function targetCluster(context: Context, target: Target): Cluster {
   }
 }
 
-/** EDS carries only IP addresses, so instances with a hostname need a DNS cluster. */
 function instanceDiscovery({ reader, proxy, config, settings }: Context, target: Target, subset: string): Cluster {
   const { name, link, resolver } = target
   const { datacenter } = proxy
@@ -172,8 +195,7 @@ function instanceDiscovery({ reader, proxy, config, settings }: Context, target:
     config.endpoints.set(name, derivation(serviceEndpoints, endpoints))
     return { ...edsDiscovery(settings.fetchTimeoutMs), ...NO_PANIC }
   }
-  const load_assignment = { cluster_name: name, endpoints: [{ lb_endpoints: [hostname] }] }
-  return { type: settings.dnsDiscoveryType, dns_lookup_family: 'V4_ONLY', load_assignment }
+  return hostnameDiscovery(name, hostname, settings.dnsDiscoveryType)
 }
 
 function instanceWithHostname(reader: CatalogReader, args: ServiceEndpoints): LbEndpoint | null {

@@ -2,14 +2,22 @@
 import { pack, unpack } from '../../../model/envoy/any.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import { httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
+import { forwardedIdentity, httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
 import { circuitBreakers, protocolOptions } from '../common/clusters.ts'
 import { staticAssignment } from '../common/endpoints.ts'
-import { baseListener, httpConnectionManager, ORIGINAL_DESTINATION, tcpProxy } from '../common/listeners.ts'
-import { LOCAL_APP_CLUSTER, PUBLIC_LISTENER } from '../common/names.ts'
+import {
+  baseListener,
+  httpConnectionManager,
+  ORIGINAL_DESTINATION,
+  TLS_INSPECTOR,
+  tcpProxy,
+} from '../common/listeners.ts'
+import { exportedSni, LOCAL_APP_CLUSTER, PUBLIC_LISTENER } from '../common/names.ts'
 import { parseCluster, parseListener } from '../common/overrides.ts'
-import { downstreamTls } from '../common/tls.ts'
+import { downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { durationMs, isIp, socketAddress } from '../common/values.ts'
+import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
+import type { PeerBundle } from '../reader.ts'
 import type { Sidecar } from './context.ts'
 
 const CONNECTION_MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'
@@ -43,8 +51,11 @@ export function addInbound(sidecar: Sidecar): string {
       ? appCluster(sidecar, LOCAL_APP_CLUSTER, proxy.service.Proxy.LocalServicePort, settings.protocol)
       : parseCluster(settings.localClusterJson, 'envoy_local_cluster_json')
   config.clusters.push(cluster)
+  const peers = callingPeers(sidecar.reader, proxy.service.Proxy.DestinationServiceName)
   config.listeners.push(
-    settings.publicListenerJson === '' ? publicListener(sidecar, cluster.name) : customPublicListener(sidecar),
+    settings.publicListenerJson === ''
+      ? publicListener(sidecar, cluster.name, peers)
+      : customPublicListener(sidecar, peers),
   )
   return cluster.name
 }
@@ -70,18 +81,17 @@ export function inboundAddress({ settings, proxy, reader }: Sidecar): string {
   return address
 }
 
-function publicListener(sidecar: Sidecar, cluster: string): Listener {
+function publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerBundle[]): Listener {
   const { reader, proxy, settings } = sidecar
   const { Port, Proxy: own } = proxy.service
   const { accessLogs } = sidecar.shared
   const limit = settings.maxInboundConnections > 0 ? [connectionLimit(settings.maxInboundConnections)] : []
-  const filters = isHttpLike(settings.protocol)
-    ? [...limit, inboundHttp(sidecar, cluster)]
-    : [
-        networkAuthorization(reader, proxy, own.DestinationServiceName),
-        ...limit,
-        tcpProxy({ statPrefix: PUBLIC_LISTENER, cluster, accessLogs }),
-      ]
+  const isHttp = isHttpLike(settings.protocol)
+  const toApplication = [...limit, tcpProxy({ statPrefix: PUBLIC_LISTENER, cluster, accessLogs })]
+  const filters = isHttp
+    ? [...limit, inboundHttp(sidecar, cluster, peers)]
+    : [networkAuthorization(reader, proxy, own.DestinationServiceName), ...toApplication]
+  const peerChains = isHttp ? [] : peers.map((peer) => peerChain(sidecar, { filters: toApplication }, peer))
   const listener = baseListener({
     name: PUBLIC_LISTENER,
     bind: { address: inboundAddress(sidecar), port: settings.bindPort || Port },
@@ -91,13 +101,43 @@ function publicListener(sidecar: Sidecar, cluster: string): Listener {
   })
   const mesh = { filters, transport_socket: downstreamTls(reader, settings.protocol) }
   if (own.Mode !== 'transparent' || own.MutualTLSMode !== 'permissive' || own.LocalServicePort <= 0)
-    return { ...listener, filter_chains: [mesh] }
+    return {
+      ...listener,
+      ...(peerChains.length > 0 && { listener_filters: [TLS_INSPECTOR] }),
+      filter_chains: [mesh, ...peerChains],
+    }
   // Connections that were redirected from the application's own port pass without TLS and intentions.
   const permissive: FilterChain = {
     filter_chain_match: { destination_port: own.LocalServicePort },
     filters: [tcpProxy({ statPrefix: `permissive_${PUBLIC_LISTENER}`, cluster, accessLogs })],
   }
-  return { ...listener, listener_filters: [ORIGINAL_DESTINATION], filter_chains: [mesh, permissive] }
+  // The inspector waits for the client's first bytes, which the application's protocol may not send.
+  const destination_port_range = { start: own.LocalServicePort, end: own.LocalServicePort + 1 }
+  const inspector = peerChains.length > 0 ? [{ ...TLS_INSPECTOR, filter_disabled: { destination_port_range } }] : []
+  return {
+    ...listener,
+    listener_filters: [ORIGINAL_DESTINATION, ...inspector],
+    filter_chains: [mesh, ...peerChains, permissive],
+  }
+}
+
+/**
+ * A peer's TCP connections pass the mesh gateway encrypted. Their SNI selects a chain with only that peer's roots and
+ * intentions, since Envoy's RBAC filter would accept any name that a peer's CA adds to a certificate.
+ */
+function peerChain({ reader, proxy, settings, config }: Sidecar, chain: FilterChain, peer: PeerBundle): FilterChain {
+  const sni = exportedSni('*', peer.peer, reader.read('trustDomain', {})).toLowerCase()
+  addPeerCallersSecret(config, peer)
+  return {
+    ...chain,
+    ...(chain.name && { name: `${chain.name}:${peer.peer}` }),
+    filter_chain_match: { ...chain.filter_chain_match, server_names: [sni] },
+    filters: [
+      networkAuthorization(reader, proxy, proxy.service.Proxy.DestinationServiceName, peer),
+      ...(chain.filters ?? []),
+    ],
+    transport_socket: downstreamTls(reader, settings.protocol, LEAF_SECRET, peerCallersSecret(peer.peer)),
+  }
 }
 
 function connectionLimit(max_connections: number): Filter {
@@ -110,7 +150,11 @@ function connectionLimit(max_connections: number): Filter {
   }
 }
 
-function inboundHttp({ reader, proxy, settings, shared, config }: Sidecar, cluster: string): Filter {
+function inboundHttp(
+  { reader, proxy, settings, shared, config }: Sidecar,
+  cluster: string,
+  peers: readonly PeerBundle[],
+): Filter {
   const { protocol, localRequestTimeoutMs, localIdleTimeoutMs } = settings
   const forwardsCaller = protocol !== 'grpc' && !reader.read('meshConfig', {})?.HTTP?.SanitizeXForwardedClientCert
   const route = {
@@ -118,6 +162,7 @@ function inboundHttp({ reader, proxy, settings, shared, config }: Sidecar, clust
     ...(localRequestTimeoutMs !== undefined && { timeout: durationMs(localRequestTimeoutMs) }),
     ...(localIdleTimeoutMs !== undefined && { idle_timeout: durationMs(localIdleTimeoutMs) }),
   }
+  const { forwardClientCert, filters } = forwardedIdentity(peers, forwardsCaller)
   return httpConnectionManager({
     ...shared,
     statPrefix: PUBLIC_LISTENER,
@@ -127,33 +172,48 @@ function inboundHttp({ reader, proxy, settings, shared, config }: Sidecar, clust
       virtual_hosts: [{ name: PUBLIC_LISTENER, domains: ['*'], routes: [{ match: { prefix: '/' }, route }] }],
     },
     filters: [
-      ...httpAuthorization(reader, proxy, config, proxy.service.Proxy.DestinationServiceName),
+      ...httpAuthorization(reader, proxy, config, proxy.service.Proxy.DestinationServiceName, peers),
+      ...filters,
       ...(forwardsCaller ? [CALLER_METADATA] : []),
     ],
-    forwardClientCert: forwardsCaller ? 'APPEND_FORWARD' : undefined,
+    forwardClientCert,
   })
 }
 
 /** The user's listener, with mutual TLS and intentions on every filter chain, including the default one. */
-function customPublicListener(sidecar: Sidecar): Listener {
+function customPublicListener(sidecar: Sidecar, peers: readonly PeerBundle[]): Listener {
   const listener = parseListener(sidecar.settings.publicListenerJson, 'envoy_public_listener_json')
-  const { filter_chains, default_filter_chain } = listener
+  const { filter_chains, default_filter_chain, listener_filters = [] } = listener
+  const own = filter_chains?.map((chain) => secured(sidecar, chain, peers))
+  // Peers get a copy of each TCP chain that does not select by SNI itself.
+  const peerChains = (filter_chains ?? [])
+    .filter((chain) => managerOf(sidecar, chain) === undefined && !chain.filter_chain_match?.server_names?.length)
+    .flatMap((chain) => peers.map((peer) => peerChain(sidecar, chain, peer)))
+  const inspects = listener_filters.some(
+    ({ typed_config }) => typed_config?.['@type'] === TLS_INSPECTOR.typed_config?.['@type'],
+  )
   return {
     ...listener,
-    ...(filter_chains && { filter_chains: filter_chains.map((chain) => secured(sidecar, chain)) }),
-    ...(default_filter_chain && { default_filter_chain: secured(sidecar, default_filter_chain) }),
+    ...(peerChains.length > 0 && !inspects && { listener_filters: [...listener_filters, TLS_INSPECTOR] }),
+    ...(own && { filter_chains: [...own, ...peerChains] }),
+    ...(default_filter_chain && { default_filter_chain: secured(sidecar, default_filter_chain, peers) }),
   }
 }
 
-function secured({ reader, proxy, settings, config }: Sidecar, chain: FilterChain): FilterChain {
+function managerOf({ settings }: Sidecar, { filters }: FilterChain) {
+  return isHttpLike(settings.protocol) ? unpack(CONNECTION_MANAGER, filters?.at(-1)?.typed_config) : undefined
+}
+
+/** Peers pass an HTTP chain only if its connection manager keeps `x-forwarded-client-cert`. */
+function secured(sidecar: Sidecar, chain: FilterChain, peers: readonly PeerBundle[]): FilterChain {
+  const { reader, proxy, settings, config } = sidecar
   const service = proxy.service.Proxy.DestinationServiceName
   const transport_socket = downstreamTls(reader, settings.protocol)
   const filters = chain.filters ?? []
-  const last = filters.at(-1)
-  const manager = isHttpLike(settings.protocol) ? unpack(CONNECTION_MANAGER, last?.typed_config) : undefined
+  const manager = managerOf(sidecar, chain)
   if (manager === undefined)
     return { ...chain, transport_socket, filters: [networkAuthorization(reader, proxy, service), ...filters] }
-  const http_filters = [...httpAuthorization(reader, proxy, config, service), ...(manager.http_filters ?? [])]
+  const http_filters = [...httpAuthorization(reader, proxy, config, service, peers), ...(manager.http_filters ?? [])]
   const typed_config = pack(CONNECTION_MANAGER, { ...manager, http_filters })
-  return { ...chain, transport_socket, filters: filters.with(-1, { ...last, typed_config }) }
+  return { ...chain, transport_socket, filters: filters.with(-1, { ...filters.at(-1), typed_config }) }
 }

@@ -32,7 +32,9 @@ export function generateSidecar(reader: ProxyReader, proxy: ProxyInput): ProxyCo
   const upstreams = reader.each(listUpstreams(sidecar), (spec) => ({ spec, ...reader.derive(upstreamResources, spec) }))
   // A cluster that several upstreams reach gets the settings of the upstream that names its service.
   addChainClusters(config, [
-    ...upstreams.flatMap(({ spec, clusters }) => clusters.filter(({ endpoints }) => endpoints?.service === spec.name)),
+    ...upstreams.flatMap(({ spec, clusters }) =>
+      clusters.filter(({ endpoints }) => endpoints?.service === spec.name && (endpoints.peer ?? '') === spec.peer),
+    ),
     ...upstreams.flatMap(({ clusters }) => clusters),
   ])
   for (const { routes, listener, query, upstream } of upstreams) {

@@ -14,6 +14,7 @@ import {
 } from '../common/names.ts'
 import { upstreamTls } from '../common/tls.ts'
 import { canonicalIp, duration, durationMs, hostRange, listField } from '../common/values.ts'
+import { importedVirtualIps } from '../peering/imports.ts'
 import type { CatalogReader, ChainRequest } from '../reader.ts'
 import type { Sidecar } from './context.ts'
 import { addDestinations } from './destinations.ts'
@@ -33,16 +34,23 @@ export function addOutboundListener(
 ): void {
   const { reader, proxy, config, shared } = sidecar
   const { accessLogs, localDatacenter } = shared
-  const local = upstreams.filter(({ spec }) => !spec.isQuery && spec.datacenter === localDatacenter)
+  const local = upstreams.filter(({ spec }) => !spec.isQuery && spec.peer === '' && spec.datacenter === localDatacenter)
   const found = reader.each(local, ({ spec, filter }) => ({
     // As in Consul, an upstream with a listener of its own is not reached by its virtual IP.
     filter: spec.bind === null ? filter : null,
     ...reader.derive(upstreamAddresses, chainRequest(spec)),
   }))
+  const imported = reader.each(
+    upstreams.filter(({ spec }) => spec.peer !== '' && spec.bind === null),
+    ({ spec, filter }) => ({
+      filter,
+      virtual: reader.derive(importedVirtualIps, { peer: spec.peer, service: spec.name }),
+    }),
+  )
 
   // Envoy rejects a listener in which two filter chains match the same address.
   const owners = new Map<string, Filter>()
-  for (const { filter, virtual } of found)
+  for (const { filter, virtual } of [...found, ...imported])
     for (const address of virtual) if (filter !== null && !owners.has(address)) owners.set(address, filter)
   const direct = new Map(found.flatMap(({ direct }) => direct).map((each) => [each.service, each]))
   const claims = [...direct.values()].flatMap(({ service, cluster, addresses }) => {

@@ -1,5 +1,5 @@
 /**
- * A sidecar's upstreams: services and prepared queries. Their resources are derived from arguments that do not name the
+ * A sidecar's upstreams: services, prepared queries and the services of peers. Their resources are derived from arguments that do not name the
  * proxy, so all proxies with the same upstream share the same objects, and their encoding.
  */
 import { messageOf } from '../../../base/message-of.ts'
@@ -14,7 +14,7 @@ import type {
   RouteConfiguration,
 } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import { type ChainCluster, chainClusters, resolverClusterName } from '../common/chain-clusters.ts'
+import { type ChainCluster, chainClusters, peerCluster, resolverClusterName } from '../common/chain-clusters.ts'
 import { chainRoutes, routeConfiguration } from '../common/chain-routes.ts'
 import { circuitBreakers, edsDiscovery, outlierDetection, protocolOptions } from '../common/clusters.ts'
 import { CONNECT_TIMEOUT_MS, parseUpstreamConfig, type UpstreamSettings } from '../common/config.ts'
@@ -25,6 +25,7 @@ import { parseCluster, parseListener } from '../common/overrides.ts'
 import { collectorSocketPath } from '../common/telemetry-collector.ts'
 import { upstreamTls } from '../common/tls.ts'
 import { durationMs, isIp } from '../common/values.ts'
+import { peerRoute, readChain } from '../peering/imports.ts'
 import type { ProxyConfig, ProxyUpstream } from '../proxy.ts'
 import { type CatalogReader, type ChainRequest, derivation } from '../reader.ts'
 import type { SharedSettings, Sidecar } from './context.ts'
@@ -34,6 +35,8 @@ interface Destination {
   id: string
   isQuery: boolean
   name: string
+  /** "" for a service of this cluster. */
+  peer: string
   datacenter: string
   gatewayMode: string
   settings: UpstreamSettings
@@ -71,29 +74,33 @@ export interface UpstreamResources extends Traffic {
 const TELEMETRY_COLLECTOR = 'consul-telemetry-collector'
 const NO_TRAFFIC: Traffic = { clusters: [], routes: null, filter: null, query: null, overridable: false }
 
-/** The upstreams that are registered with a port or socket, and in transparent mode those that intentions allow. */
+/**
+ * The upstreams that are registered with a port or socket. In transparent mode also those that intentions allow, and all
+ * imported services, whose intentions only their own cluster knows.
+ */
 export function listUpstreams(sidecar: Sidecar): UpstreamSpec[] {
   const { reader, proxy } = sidecar
   const { Upstreams, Mode, MeshGateway, DestinationServiceName } = proxy.service.Proxy
   const configured = new Map<string, Upstream>()
   const specs = new Map<string, UpstreamSpec>()
   for (const upstream of Upstreams ?? []) {
-    const { DestinationName, DestinationPeer } = upstream
-    if (DestinationPeer) {
-      reader.warn(`skipping upstream "${DestinationName}" of peer "${DestinationPeer}": proxies do not support peering`)
-      continue
-    }
     const id = upstreamId(upstream)
     configured.set(id, upstream)
     const bind = bindOf(upstream, reader)
-    if (bind !== null && DestinationName !== '*') specs.set(id, specOf(sidecar, upstream, bind))
+    if (bind !== null && upstream.DestinationName !== '*') specs.set(id, specOf(sidecar, upstream, bind))
   }
   if (sidecar.settings.collectorSocketDir !== '') specs.set(TELEMETRY_COLLECTOR, collectorSpec(sidecar))
   if (Mode !== 'transparent') return [...specs.values()]
-  for (const name of reader.read('intentionUpstreams', { source: DestinationServiceName, destinations: false })) {
-    if (specs.has(name)) continue
-    const defaults = configured.get(name) ?? configured.get('*') ?? { Config: null, MeshGateway }
-    specs.set(name, specOf(sidecar, { ...defaults, DestinationType: '', DestinationName: name, Datacenter: '' }, null))
+  const allowed = reader.read('intentionUpstreams', { source: DestinationServiceName, destinations: false })
+  for (const { service, peer } of [
+    ...allowed.map((service) => ({ service, peer: '' })),
+    ...reader.read('importedServices', {}),
+  ]) {
+    const names = { DestinationType: '', DestinationName: service, DestinationPeer: peer, Datacenter: '' }
+    const id = upstreamId(names)
+    if (specs.has(id)) continue
+    const defaults = configured.get(id) ?? configured.get('*') ?? { Config: null, MeshGateway }
+    specs.set(id, specOf(sidecar, { ...defaults, ...names }, null))
   }
   return [...specs.values()]
 }
@@ -107,7 +114,10 @@ function collectorSpec(sidecar: Sidecar): UpstreamSpec {
 
 function specOf(
   { reader, shared }: Sidecar,
-  upstream: Pick<Upstream, 'DestinationType' | 'DestinationName' | 'Datacenter' | 'Config' | 'MeshGateway'>,
+  upstream: Pick<
+    Upstream,
+    'DestinationType' | 'DestinationName' | 'DestinationPeer' | 'Datacenter' | 'Config' | 'MeshGateway'
+  >,
   bind: UpstreamSpec['bind'],
 ): UpstreamSpec {
   const id = upstreamId(upstream)
@@ -115,6 +125,7 @@ function specOf(
     id,
     isQuery: upstream.DestinationType === 'prepared_query',
     name: upstream.DestinationName,
+    peer: upstream.DestinationPeer ?? '',
     datacenter: upstream.Datacenter || shared.localDatacenter,
     gatewayMode: upstream.MeshGateway.Mode,
     settings: parseUpstreamConfig(upstream.Config, id, (message) => reader.warn(message)),
@@ -140,7 +151,7 @@ function socketMode(text: string): number {
 
 export function upstreamResources(reader: CatalogReader, { bind, ...destination }: UpstreamSpec): UpstreamResources {
   const { id, settings, shared } = destination
-  const traffic = reader.derive(destination.isQuery ? queryTraffic : serviceTraffic, destination)
+  const traffic = reader.derive(trafficOf(destination), destination)
   if (settings.listenerJson !== '' && traffic.overridable) {
     try {
       return { ...traffic, filter: null, listener: parseListener(settings.listenerJson, 'envoy_listener_json') }
@@ -156,6 +167,11 @@ export function upstreamResources(reader: CatalogReader, { bind, ...destination 
   return { ...traffic, listener: { ...listener, filter_chains: [{ filters: [traffic.filter] }] } }
 }
 
+function trafficOf({ isQuery, peer }: Destination): typeof serviceTraffic {
+  if (isQuery) return queryTraffic
+  return peer === '' ? serviceTraffic : peerTraffic
+}
+
 export function chainRequest({ name, datacenter, gatewayMode, settings }: Destination): ChainRequest {
   return {
     service: name,
@@ -169,7 +185,7 @@ export function chainRequest({ name, datacenter, gatewayMode, settings }: Destin
 function serviceTraffic(reader: CatalogReader, destination: Destination): Traffic {
   const { id, name, datacenter, settings, shared } = destination
   const warn = (message: string) => reader.warn(message)
-  const chain = reader.read('chain', chainRequest(destination))
+  const chain = readChain(reader, chainRequest(destination))
   if (chain === null) {
     warn(`skipping upstream "${id}": its discovery chain is unavailable; the proxy's token needs service:read on it`)
     return NO_TRAFFIC
@@ -183,20 +199,48 @@ function serviceTraffic(reader: CatalogReader, destination: Destination): Traffi
   })
   const [first] = clusters
   if (chain.Default && first !== undefined) {
-    const cluster = overriddenCluster(reader, destination, first.cluster)
-    const endpoints = cluster.type === 'EDS' && first.endpoints ? { ...first.endpoints, name: edsName(cluster) } : null
-    return {
-      ...forwarding(destination, statPrefix, chain.Protocol, cluster.name ?? ''),
-      clusters: [{ cluster, endpoints }],
-      upstream: describe([cluster]),
-      overridable: true,
-    }
+    const traffic = overridableTraffic(reader, destination, statPrefix, chain.Protocol, first)
+    return { ...traffic, upstream: describe(traffic.clusters.map(({ cluster }) => cluster)) }
   }
   if (settings.listenerJson !== '' || settings.clusterJson !== '')
     warn(`ignoring the envoy_*_json overrides of upstream "${id}": it has a router, splitter or resolver`)
   const target = isHttpLike(chain.Protocol) ? chainRoutes(chain, warn) : resolverClusterName(chain)
   const upstream = describe(clusters.map(({ cluster }) => cluster))
   return { ...forwarding(destination, statPrefix, chain.Protocol, target), clusters, upstream }
+}
+
+/** The peer applies the service's routing entries, and decides its protocol. */
+function peerTraffic(reader: CatalogReader, destination: Destination): Traffic {
+  const { name: service, peer, gatewayMode, settings, shared } = destination
+  const { localDatacenter, fetchTimeoutMs } = shared
+  const route = peerRoute(reader, { peer, service, localDatacenter, gatewayMode, fetchTimeoutMs })
+  const base = {
+    name: route.name,
+    connect_timeout: durationMs(settings.connectTimeoutMs || CONNECT_TIMEOUT_MS),
+    ...circuitBreakers(settings.limits),
+    outlier_detection: outlierDetection(settings.passiveHealthCheck),
+    ...protocolOptions(route.protocol),
+  }
+  const statPrefix = `upstream_peered.${service}.default.${peer}`
+  return overridableTraffic(reader, destination, statPrefix, route.protocol, peerCluster(base, route))
+}
+
+/** The traffic of an upstream with one cluster, which `envoy_cluster_json` may replace. */
+function overridableTraffic(
+  reader: CatalogReader,
+  destination: Destination,
+  statPrefix: string,
+  protocol: string,
+  generated: ChainCluster,
+): Traffic {
+  const cluster = overriddenCluster(reader, destination, generated.cluster)
+  const endpoints =
+    cluster.type === 'EDS' && generated.endpoints ? { ...generated.endpoints, name: edsName(cluster) } : null
+  return {
+    ...forwarding(destination, statPrefix, protocol, cluster.name ?? ''),
+    clusters: [{ ...generated, cluster, endpoints }],
+    overridable: true,
+  }
 }
 
 /** HTTP routes always go by RDS, so that adding the first router, splitter or resolver does not drain the listener. */

@@ -12,5 +12,8 @@ typed_config:
                 principal_name:
                   safe_regex:
                     regex: ^spiffe://TD/ns/default/dc/[^/]+/svc/web\.v1$
+          - authenticated:
+              principal_name:
+                prefix: spiffe://TD/gateway/mesh/dc/
         permissions:
           - any: true

@@ -9,6 +9,7 @@ listeners:
       pipe:
         path: /run/db.sock
         mode: 432
+  - name: imported?peer=other:127.0.0.1:9004
 clusters:
   - name: local_app
     type: STATIC
@@ -62,6 +63,11 @@ clusters:
     tls:
       sni: nearest.default.dc1.query.TD
       accepts: spiffe://TD/ns/default/dc/dc1/svc/api spiffe://TD/ns/default/dc/dc2/svc/api
+  - name: imported.default.other.external
+    connect_timeout: 5s
+    outlier_detection:
+      max_ejection_percent: 100
+    type: STATIC
 endpoints:
   - cluster_name: direct.default.dc2.internal.TD
     endpoints:
@@ -114,4 +120,4 @@ endpoints:
             health_status: HEALTHY
             load_balancing_weight: 1
 warnings:
-  - 'skipping upstream "imported" of peer "other": proxies do not support peering'
+  - 'service "imported" of peer "other" is unreachable: the peer has sent no trust bundle'
