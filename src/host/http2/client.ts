@@ -72,7 +72,8 @@ export function openHttp2(conn: Conn, prefix?: Uint8Array): StreamingHttp2Peer {
     settings: { enablePush: false, initialWindowSize: STREAM_WINDOW_BYTES },
   })
   session.on('error', () => {})
-  session.once('connect', () => session.setLocalWindowSize(SESSION_WINDOW_BYTES))
+  // The event also reaches a session that was destroyed right after it was opened.
+  session.once('connect', () => session.destroyed || session.setLocalWindowSize(SESSION_WINDOW_BYTES))
   session.once('remoteSettings', () => {
     handshakeDone = true
   })
