@@ -9,6 +9,9 @@ import type { ProxyConfig } from '../proxy.ts'
 import { type CatalogReader, type Derivation, derivation, type ProxyReader } from '../reader.ts'
 import { gatewayEndpoints, gatewayHostname, isInMesh, serverEndpoints } from './mesh-endpoints.ts'
 
+/** Starts the names of the clusters that peers' traffic goes to, in place of a chain's customization hash. */
+export const EXPORT_PREFIX = 'exported'
+
 export interface MeshContext {
   reader: ProxyReader
   config: ProxyConfig
@@ -53,6 +56,10 @@ export function addServiceClusters(context: MeshContext): void {
     reader.derive(isInMesh, { service, datacenter }) ? [service] : [],
   )
   for (const service of services.flat()) {
+    if (service.toLowerCase().startsWith(`${EXPORT_PREFIX}~`)) {
+      reader.warn(`not routing service "${service}": its name could be that of an exported service's cluster`)
+      continue
+    }
     const resolver = resolvers.get(service.toLowerCase())
     const subsets = new Map(Object.entries(resolver?.Subsets ?? {}))
     // Hashing needs HTTP attributes, which are encrypted here.

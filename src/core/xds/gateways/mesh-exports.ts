@@ -4,7 +4,7 @@
  * tells the service's proxy who called in `x-forwarded-client-cert`.
  */
 import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/discovery-chain.ts'
-import type { FilterChain } from '../../../model/envoy/types.ts'
+import type { FilterChain, RouteConfiguration } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { addChainClusters, type ChainCluster, chainClusters, resolverClusterName } from '../common/chain-clusters.ts'
 import { chainRoutes, routeConfiguration } from '../common/chain-routes.ts'
@@ -14,11 +14,8 @@ import { addGatewaySecrets, downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { addPeerCallersSecret, peerCallersSecret } from '../peering/trust.ts'
 import type { ProxyInput } from '../proxy.ts'
 import type { CatalogReader, PeerBundle } from '../reader.ts'
-import { claimName, type MeshContext } from './mesh-clusters.ts'
+import { claimName, EXPORT_PREFIX, type MeshContext } from './mesh-clusters.ts'
 import { isInMesh } from './mesh-endpoints.ts'
-
-/** Takes the place of a chain's customization hash, and so starts the names of its clusters. */
-const CLUSTER_PREFIX = 'exported'
 
 interface ExportRequest {
   service: string
@@ -29,8 +26,8 @@ interface ExportRequest {
 interface Export {
   protocol: string
   clusters: ChainCluster[]
-  /** A cluster's name for TCP. */
-  to: string | ReturnType<typeof routeConfiguration>
+  /** The routes, or for TCP the cluster's name. */
+  to: string | RouteConfiguration
 }
 
 /** @returns the filter chains for each of the gateway's listeners */
@@ -96,7 +93,7 @@ function exportResources(reader: CatalogReader, { service, datacenter, fetchTime
   if (compiled === null || Object.values(compiled.Targets ?? {}).some(({ Service }) => Service === 'consul'))
     return null
   if (compiled.Default && !reader.derive(isInMesh, { service, datacenter })) return null
-  const chain = withoutFailover({ ...compiled, CustomizationHash: CLUSTER_PREFIX })
+  const chain = withoutFailover({ ...compiled, CustomizationHash: EXPORT_PREFIX })
   const { Protocol: protocol } = chain
   const clusters = chainClusters(reader, chain, { localDatacenter: datacenter, fetchTimeoutMs, onlyLocal: true })
   if (isHttpLike(protocol)) {
