@@ -19,7 +19,7 @@ test('calls share a connection, end separately, and close it with the last', asy
   const sessions: ServerHttp2Session[] = []
   const waiting = Promise.withResolvers<ServerHttp2Stream>()
   server.on('session', (session) => sessions.push(session.on('error', () => {})))
-  server.on('stream', (stream, headers) => {
+  server.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', () => {}).resume()
     if (headers[':path'] === '/kept') waiting.resolve(stream)
   })
