@@ -52,6 +52,13 @@ export function sizeClass(bytes: number): number {
   return bytes > SHARED_BYTES_MAX ? -1 : CLASS_OF[Math.max(1, Math.ceil(bytes / UNIT_BYTES))]!
 }
 
+/** The largest size up to `bytes` that an allocation fills without waste. `bytes` must be at least one unit. */
+export function classBytesUpTo(bytes: number): number {
+  const kind = sizeClass(bytes)
+  if (kind < 0) return bytes
+  return CLASS_UNITS[CLASS_UNITS[kind]! * UNIT_BYTES > bytes ? kind - 1 : kind]! * UNIT_BYTES
+}
+
 export class Arena {
   private readonly pages: Page[] = []
   private readonly free: number[][] = CLASS_UNITS.map(() => [])

@@ -1,8 +1,8 @@
 /**
- * The commands of the Raft log. Only Consul's types and bodies are used (docs/internals/fsm-and-snapshots.md), because
- * an unknown type crashes a Consul server.
+ * The commands of the Raft log. Consul's types and bodies are used (docs/internals/fsm-and-snapshots.md), because an
+ * unknown type crashes a Consul server unless it is marked as ignorable.
  */
-import type { WallMs } from '../base/units.ts'
+import type { Index, WallMs } from '../base/units.ts'
 import type {
   AclAuthMethodBatchDeleteRequest,
   AclAuthMethodBatchSetRequest,
@@ -25,6 +25,7 @@ import type { NodeCoordinate } from './coordinate.ts'
 import type { FederationStateRequest } from './federation-state.ts'
 import type { IntentionRequest } from './intention.ts'
 import type { KVSRequest, TombstoneRequest } from './kv.ts'
+import type { KVHistoryCommand, KVRestoreCommand } from './kv-history.ts'
 import type { PeeringNameRequest, PeeringSecretsRequest, PeeringTrustBundle, PeeringWriteRequest } from './peering.ts'
 import type { PreparedQueryRequest } from './prepared-query.ts'
 import type { ResourceRequest } from './resource.ts'
@@ -69,6 +70,8 @@ export const COMMAND_NUMBERS = {
   PeeringSecretsWrite: 40,
   Resource: 42,
   ManualVirtualIPs: 43,
+  /** Proconsul's own, and ignorable. */
+  KVHistory: 119,
 } as const
 
 /** Flag on a type number: a server that does not know the type may skip it. */
@@ -83,8 +86,8 @@ export interface Stamp {
   time: WallMs
   /** The accessor ID of the request's token; "" without ACLs and for the leader's own commands. */
   accessor: string
-  /** Turns on dev mode's retention, unless retention was ever set. */
-  devRetention?: true
+  /** Turns on dev mode's retention, unless retention was ever set. The value is `KVHistoryCommand.LoadedIndex`. */
+  devRetention?: Index
 }
 
 export type Command = CommandBody & { stamp?: Stamp }
@@ -127,6 +130,9 @@ type CommandBody =
   | { type: 'PeeringSecretsWrite'; body: PeeringSecretsRequest }
   | { type: 'Resource'; body: ResourceRequest }
   | { type: 'ManualVirtualIPs'; body: ServiceVirtualIp }
+  | { type: 'KVHistory'; body: KVHistoryCommand }
+  /** Has the type number of `Txn`. */
+  | { type: 'KVRestore'; body: KVRestoreCommand }
 
 export type CommandType = Command['type']
 

@@ -31,6 +31,8 @@ export const ERRORS = {
     text: 'rate limit exceeded for operation that can only be performed by the leader, try again later',
     status: 503,
   },
+  /** A read of the KV history names an index that the server has not applied. */
+  'future-index': { text: 'the index is in the future', status: 400 },
   'query-not-found': { text: 'Query not found', status: 404 },
   /** Leadership was lost during the write, so its outcome is unknown. */
   'leadership-lost': { text: 'leadership lost while committing log', status: 500 },

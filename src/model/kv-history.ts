@@ -4,7 +4,7 @@ import type { DirEntry, KeyRequest } from './kv.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 
 /** A key as one change left it. A deletion has only `Key` and `ModifyIndex` of the entry's fields. */
-export interface KeyVersion extends DirEntry {
+export interface KeyVersion extends Omit<DirEntry, 'ExpiresAt' | 'Deadline'> {
   Deleted: boolean
   /** The leader's clock; 0 if unknown, as for a value that predates the history. */
   Time: WallMs
@@ -18,6 +18,7 @@ export type HistoryPoint = { Index: Index; Time?: undefined } | { Time: WallMs; 
 /** Why a point cannot be read, and the oldest point from which on all can. */
 export interface HistoryGone {
   Reason: string
+  /** 0 for a gap that affects only times. */
   OldestIndex: Index
   /** 0 if unknown. */
   OldestTime: WallMs
@@ -48,6 +49,16 @@ export const RETENTION_RULES_MAX = 256
 /** Retention in dev mode, until it is changed. */
 export const DEV_RETENTION: RetentionRule = { Prefix: '', Versions: 100, AgeMs: 0, Bytes: 64 << 20 }
 
+const PREFIX_LENGTH_MAX = 1024
+
+/** Why a rule cannot be set, if it cannot. */
+export function retentionError({ Prefix, Versions, AgeMs, Bytes }: RetentionRule): string | undefined {
+  const limits = [Versions, AgeMs, Bytes]
+  if (!limits.every((limit) => Number.isSafeInteger(limit) && limit >= 0)) return 'limits must be whole numbers from 0'
+  if (limits.every((limit) => limit === 0)) return 'set at least one of versions, age and bytes'
+  return Prefix.length > PREFIX_LENGTH_MAX ? `the prefix is longer than ${PREFIX_LENGTH_MAX} characters` : undefined
+}
+
 export interface KeyHistoryRequest extends KeyRequest {
   /** Lists only versions below this index; 0 for all. */
   Before: Index
@@ -71,25 +82,34 @@ export function pointOf({ At, ByTime }: PointRequest): HistoryPoint {
 
 export interface KeyAtRequest extends KeyRequest, PointRequest {
   Recurse: boolean
+  /** Returns `Keys` instead of `Entries`, as `KVS.ListKeys` does. */
+  KeysOnly: boolean
+  Separator: string
 }
 
 export interface IndexedPastEntries extends QueryMeta {
   Entries: DirEntry[] | null
+  Keys: string[] | null
   Gone: HistoryGone | null
 }
 
 export interface KeyChangesRequest extends KeyRequest {
   /** Lists the changes with a higher index. */
   After: Index
-  /** A batch ends with the first index that reaches this many changes; 0 for the default. */
+  /** If set, also lists the changes of the index `After` with a greater key. */
+  AfterKey: string
+  /** Lists nothing, and returns the position of the present. */
+  Now: boolean
+  /** The size of a batch; 0 for the default. */
   Limit: number
 }
 
 export interface IndexedKeyChanges extends QueryMeta {
-  /** By index, then by key. The changes of one index are never split. */
+  /** By index, then by key. */
   Changes: KeyVersion[] | null
-  /** The `After` of the next request. */
+  /** The `After` and `AfterKey` of the next request. */
   Through: Index
+  ThroughKey: string
   /** Whether the limit cut the batch short. */
   More: boolean
   Gone: HistoryGone | null
@@ -115,7 +135,7 @@ export interface KeyRestoreReply {
   /** The first `RESTORED_KEYS_LISTED` changes, by key. */
   Changes: RestoredKey[] | null
   Gone: HistoryGone | null
-  /** Why nothing was restored: a key is locked, or keeps changing. */
+  /** Why nothing was restored: a key is locked or keeps changing, or the restore is too large. */
   Conflict: string
 }
 
@@ -133,6 +153,45 @@ export interface RetentionRequest extends WriteRequest, ToDatacenter {
 
 export interface IndexedRetention extends QueryMeta {
   Rules: RetentionStatus[] | null
+}
+
+/** The log command that maintains the history. It never changes a key, so servers without history skip it. */
+export interface KVHistoryCommand {
+  Op: 'rules' | 'compact' | 'purge'
+  /** All rules. */
+  Rules: RetentionRule[] | null
+  /** 0 for new rules. Otherwise the leader repeats those set at this index, for servers that have missed them. */
+  RulesIndex: Index
+  /** No history starts before this index, at which the leader's state may have been restored from a snapshot. */
+  LoadedIndex: Index
+  /** What to purge. */
+  Key: string
+  Recurse: boolean
+}
+
+export const NO_HISTORY_COMMAND: KVHistoryCommand = {
+  ...{ Op: 'compact', Rules: null, RulesIndex: 0, LoadedIndex: 0 },
+  ...{ Key: '', Recurse: false },
+}
+
+export interface RestoreOp {
+  Verb: 'cas' | 'delete-cas'
+  DirEnt: Pick<DirEntry, 'Key' | 'Value' | 'Flags' | 'LockIndex' | 'ModifyIndex'>
+}
+
+/** Some encoded operations of a restore. */
+export interface RestoreRun {
+  bytes: Uint8Array
+  /** @throws ConsulError if they are malformed */
+  ops(): Iterable<RestoreOp>
+}
+
+/** The writes of a restore, one per key, in key order. In the log it is a transaction (wire/raft/restore.ts). */
+export interface KVRestoreCommand {
+  /** Of all its keys. */
+  Prefix: string
+  Count: number
+  Runs: RestoreRun[]
 }
 
 export interface KVHistoryMethods {

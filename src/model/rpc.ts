@@ -17,6 +17,7 @@ import type { IntentionMethods } from './intention.ts'
 import type { InternalMethods } from './internal.ts'
 import type { KeyringMethods } from './keyring.ts'
 import type { KVMethods } from './kv.ts'
+import type { KVHistoryMethods } from './kv-history.ts'
 import type { KVPageMethods } from './kv-page.ts'
 import type { OperatorMethods } from './operator.ts'
 import type { PeeringMethods } from './peering.ts'
@@ -30,6 +31,7 @@ import type { VirtualIpMethods } from './virtual-ip.ts'
 export interface Methods
   extends AclMethods,
     KVMethods,
+    KVHistoryMethods,
     KVPageMethods,
     CatalogMethods,
     HealthMethods,

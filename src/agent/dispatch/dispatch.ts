@@ -20,6 +20,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import { makeFreshness, statusOf } from './freshness.ts'
+import type { KvRestores } from './kv-restore.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
 import { makeLocalReads } from './local-reads.ts'
 import type { PendingWrites } from './pending-writes.ts'
@@ -54,6 +55,7 @@ export interface DispatchDeps {
   replica: Replica
   /** Absent with ACLs disabled. */
   pendingWrites?: Pick<PendingWrites, 'conflict'> | undefined
+  kvRestores?: Pick<KvRestores, 'conflict'>
   resolveToken: ResolveToken
   /** Connections to other servers. */
   pool: Pick<Pool, 'call'>
@@ -133,14 +135,14 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     if (!leader.ready) throw new ConsulError('no-leader')
     const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
     if ('response' in proposal) return proposal.response
-    const conflict = deps.pendingWrites?.conflict(proposal.command)
+    const conflict = deps.pendingWrites?.conflict(proposal.command) ?? deps.kvRestores?.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
       return writeNow(definition, args, since)
     }
-    const outcome = replica.propose(proposal.command)
+    const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)
     const { index, result } = await outcome
     if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)

@@ -37,6 +37,7 @@ function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
 
 export interface HandlersDeps {
+  restoreKeys: Handlers['KVS.Restore']
   /** Resets the session's TTL timer. */
   renewSession(session: Session): void
   /** Queues a coordinate for the leader's next batch update. */
@@ -85,6 +86,7 @@ export function serverHandlers(deps: HandlersDeps): Handlers {
     ...caHandlers(deps),
     'Peering.GenerateToken': (args) => deps.peering()['Peering.GenerateToken'](args),
     'Peering.Establish': (args) => deps.peering()['Peering.Establish'](args),
+    'KVS.Restore': deps.restoreKeys,
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),

@@ -4,6 +4,7 @@ import { tokenReadMethods } from '../../core/methods/acl-token.ts'
 import { connectDisabledMethods } from '../../core/methods/connect-ca.ts'
 import { methods as allMethods } from '../../core/methods/index.ts'
 import { keyListPolicyMethods } from '../../core/methods/kv.ts'
+import { treeHistoryMethods } from '../../core/methods/kv-history.ts'
 import { kvPageMethods } from '../../core/methods/kv-page.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
@@ -18,6 +19,7 @@ export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): Me
       ? tokenReadMethods({ ...config.acl, datacenter, nodeName, now: host.date })
       : aclDisabledMethods),
     ...(config.acl.keyListPolicy && keyListPolicyMethods),
+    ...(config.acl.keyListPolicy && treeHistoryMethods(true)),
     ...(config.acl.keyListPolicy && kvPageMethods(true)),
   }
 }

@@ -38,6 +38,7 @@ import type { LeaderCa } from './ca-handlers.ts'
 import { type Dispatch, makeDispatch } from './dispatch.ts'
 import { type FeatureGate, makeFeatureGate } from './feature-gate.ts'
 import { type HandlersDeps, serverHandlers } from './handlers.ts'
+import { makeKvRestores } from './kv-restore.ts'
 import { measuredCaller } from './measured-calls.ts'
 import { methodTable } from './method-table.ts'
 import { operatorHandlers } from './operator.ts'
@@ -140,7 +141,9 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const validators = makeValidators(host, log.named('authmethod'))
   const features = makeFeatureGate({ datacenter, pools, resolveToken })
   const env = environment(deps, validators, features)
+  const kvRestores = makeKvRestores({ host, store, replica, authorize })
   const handlers = serverHandlers({
+    restoreKeys: kvRestores.restore,
     ...{ config, host, replica, store, pools, operator, authorize },
     acl: aclHandlers({
       config,
@@ -172,6 +175,7 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
     makeDispatch({
       ...{ host, config, methods, handlers, store, replica, resolveToken, router, features, env, log },
       pendingWrites: deps.pendingWrites,
+      kvRestores,
       pool: withSharedReads(withBootstrapCalls(pool, { host: deps.plainHost, tls, datacenter }), host),
     }),
     stop,

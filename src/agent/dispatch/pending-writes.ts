@@ -33,9 +33,9 @@ export function trackPendingWrites(store: Pick<Store, 'read'>, replica: Pick<Rep
   }
 
   return {
-    propose(command) {
+    propose(command, accessor) {
       const scope = scopeOf(command)
-      const outcome = replica.propose(command)
+      const outcome = replica.propose(command, accessor)
       if (scope === undefined) return outcome
       // While a conflicting command is pending, the applied state cannot predict what this one will change, so hold
       // every key that it depends on.

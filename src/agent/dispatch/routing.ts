@@ -34,6 +34,7 @@ export type HandlerMethod =
   | 'Status.Peers'
   | 'Status.RaftStats'
   | 'Catalog.ListDatacenters'
+  | 'KVS.Restore'
   | 'Session.Renew'
   | 'Internal.EventFire'
   | 'Internal.KeyringOperation'
@@ -169,6 +170,7 @@ export const LEADER_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'ConnectCA.ConfigurationSet',
   'AutoEncrypt.Sign',
   'AutoConfig.InitialConfiguration',
+  'KVS.Restore',
   'Session.Renew',
   'Coordinate.Update',
   'Operator.RaftRemovePeerByAddress',

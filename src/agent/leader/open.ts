@@ -1,12 +1,14 @@
 /** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/log.ts'
+import { lacksFeature } from '../../core/gossip/feature-support.ts'
 import {
   hasNewerServer,
   olderServer,
   recentOlderServer,
   supportsIntentionEntries,
 } from '../../core/gossip/older-server.ts'
+import { isServer } from '../../core/gossip/pools.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import type { Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
@@ -27,6 +29,7 @@ import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
 import { keyExpiryDuty } from './kv-expiry.ts'
+import { kvHistoryDuty } from './kv-history.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { reconcileDuty } from './reconcile.ts'
@@ -135,6 +138,12 @@ export function openLeader(deps: LeaderDeps): Leader {
     apiGatewayDuty({ ...common, propose: replica.propose, log: log.named('api_gateway_controller') }),
     stop,
   )
+  const hasHistoryPeer = () =>
+    members().some((each) => {
+      const isPeer = each.name !== config.nodeName && each.status === 'alive' && isServer(each.tags)
+      return isPeer && !lacksFeature(each, 'kv-history')
+    })
+  const kvHistory = disposables.adopt(kvHistoryDuty({ ...common, replica, hasHistoryPeer }), stop)
   const servers = { ...common, nodeId: id, replica, pool, members }
   const forceLeave = (name: string) => pools.self.forceLeave(name, false)
   const autopilot = disposables.adopt(makeAutopilot({ ...servers, forceLeave }), stop)
@@ -146,6 +155,7 @@ export function openLeader(deps: LeaderDeps): Leader {
     aclInit.recheck()
     upgrade.recheck()
     apiGateways.recheck()
+    if (isServer(member.tags)) kvHistory.serverChanged()
   })
   expectBootstrap.recheck()
   const { reassert, setBootstrapEntries } = takeLeadership({
@@ -153,6 +163,7 @@ export function openLeader(deps: LeaderDeps): Leader {
     duties: [
       ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
       apiGateways,
+      kvHistory,
       disposables.adopt(deps.streams, stop),
       expiry,
       { start: onLead, stop: () => {} },

@@ -4,10 +4,12 @@
  */
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
-import type { Store } from '../../core/store/store.ts'
+import { drain, type Slices } from '../../core/store/engine/slices.ts'
+import type { Commit, Store } from '../../core/store/store.ts'
 import { type Command, IGNORABLE, type Result } from '../../model/command.ts'
-import { type ChunkAssembler, decodeChunkInfo } from '../../wire/raft/chunking.ts'
+import { type ChunkAssembler, concat, decodeChunkInfo } from '../../wire/raft/chunking.ts'
 import { decodeCommand, isKnownCommand } from '../../wire/raft/command.ts'
+import { decodeRestore, isRestore } from '../../wire/raft/restore.ts'
 
 /** Records how long each command took to apply. */
 export interface ApplyMeter {
@@ -36,36 +38,47 @@ export interface CommandDecoder {
 export const DEFAULT_DECODER: CommandDecoder = { decode: decodeCommand, knows: isKnownCommand }
 
 /**
+ * Applies an entry at once.
  * @returns undefined for an entry that is not a command or does not complete one
  * @throws UnreadableEntry, without changing the state
  */
-export function applyEntry(
+export function applyEntry(store: Store, chunks: ChunkAssembler, entry: Entry): Result | undefined {
+  const outcome = startEntry(store, chunks, entry)
+  return outcome === undefined || 'kind' in outcome ? outcome : drain(outcome)
+}
+
+/**
+ * Like `applyEntry`, but returns the slices of a command that can touch any number of keys. The caller must run or end
+ * them before the next entry.
+ */
+export function startEntry(
   store: Store,
   chunks: ChunkAssembler,
   entry: Entry,
   meter?: ApplyMeter,
   decoder: CommandDecoder = DEFAULT_DECODER,
-): Result | undefined {
-  const result = entry.type === 'command' ? applyCommand(store, chunks, entry, meter, decoder) : undefined
-  if (result === undefined && entry.index > store.applied) store.advance(entry.index)
-  return result
+): Result | Slices<Result> | undefined {
+  chunks.expire(entry.term)
+  const outcome = entry.type === 'command' ? startCommand(store, chunks, entry, meter, decoder) : undefined
+  if (outcome === undefined && entry.index > store.applied) store.advance(entry.index)
+  return outcome
 }
 
-function applyCommand(
+function startCommand(
   store: Store,
   chunks: ChunkAssembler,
   entry: Entry,
   meter: ApplyMeter | undefined,
   decoder: CommandDecoder,
-): Result | undefined {
-  let data: Uint8Array | undefined = entry.data
-  if (entry.extensions !== null) {
-    const info = decodeChunkInfo(entry.extensions)
-    if (info !== undefined) data = chunks.add(entry.term, info, entry.data)
-  }
-  if (data === undefined || entry.index <= store.applied) return undefined
-  const command = decodeOrSkip(data, entry.index, decoder)
+): Result | Slices<Result> | undefined {
+  const info = entry.extensions === null ? undefined : decodeChunkInfo(entry.extensions)
+  const pieces = info && chunks.addPiece(entry.term, info, entry.data)
+  if ((info !== undefined && pieces === undefined) || entry.index <= store.applied) return undefined
+  const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
   if (command === undefined) return undefined
+  const slices = store.applyInSlices(entry.index, command)
+  if (slices !== undefined)
+    return timedSlices(slices, command, meter, () => info && chunks.hold(entry.term, info, pieces!))
   if (meter === undefined) return store.apply(entry.index, command).result
   const startedAt = meter.now()
   const { result } = store.apply(entry.index, command)
@@ -73,13 +86,32 @@ function applyCommand(
   return result
 }
 
+function* timedSlices(
+  slices: Slices<Commit>,
+  command: Command,
+  meter: ApplyMeter | undefined,
+  holdChunks: () => (() => void) | undefined,
+): Slices<Result> {
+  const startedAt = meter?.now() ?? 0
+  const releaseChunks = holdChunks()
+  try {
+    const { result } = yield* slices
+    meter?.applied(command, meter.now() - startedAt)
+    return result
+  } finally {
+    releaseChunks?.()
+  }
+}
+
 /** @returns undefined for an unknown ignorable command, which Consul skips too */
-function decodeOrSkip(data: Uint8Array, index: Index, { decode }: CommandDecoder): Command | undefined {
+function decodeOrSkip(data: Uint8Array | Uint8Array[], index: Index, { decode }: CommandDecoder): Command | undefined {
+  const first = Array.isArray(data) ? data[0]! : data
   let command: ReturnType<typeof decodeCommand>
   try {
-    command = decode(data)
+    if (!Array.isArray(data)) command = decode(data)
+    else command = isRestore(first) ? decodeRestore(data) : decode(concat(data))
   } catch (error) {
-    throw new UnreadableEntry(index, `a command of type ${data[0]! & ~IGNORABLE} that cannot be read`, error)
+    throw new UnreadableEntry(index, `a command of type ${first[0]! & ~IGNORABLE} that cannot be read`, error)
   }
   if (command.type !== 'Opaque') return command
   if (command.ignorable) return undefined

@@ -18,6 +18,8 @@ export function freesSpace({ type, body }: Command): boolean {
       return (body.Ops ?? []).every(({ KV, Node, Service, Check, Session }) =>
         [KV, Node, Service, Check, Session].every((op) => op === null || removes(op.Verb)),
       )
+    // Retention rules are small, and lowering them is the way to free the history's space.
+    case 'KVHistory':
     case 'Deregister':
     case 'Tombstone':
     case 'ACLTokenDelete':

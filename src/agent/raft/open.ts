@@ -27,6 +27,7 @@ import { type OpenedState, openState } from './open-state.ts'
 import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
+import { withStamps } from './stamps.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
 /** Consul's base timeouts, before `raft_multiplier`. */
@@ -150,7 +151,7 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   )
   return {
     ...{ id: self.id, store, snapshots, retained, chunks, accept: transport.accept },
-    replica: limitGrowth(replica, store, memory, limitReporter(host)),
+    replica: limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host)),
     updateAddress(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)

@@ -16,17 +16,19 @@ import type {
   SnapshotMeta,
 } from '../../core/raft/messages.ts'
 import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
+import type { Slices } from '../../core/store/engine/slices.ts'
 import type { Store } from '../../core/store/store.ts'
 import { DiskError } from '../../host/disk/error.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host, LogDisk } from '../../host/host.ts'
-import type { Command } from '../../model/command.ts'
+import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { CHUNK_BYTES, type ChunkAssembler, splitCommand } from '../../wire/raft/chunking.ts'
+import { CHUNK_BYTES, type ChunkAssembler, chunksOf, splitCommand } from '../../wire/raft/chunking.ts'
 import { encodeCommand } from '../../wire/raft/command.ts'
+import { encodeRestore } from '../../wire/raft/restore.ts'
 import { tooLarge } from '../rpc/too-large.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
-import { applyEntry, type CommandDecoder, UnreadableEntry } from './apply.ts'
+import { type CommandDecoder, startEntry, UnreadableEntry } from './apply.ts'
 import { freesSpace } from './frees-space.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
 import type { Transport } from './transport.ts'
@@ -60,8 +62,11 @@ export interface ReplicaObserver {
 }
 
 export interface Replica {
-  /** Resolves once the command is durable on a quorum and applied here. Rejects with a `ConsulError`. */
-  propose(command: Command): Promise<Outcome>
+  /**
+   * Resolves once the command is durable on a quorum and applied here. Rejects with a `ConsulError`.
+   * @param accessor of the token that asked for it, for the KV history (stamps.ts)
+   */
+  propose(command: Command, accessor?: string): Promise<Outcome>
   /** Resolves once everything committed before it is applied here. */
   barrier(): Promise<void>
   /** Resolves once a quorum has confirmed that this server leads. */
@@ -159,6 +164,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   const applyMeter = { now: host.now, applied: meters.applied }
   const queue: Entry[][] = []
   let applying = false
+  /** The rest of the first entry in the queue, if it is applied over several ticks. */
+  let unfinished: Slices<Result> | undefined
   let observer: ReplicaObserver | undefined
   const driven = drive<RaftInput, RaftEffect>({ ...raft, take }, host, perform)
   const restores = new Restores({ host, flush: driven.flush, replace: replaceAll, log })
@@ -258,6 +265,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   }
 
   function replaceAll(meta: SnapshotMeta, commit: () => void): void {
+    unfinished?.return(undefined as never)
+    unfinished = undefined
     commit()
     // Drop the unapplied entries: the Raft core emits those after the snapshot again.
     queue.length = 0
@@ -289,11 +298,10 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     for (const listener of stallListeners) listener(entry)
   }
 
-  /** @returns false if the entry stalls the state machine */
+  /** @returns false if the entry is unfinished, or stalls the state machine */
   function applyOrStall(entry: Entry): boolean {
     try {
-      apply(entry)
-      return true
+      return apply(entry)
     } catch (error) {
       if (!(error instanceof UnreadableEntry)) throw error
       setStall(error)
@@ -307,6 +315,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   }
 
   function applySlice(): void {
+    if (stopped && unfinished !== undefined) return
     applying = true
     // Apply in one store batch, so that watchers are woken only once.
     applying = store.batch(applyUntilDeadline)
@@ -344,14 +353,23 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       }
       if (at < batch.length) queue[0] = batch.slice(at)
       else queue.shift()
-      if (queue.length > 0 && host.now() > deadline) return true
+      if (unfinished !== undefined || (queue.length > 0 && host.now() > deadline)) return true
     }
     return false
   }
 
-  function apply(entry: Entry): void {
+  /** @returns false if the entry needs another tick */
+  function apply(entry: Entry): boolean {
+    let outcome = unfinished ?? startEntry(store, chunks, entry, applyMeter, deps.reading)
+    if (outcome !== undefined && !('kind' in outcome)) {
+      const step = outcome.next()
+      unfinished = step.done === true ? undefined : outcome
+      if (step.done !== true) return false
+      outcome = step.value
+    }
     bytesApplied += entry.data.length
-    waiters.applied(entry, applyEntry(store, chunks, entry, applyMeter, deps.reading))
+    waiters.applied(entry, outcome)
+    return true
   }
 
   /**
@@ -373,10 +391,22 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     })
   }
 
+  const newOperation = () => new DataView(host.random.bytes(8).slice().buffer).getBigUint64(0)
+
+  /** Proposes one chunk at a time, so that other writes and heartbeats get through in between. */
+  async function proposePieces(pieces: Uint8Array[]): Promise<Outcome> {
+    const { term } = current
+    let outcome: Outcome | undefined
+    for (const chunk of chunksOf(pieces, newOperation())) {
+      if (current.term !== term) throw new ConsulError('no-leader')
+      outcome = await submit((ticket) => ({ kind: 'propose', ticket, ...chunk }))
+    }
+    return outcome!
+  }
+
   /** Splits a large value into chunks, as Consul does. */
   async function proposeChunked(data: Uint8Array): Promise<Outcome> {
-    const operation = new DataView(host.random.bytes(8).slice().buffer).getBigUint64(0)
-    const proposals = splitCommand(data, operation).map((chunk) =>
+    const proposals = splitCommand(data, newOperation()).map((chunk) =>
       submit((ticket) => ({ kind: 'propose', ticket, data: chunk.data, extensions: chunk.extensions })),
     )
     return (await Promise.all(proposals)).at(-1)!
@@ -386,6 +416,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
     propose(command) {
       const lowSpace = disk.lowSpace?.()
       if (lowSpace !== undefined && !freesSpace(command)) return Promise.reject(diskFull(lowSpace))
+      if (command.type === 'KVRestore' && command.body.Runs.length > 1) return proposePieces(encodeRestore(command))
       let data: Uint8Array
       try {
         data = encodeCommand(command)

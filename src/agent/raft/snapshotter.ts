@@ -22,6 +22,11 @@ const DISK_FULL_CHECK_INTERVAL_MS_MAX = 1_000
 const RETRY_MS = 30_000
 /** Pause for this many times a snapshot's duration, so that a large, busy state is not snapshotted continuously. */
 const PAUSE_FACTOR = 2
+/**
+ * A due snapshot waits up to this many checks for a chunked command to complete. Consul discards the chunks of a
+ * snapshot that it installs when the next one arrives, and would miss the command.
+ */
+const DEFERRALS_MAX = 3
 
 export type SnapshotSettings = Pick<RuntimeConfig, 'raftSnapshotInterval' | 'raftSnapshotThreshold'> &
   Partial<Pick<RuntimeConfig, 'raftTrailingLogs'>>
@@ -48,6 +53,7 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   let cancel: Cancel = () => {}
   let stopped = false
   let pauseMs = 0
+  let deferrals = 0
   let failed: { entries: number; retryAt: number } | undefined
   /**
    * Whether a snapshot has dropped the trailing log entries since memory became full, in which case another would free
@@ -60,7 +66,9 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
     const { entries, bytes } = replica.sinceSnapshot()
     if (failed?.entries === entries && host.now() < failed.retryAt) return false
     if (failed !== undefined || replica.isDiskFull() || (isMemoryFull() && !isTrimmed)) return entries > 0
-    return entries >= config.raftSnapshotThreshold || bytes >= LOG_BYTES_MAX
+    if (entries < config.raftSnapshotThreshold && bytes < LOG_BYTES_MAX) return false
+    deferrals = deps.chunks.pending().length > 0 && deferrals < DEFERRALS_MAX ? deferrals + 1 : 0
+    return deferrals === 0
   }
 
   function snapshot(): Promise<void> {

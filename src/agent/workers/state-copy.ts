@@ -11,6 +11,7 @@ import type { ReadTxn, TableName, Tables, WriteTxn } from '../../core/store/engi
 import { TABLE_NAMES } from '../../core/store/engine/tables.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import { fromBatch, toBatches } from '../../host/process/clone-batches.ts'
+import { historyBlocks, loadHistoryBlock } from '../../wire/archive/kv-history.ts'
 import { Reader, Writer } from '../../wire/msgpack/msgpack.ts'
 import { ChunkAssembler, type PendingChunk } from '../../wire/raft/chunking.ts'
 import { dirEntry } from '../../wire/structs/kv.ts'
@@ -37,6 +38,7 @@ const RUN_BYTES = 16 * 1024
 type Item =
   | { marker: 'table'; table: TableName }
   | { marker: 'entries'; run: Uint8Array }
+  | { marker: 'history'; block: Uint8Array }
   | { marker: 'pending'; chunk: PendingChunk }
   | { marker: 'end'; applied: Index }
   | Tables[TableName]
@@ -67,6 +69,7 @@ function* itemsOf(rows: ReadTxn, pending: PendingChunk[], applied: Index): Gener
     yield { marker: 'table', table }
     yield* table === 'kvs' ? entryRuns(rows) : rows.prefix(table, '')
   }
+  for (const block of historyBlocks(rows.history(), applied)) yield { marker: 'history', block }
   for (const chunk of pending) yield { marker: 'pending', chunk }
   yield { marker: 'end', applied }
 }
@@ -106,6 +109,7 @@ export async function importState(
       if (!('marker' in item)) replacement.txn.put(table, item)
       else if (item.marker === 'table') table = item.table
       else if (item.marker === 'entries') putEntries(replacement.txn, item.run)
+      else if (item.marker === 'history') loadHistoryBlock(replacement.txn.history(), item.block)
       else if (item.marker === 'pending') pending.push(item.chunk)
       else {
         into.chunks.restore(pending)

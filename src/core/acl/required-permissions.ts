@@ -75,6 +75,13 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   // With acl.enable_key_list_policy, also denied without key:list.
   'KVS.List': filters('key:read'),
   'KVS.ListKeys': filters('key:read'),
+  'KVS.History': requires('key:read'),
+  'KVS.GetAt': { ...requires('key:read'), ...filters('key:read') },
+  'KVS.Changes': filters('key:read'),
+  'KVS.Restore': requires('key:write'),
+  'KVS.Purge': requires('key:write'),
+  'KVS.RetentionList': OPERATOR_READ,
+  'KVS.RetentionApply': OPERATOR_WRITE,
   'KVS.Page': filters('key:read'),
   'KVS.Count': filters('key:read'),
 

@@ -25,6 +25,7 @@ const GATEWAY = 'gate'
 const INGRESS = 'ingress'
 /** Name of a destination outside the mesh. */
 const EXTERNAL = 'external'
+const RETENTION = { Prefix: '', Versions: 10, AgeMs: 0, Bytes: 0 }
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 const UUID = '5e0ff3d2-0000-4111-8222-333344445555'
 
@@ -63,6 +64,7 @@ function withData() {
   const State = { Datacenter: 'dc1', MeshGateways, UpdatedAt: ZERO_TIME, PrimaryModifyIndex: 0 }
   const indexes = { CreateIndex: 0, ModifyIndex: 0 }
   cluster.call('FederationState.Apply', { Op: 'upsert', State: { ...State, ...indexes } })
+  cluster.call('KVS.RetentionApply', { Op: 'set', Rule: RETENTION })
   cluster.call('KVS.Apply', { Op: 'set', DirEnt: entryOf(SECRET) })
   for (const Entry of ENTRIES) cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
   const provider = completeEntry({ Kind: 'jwt-provider', Name: SECRET })
@@ -138,6 +140,11 @@ const SAMPLES: Samples = {
     { Op: 'delete-tree', DirEnt: entryOf('') },
   ],
   'KVS.Page': () => [true, false].map((KeysOnly) => ({ Prefix: '', After: '', Separator: '', Size: 1, KeysOnly })),
+  'KVS.History': () => [{ Key: SECRET, Before: 0, Limit: 0 }],
+  'KVS.GetAt': () => [{ Key: SECRET, At: 4e12, ByTime: true, Recurse: false, KeysOnly: false, Separator: '' }],
+  'KVS.Changes': () => [{ Key: '', After: 0, AfterKey: '', Now: false, Limit: 0 }],
+  'KVS.Purge': () => [true, false].map((Recurse) => ({ Key: SECRET, Recurse })),
+  'KVS.RetentionApply': () => [{ Op: 'set', Rule: RETENTION }],
   'KVS.Count': () => [{ Prefix: '', After: '', Separator: '' }],
   'Catalog.Register': () => [
     { ...aRegistration({ Node: SECRET, Address: '10.0.0.2' }), Service: aService({ Service: SECRET }) },

@@ -34,6 +34,7 @@ function txnUse({ KV, Service: op }: TxnOp): FeatureUse | undefined {
 
 /** An earlier Proconsul stores peerings, but does not run them while it leads. */
 const PEERING_USE: FeatureUse = { feature: 'cluster-peering' }
+const historyUse = (): FeatureUse => ({ feature: 'kv-history' })
 
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
@@ -50,6 +51,13 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
     const uses = Ops?.map(txnUse) ?? []
     return uses.includes(EXPIRY_USE) ? EXPIRY_USE : uses.find(Boolean)
   },
+  'KVS.History': historyUse,
+  'KVS.GetAt': historyUse,
+  'KVS.Changes': historyUse,
+  'KVS.Restore': historyUse,
+  'KVS.Purge': historyUse,
+  'KVS.RetentionList': historyUse,
+  'KVS.RetentionApply': historyUse,
   'ACL.BindingRuleSet': ({ BindingRule }) => bindingRuleUse(BindingRule),
 }
 

@@ -13,6 +13,7 @@ import { healthMethods } from './health.ts'
 import { intentionMethods } from './intention.ts'
 import { internalMethods } from './internal.ts'
 import { kvMethods } from './kv.ts'
+import { kvHistoryMethods } from './kv-history.ts'
 import { kvPageMethods } from './kv-page.ts'
 import { operatorMethods } from './operator.ts'
 import { peeringMethods } from './peering.ts'
@@ -28,6 +29,7 @@ import { virtualIpMethods } from './virtual-ip.ts'
 export const methods: MethodTable = {
   ...aclMethods,
   ...kvMethods,
+  ...kvHistoryMethods,
   ...kvPageMethods(false),
   ...catalogMethods,
   ...healthMethods,

@@ -23,6 +23,7 @@ import { applyPreparedQuery } from './catalog/prepared-query.ts'
 import type { WriteTxn } from './engine/rows.ts'
 import { applyKVS, reapTombstones } from './kv/kv.ts'
 import { applySession } from './kv/session.ts'
+import { applyCompaction } from './kv-history/apply.ts'
 import { applyConfigEntry } from './mesh/config-entry.ts'
 import { applyConnectCA, applyConnectCALeaf } from './mesh/connect-ca.ts'
 import { applyFederationState } from './mesh/federation-state.ts'
@@ -117,6 +118,10 @@ export function applyCommand(txn: WriteTxn, index: Index, command: Command): Res
       return applyResource(txn, index, command.body)
     case 'ManualVirtualIPs':
       return applyManualVirtualIps(txn, index, command.body)
+    case 'KVHistory':
+      return applyCompaction(txn.history())
+    case 'KVRestore':
+      throw new Error('a restore is applied in slices')
     default:
       return unreachable(command)
   }

@@ -9,8 +9,20 @@ import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { applyCommand } from './apply.ts'
 import type { Change, ReadTxn, Rows, RowsSnapshot, TableName, WriteTxn } from './engine/rows.ts'
+import { drain, type Slices } from './engine/slices.ts'
 import { tableIndexKey } from './engine/tables.ts'
 import { TracingTxn, Watches, type WatchSet } from './engine/watch.ts'
+import {
+  type Applied,
+  applyHistoryCommand,
+  applyRestore,
+  applyStamp,
+  needsSlices,
+  recordChanges,
+  recordInSlices,
+  type SlicedCommand,
+} from './kv-history/apply.ts'
+import type { History } from './kv-history/history.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 
 export type { Change, DeletedRange } from './engine/rows.ts'
@@ -29,6 +41,14 @@ export interface Store {
   readonly lastRestore: { readonly at: Index } | undefined
   /** Does not throw on an invalid command: it returns a failed result and changes only `applied`. */
   apply(index: Index, command: Command): Commit
+  /**
+   * Like `apply`, in time slices, for a command that can touch any number of keys; undefined for other commands. Until
+   * the last slice, reads and snapshots see the state before it, and no other command may be applied. Ending the
+   * slices early leaves a state that must be replaced.
+   */
+  applyInSlices(index: Index, command: Command): Slices<Commit> | undefined
+  /** For the leader's decisions. Reads use their transaction's. */
+  readonly history: Pick<History, 'applied' | 'loadedIndex' | 'retention' | 'isOn' | 'isCompactionDue'>
   /** Advances `applied` past log entries that have no command (no-op, configuration). */
   advance(index: Index): void
   /**
@@ -76,13 +96,14 @@ function needsRollback(result: Result): boolean {
   return result.kind === 'failed' || (result.kind === 'txn' && result.response.Errors !== null)
 }
 
+const lastKvIndex = (txn: ReadTxn): Index => txn.tableIndex('kvs')
+
 class RowsStore implements Store {
   private readonly rows: Rows
   private readonly watches = new Watches()
   private readonly listeners = new Set<(commit: Commit) => void>()
   private readonly replaceListeners = new Set<() => void>()
   lastRestore: Store['lastRestore']
-  private appliedIndex: Index = 0
   private batchDepth = 0
 
   constructor(rows: Rows) {
@@ -90,14 +111,65 @@ class RowsStore implements Store {
   }
 
   get applied(): Index {
-    return this.appliedIndex
+    return this.rows.history.applied
   }
 
   apply(index: Index, command: Command): Commit {
-    assert(index > this.appliedIndex, 'entries are applied once, in order')
+    const slices = this.applyInSlices(index, command)
+    if (slices !== undefined) return drain(slices)
+    const { history } = this.rows
+    this.start(index, command)
     const changes: Change[] = []
     const result = this.write(index, command, changes)
-    this.appliedIndex = index
+    if (history.isOn) recordChanges(history, index, command.stamp, changes)
+    return this.publish(index, changes, result)
+  }
+
+  applyInSlices(index: Index, command: Command): Slices<Commit> | undefined {
+    return needsSlices(this.rows.history, command) ? this.slicesOf(index, command) : undefined
+  }
+
+  get history(): History {
+    return this.rows.history
+  }
+
+  private start(index: Index, { stamp }: Command): void {
+    assert(index > this.applied, 'entries are applied once, in order')
+    if (stamp !== undefined) applyStamp(this.rows.history, this.rows.read(lastKvIndex), index, stamp)
+  }
+
+  private *slicesOf(index: Index, command: Command): Slices<Commit> {
+    const { rows } = this
+    const { before, current, thaw, release } = rows.freeze()
+    try {
+      this.start(index, command)
+      const write = (run: (txn: WriteTxn) => void) => {
+        const changes: Change[] = []
+        rows.write(run, changes)
+        return changes
+      }
+      const { result, changes } = yield* this.writeInSlices(
+        { index, history: rows.history, before, current, write },
+        command,
+      )
+      thaw()
+      return this.publish(index, changes, result)
+    } finally {
+      release()
+    }
+  }
+
+  private *writeInSlices(sliced: SlicedCommand, command: Command): Slices<Applied> {
+    if (command.type === 'KVRestore') return yield* applyRestore(sliced, command.body, command.stamp)
+    if (command.type === 'KVHistory') return yield* applyHistoryCommand(sliced, command.body, command.stamp)
+    const changes: Change[] = []
+    const result = this.write(sliced.index, command, changes)
+    yield* recordInSlices(sliced, command.stamp, changes)
+    return { result, changes }
+  }
+
+  private publish(index: Index, changes: Change[], result: Result): Commit {
+    this.rows.history.applied = index
     const commit: Commit = { index, changes, result }
     if (this.listeners.size > 0) for (const listener of this.listeners) listener(commit)
     if (this.watches.size > 0) {
@@ -123,8 +195,8 @@ class RowsStore implements Store {
   }
 
   advance(index: Index): void {
-    assert(index >= this.appliedIndex, 'the applied index must not decrease')
-    this.appliedIndex = index
+    assert(index >= this.applied, 'the applied index must not decrease')
+    this.rows.history.applied = index
   }
 
   batch<T>(run: () => T): T {
@@ -172,7 +244,7 @@ class RowsStore implements Store {
   }
 
   snapshot(): { applied: Index; rows: RowsSnapshot } {
-    return { applied: this.appliedIndex, rows: this.rows.snapshot() }
+    return { applied: this.applied, rows: this.rows.snapshot() }
   }
 
   restore(applied: Index, load: (put: WriteTxn) => void): void {
@@ -187,7 +259,7 @@ class RowsStore implements Store {
       txn: replacement.txn,
       commit: (applied) => {
         replacement.commit()
-        this.appliedIndex = applied
+        this.rows.history.finishLoading(applied)
         this.lastRestore = { at: applied }
         for (const listener of this.replaceListeners) listener()
         this.watches.touchAll()
@@ -199,7 +271,9 @@ class RowsStore implements Store {
   close(): void {
     this.listeners.clear()
     this.replaceListeners.clear()
+    const { applied } = this
     this.rows.clear()
+    this.rows.history.applied = applied
   }
 }
 

@@ -16,7 +16,7 @@ import type { Node, RegisterRequest } from '../../model/catalog.ts'
 import type { NodeCoordinate } from '../../model/coordinate.ts'
 import { withDefaultPort } from '../../model/service-ports.ts'
 import type { Reader, Writer } from '../msgpack/msgpack.ts'
-import { type Codec, filled, int, list, type Shape, struct, text } from '../schema.ts'
+import { bytes, type Codec, filled, int, list, type Shape, sparse, struct, text } from '../schema.ts'
 import {
   aclAuthMethod,
   aclBindingRule,
@@ -39,6 +39,7 @@ import { preparedQuery } from '../structs/prepared-query.ts'
 import { session } from '../structs/session.ts'
 import { systemMetadata } from '../structs/system-metadata.ts'
 import { freeVirtualIp, serviceVirtualIp } from '../structs/virtual-ip.ts'
+import { historyBlocks, loadHistoryBlock } from './kv-history.ts'
 
 /** State shared between the records of one restore. */
 export interface LoadContext {
@@ -52,7 +53,7 @@ export interface LoadContext {
 /** Writes one group of records. */
 export interface Section {
   /** Yields after each record. */
-  write(w: Writer, rows: ReadTxn): Iterable<void>
+  write(w: Writer, rows: ReadTxn, lastIndex: number): Iterable<void>
 }
 
 export interface RecordKind extends Section {
@@ -149,7 +150,11 @@ function registration({ Meta, ...node }: Node): RegisterRequest {
 }
 
 const coordinates: Codec<NodeCoordinate[]> = filled(list<NodeCoordinate>(nodeCoordinate), () => [])
-const indexEntry = struct<{ Key: string; Value: number }>({ Key: text, Value: int })
+const indexEntry = struct<{ Key: string; Value: number; KVHistory?: Uint8Array | null }>({
+  Key: text,
+  Value: int,
+  KVHistory: sparse(bytes),
+})
 
 /**
  * Since Consul 1.16, a table index without a peer prefix may be the maximum over the local cluster and all peers. The
@@ -158,11 +163,25 @@ const indexEntry = struct<{ Key: string; Value: number }>({ Key: text, Value: in
 const tableIndexes: RecordKind = {
   ...recordKind(16, 'Index', indexEntry, ofAllClusters, () => {}),
   read(from, { txn, localIndexKeys }) {
-    const { Key, Value } = indexEntry.read(from)
+    const { Key, Value, KVHistory } = indexEntry.read(from)
+    if (KVHistory) return loadHistoryBlock(txn.history(), KVHistory)
     const own = /^peer\.~:(.*)$/s.exec(Key)?.[1]
     if (own !== undefined) localIndexKeys.add(own)
     else if (localIndexKeys.has(Key)) return
     setTableIndex(txn, own ?? Key, Value)
+  },
+}
+
+/**
+ * Consul refuses unknown record types, so each block of the KV history is a field of a record that only repeats the KV
+ * table's index. Consul and earlier releases drop the field, and so never keep a history that they do not maintain.
+ */
+const kvHistory: Section = {
+  *write(w, rows, lastIndex) {
+    for (const KVHistory of historyBlocks(rows.history(), lastIndex)) {
+      w.byte(tableIndexes.type)
+      yield indexEntry.write(w, { Key: 'kvs', Value: rows.tableIndex('kvs'), KVHistory })
+    }
   },
 }
 
@@ -287,7 +306,7 @@ const FOLLOWING: readonly RecordKind[] = [
 ]
 
 /** The sections of a state, in write order. */
-export const SECTIONS: readonly Section[] = [...LEADING, unknown(true), ...FOLLOWING, unknown(false)]
+export const SECTIONS: readonly Section[] = [...LEADING, unknown(true), ...FOLLOWING, kvHistory, unknown(false)]
 
 export const RECORD_KINDS: readonly RecordKind[] = [...LEADING, ...FOLLOWING]
 

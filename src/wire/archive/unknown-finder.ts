@@ -1,16 +1,20 @@
 /** Scans a snapshot's state for data that this version does not know, without storing anything. */
-import type { ReadTxn, WriteTxn } from '../../core/store/engine/rows.ts'
+import type { WriteTxn } from '../../core/store/engine/rows.ts'
+import { History } from '../../core/store/kv-history/history.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'
 
-const emptyTxn: ReadTxn = {
+const discardingTxn: WriteTxn = {
   get: () => undefined,
   prefix: () => [],
   highestUnder: () => undefined,
   by: () => [],
   tableIndex: () => 0,
+  history: () => new History(),
+  put: () => {},
+  delete: () => {},
+  deleteUnder: () => {},
 }
-const discardingTxn: WriteTxn = { ...emptyTxn, put: () => {}, delete: () => {}, deleteUnder: () => {} }
 
 export class UnknownFinder {
   readonly #reader = new StateReader(discardingTxn)

@@ -2,7 +2,6 @@
  * Splits and reassembles large commands. A command longer than `CHUNK_BYTES` is stored as several Raft entries, each
  * with a small protobuf in its `Extensions` field that identifies the chunk (docs/internals/fsm-and-snapshots.md).
  */
-import { assert } from '../../base/assert.ts'
 import type { Term } from '../../base/units.ts'
 
 export const CHUNK_BYTES = 512 * 1024
@@ -23,10 +22,14 @@ export interface Chunk {
 
 export function splitCommand(data: Uint8Array, operation: bigint): Chunk[] {
   const count = Math.ceil(data.length / CHUNK_BYTES)
-  return Array.from({ length: count }, (_, sequence) => ({
-    data: data.subarray(sequence * CHUNK_BYTES, (sequence + 1) * CHUNK_BYTES),
-    extensions: encodeChunkInfo({ operation, sequence, count }),
-  }))
+  const pieces = Array.from({ length: count }, (_, at) => data.subarray(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES))
+  return chunksOf(pieces, operation)
+}
+
+/** Makes a chunk of each piece of a command. */
+export function chunksOf(pieces: readonly Uint8Array[], operation: bigint): Chunk[] {
+  const count = pieces.length
+  return pieces.map((data, sequence) => ({ data, extensions: encodeChunkInfo({ operation, sequence, count }) }))
 }
 
 function encodeChunkInfo(info: ChunkInfo): Uint8Array {
@@ -67,9 +70,16 @@ export interface PendingChunk extends ChunkInfo {
 export class ChunkAssembler {
   #term: Term = 0
   readonly #open = new Map<bigint, { pieces: (Uint8Array | undefined)[]; missing: number }>()
+  #held: PendingChunk[] = []
 
   /** @returns the complete command if this was its last missing chunk */
   add(term: Term, info: ChunkInfo, data: Uint8Array): Uint8Array | undefined {
+    const pieces = this.addPiece(term, info, data)
+    return pieces && concat(pieces)
+  }
+
+  /** Like `add`, without joining the chunks. */
+  addPiece(term: Term, info: ChunkInfo, data: Uint8Array): Uint8Array[] | undefined {
     if (term !== this.#term) {
       this.#open.clear()
       this.#term = term
@@ -84,7 +94,25 @@ export class ChunkAssembler {
     open.missing -= 1
     if (open.missing > 0) return undefined
     this.#open.delete(info.operation)
-    return concat(open.pieces)
+    return open.pieces as Uint8Array[]
+  }
+
+  /**
+   * Keeps the other chunks of a complete command `pending` while it is applied over several ticks. A snapshot taken
+   * meanwhile ends before the last chunk, and needs them.
+   * @returns a function to call once it is applied
+   */
+  hold(term: Term, last: ChunkInfo, pieces: readonly Uint8Array[]): () => void {
+    const all = pieces.map((data, sequence) => ({ ...last, sequence, term, data }))
+    this.#held = all.filter(({ sequence }) => sequence !== last.sequence)
+    return () => {
+      this.#held = []
+    }
+  }
+
+  /** Frees the chunks of earlier terms, whose commands can no longer be completed. */
+  expire(term: Term): void {
+    if (term > this.#term && this.#open.size > 0) this.#open.clear()
   }
 
   /** Restores the chunks that `pending` returned when the snapshot was taken. */
@@ -95,7 +123,7 @@ export class ChunkAssembler {
 
   /** Returns the chunks of incomplete commands, for a snapshot. */
   pending(): PendingChunk[] {
-    const out: PendingChunk[] = []
+    const out = [...this.#held]
     for (const [operation, { pieces }] of this.#open)
       pieces.forEach((data, sequence) => {
         if (data !== undefined) out.push({ operation, sequence, count: pieces.length, term: this.#term, data })
@@ -104,11 +132,10 @@ export class ChunkAssembler {
   }
 }
 
-function concat(pieces: (Uint8Array | undefined)[]): Uint8Array {
-  const out = new Uint8Array(pieces.reduce((sum, chunk) => sum + (chunk?.length ?? 0), 0))
+export function concat(pieces: readonly Uint8Array[]): Uint8Array {
+  const out = new Uint8Array(pieces.reduce((sum, chunk) => sum + chunk.length, 0))
   let at = 0
   for (const chunk of pieces) {
-    assert(chunk !== undefined, 'a complete command is missing a chunk')
     out.set(chunk, at)
     at += chunk.length
   }

@@ -3,7 +3,7 @@
  * protobuf body for peerings and resources. Unknown types are preserved as raw bytes, since Consul servers in the same
  * cluster may write them.
  */
-import { COMMAND_NUMBERS, type Command, type CommandType, IGNORABLE } from '../../model/command.ts'
+import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../model/command.ts'
 import type { NodeCoordinate } from '../../model/coordinate.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { type Codec, filled, list } from '../schema.ts'
@@ -29,6 +29,7 @@ import { nodeCoordinate } from '../structs/coordinate.ts'
 import { federationStateRequest } from '../structs/federation-state.ts'
 import { intentionRequest } from '../structs/intention.ts'
 import { kvsRequest, tombstoneRequest } from '../structs/kv.ts'
+import { kvHistoryCommand } from '../structs/kv-history.ts'
 import {
   peeringIdRequest,
   peeringNameRequest,
@@ -42,6 +43,7 @@ import { sessionRequest } from '../structs/session.ts'
 import { systemMetadataRequest } from '../structs/system-metadata.ts'
 import { txnRequest } from '../structs/txn.ts'
 import { serviceVirtualIp } from '../structs/virtual-ip.ts'
+import { decodeRestore, encodeRestore, isRestore } from './restore.ts'
 import { readStamp, writeStamp } from './stamp.ts'
 
 /** A command of an unknown type. `data` is its body, without the type byte. */
@@ -53,7 +55,8 @@ export interface OpaqueCommand {
   data: Uint8Array
 }
 
-type Bodies = { [T in CommandType]: Codec<Extract<Command, { type: T }>['body']> }
+type NumberedType = keyof typeof COMMAND_NUMBERS
+type Bodies = { [T in NumberedType]: Codec<Extract<Command, { type: T }>['body']> }
 
 const BODIES: Bodies = {
   Register: registerRequest,
@@ -91,17 +94,19 @@ const BODIES: Bodies = {
   PeeringSecretsWrite: peeringSecretsRequest,
   Resource: resourceRequest,
   ManualVirtualIPs: serviceVirtualIp,
+  KVHistory: kvHistoryCommand,
 }
 
 /** Type bytes, including the ignorable bit that Consul sets on commands that older servers may skip. */
-const TYPE_BYTES: Record<CommandType, number> = {
+const TYPE_BYTES: Record<NumberedType, number> = {
   ...COMMAND_NUMBERS,
   CoordinateBatchUpdate: COMMAND_NUMBERS.CoordinateBatchUpdate | IGNORABLE,
   ConnectCALeaf: COMMAND_NUMBERS.ConnectCALeaf | IGNORABLE,
+  KVHistory: COMMAND_NUMBERS.KVHistory | IGNORABLE,
 }
 
-const TYPES = new Map<number, CommandType>(
-  Object.entries(COMMAND_NUMBERS).map(([type, number]) => [number, type as CommandType]),
+const TYPES = new Map<number, NumberedType>(
+  Object.entries(COMMAND_NUMBERS).map(([type, number]) => [number, type as NumberedType]),
 )
 
 /** @param type the type byte without the ignorable bit */
@@ -123,6 +128,8 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
   if (command.type === 'Opaque') {
     writer.byte(command.number | (command.ignorable ? IGNORABLE : 0))
     writer.append(command.data)
+  } else if (command.type === 'KVRestore') {
+    for (const piece of encodeRestore(command)) writer.append(piece)
   } else {
     writer.byte(TYPE_BYTES[command.type])
     const codec = BODIES[command.type] as Codec<unknown>
@@ -139,6 +146,7 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
  */
 export function decodeCommand(data: Uint8Array): Command | OpaqueCommand {
   if (data.length === 0) throw new MsgpackError('truncated', 'empty command', 0)
+  if (isRestore(data)) return decodeRestore([data])
   const number = data[0]! & ~IGNORABLE
   const type = TYPES.get(number)
   if (type === undefined)

@@ -14,7 +14,8 @@ export function writeStamp(w: Writer, { time, accessor, devRetention }: Stamp): 
   w.arrayHeader(FIELD_COUNT)
   w.int(Math.floor(time))
   w.text(accessor)
-  w.bool(devRetention === true)
+  if (devRetention === undefined) w.nil()
+  else w.int(devRetention)
 }
 
 /**
@@ -28,7 +29,7 @@ export function readStamp(data: Uint8Array, at: number): Stamp | undefined {
   try {
     if (r.arrayHeader() < FIELD_COUNT) return undefined
     const stamp: Stamp = { time: r.int(), accessor: r.text() }
-    if (r.bool()) stamp.devRetention = true
+    if (!r.nil()) stamp.devRetention = r.int()
     return stamp
   } catch (error) {
     if (error instanceof MsgpackError) return undefined

@@ -118,6 +118,7 @@ import { session, sessionRequest } from '../structs/session.ts'
 import { txnReadRequest, txnReadResponse, txnRequest, txnResponse } from '../structs/txn.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
+import { KV_HISTORY_CODECS } from './kv-history.ts'
 
 const empty: Codec<Empty> = struct<Empty>({} as Record<string, never>)
 const read = struct<QueryOptions>(QUERY_OPTIONS)
@@ -228,6 +229,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...ACL_METHOD_CODECS,
   'KVS.Apply': { args: kvsRequest, reply: kvsReply },
   ...KV_PAGE_CODECS,
+  ...KV_HISTORY_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

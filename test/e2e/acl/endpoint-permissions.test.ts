@@ -88,6 +88,8 @@ const SAMPLES: Record<string, Sample> = {
   'GET /v1/internal/ui/gateway-intentions/': { end: GATE },
   'GET /v1/internal/ui/service-topology/': { end: 'ingress?kind=ingress-gateway' },
   'DELETE /v1/kv/': { end: 'other' },
+  'PUT /v1/kv-restore/': { end: `${NAME}?at=1&dry-run` },
+  'PUT /v1/kv-retention/': { end: 'other?versions=2' },
   'PUT /v1/txn': { body: [{ KV: { Verb: 'get', Key: NAME } }] },
   'POST /v1/query': { body: { ...query, Name: 'another' } },
   'GET /v1/query/': { end: '{query}' },

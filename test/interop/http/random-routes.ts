@@ -10,7 +10,7 @@ import type { Request } from '../harness/request-table.ts'
 
 /** Routes of later Consul versions are left out, so that the seeded requests stay those that were recorded. */
 const ROUTES = ALL_ROUTES.filter(
-  ({ pattern }) => !/^\/v1\/(acl\/templated-|agent\/metrics\/certificates|exported-services)/.test(pattern),
+  ({ pattern }) => !/^\/v1\/(acl\/templated-|agent\/metrics\/certificates|exported-services|kv-)/.test(pattern),
 )
 
 /** Operations (`METHOD pattern`) that are not covered here, and why. */
@@ -27,6 +27,11 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/agent/connect/ca/leaf/': 'each agent has its own CA',
   'GET /v1/connect/ca/roots': 'each agent has its own CA',
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
+  'PUT /v1/kv-restore/': "is Proconsul's own",
+  'DELETE /v1/kv-history/': "is Proconsul's own",
+  'GET /v1/kv-retention': "is Proconsul's own",
+  'PUT /v1/kv-retention/': "is Proconsul's own",
+  'DELETE /v1/kv-retention/': "is Proconsul's own",
   'GET /v1/features': "is Proconsul's own",
   'GET /v1/openapi.json': "is Proconsul's own",
   'GET /debug/pprof/profile': 'too slow; covered once by the path tests',

@@ -192,8 +192,16 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
 
   'GET /v1/kv/': (i) =>
     i.chance(0.5)
-      ? { rest: i.key() }
-      : { rest: `${i.prefix()}?${i.pick(['recurse', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}` },
+      ? { rest: i.key() + i.pick(['', '?history']) }
+      : {
+          rest: `${i.prefix()}?${i.pick(['recurse', 'recurse&at=40', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}`,
+        },
+  'PUT /v1/kv-restore/': (i) => ({
+    rest: `${i.pick([`${i.key()}?`, `${i.prefix()}?recurse&`])}at=${i.pick([10, 20, 40])}`,
+  }),
+  'DELETE /v1/kv-history/': (i) => (i.chance(0.5) ? { rest: i.key() } : { rest: `${i.prefix()}?recurse` }),
+  'PUT /v1/kv-retention/': (i) => ({ rest: `${i.prefix()}?versions=50` }),
+  'DELETE /v1/kv-retention/': (i) => ({ rest: i.key() }),
   'PUT /v1/kv/': (i) => ({
     rest: i.key(),
     query: maybe(i, i.pick(['acquire', 'release']), i.id('sessions')),

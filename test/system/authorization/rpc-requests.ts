@@ -81,6 +81,19 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'KVS.List': (i) => ({ Key: i.prefix() }),
   'KVS.Page': (i) => ({ Prefix: i.prefix(), After: '', Separator: '', Size: i.pick([1, 9]), KeysOnly: i.chance(0.5) }),
   'KVS.Count': (i) => ({ Prefix: i.prefix(), After: '', Separator: i.pick(['', '/']) }),
+  'KVS.History': (i) => ({ Key: i.key(), Before: 0, Limit: 0 }),
+  'KVS.GetAt': (i) => ({
+    ...{ Key: i.pick([i.key(), i.prefix()]), At: 4e12, ByTime: true },
+    ...{ Recurse: i.pick([true, false]), KeysOnly: i.pick([true, false]), Separator: '' },
+  }),
+  'KVS.Changes': (i) => ({ Key: i.prefix(), After: 0, AfterKey: '', Now: false, Limit: 0 }),
+  'KVS.Restore': (i) => ({
+    ...{ Key: i.pick([i.key(), i.prefix()]), At: i.pick([10, 20, 40]), ByTime: false },
+    ...{ Recurse: i.pick([true, false]), DryRun: i.pick([true, false]) },
+  }),
+  'KVS.Purge': (i) => ({ Key: i.pick([i.key(), i.prefix()]), Recurse: i.pick([true, false]) }),
+  'KVS.RetentionList': none,
+  'KVS.RetentionApply': (i) => ({ Op: 'set', Rule: { Prefix: i.prefix(), Versions: 50, AgeMs: 0, Bytes: 0 } }),
   'KVS.ListKeys': (i) => ({ Prefix: i.prefix(), Seperator: i.pick(['', '/']) }),
 
   'Catalog.Register': (i) => i.registration(),

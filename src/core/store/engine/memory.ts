@@ -6,9 +6,11 @@
 import { assert } from '../../../base/assert.ts'
 import { RowInterner } from '../catalog/intern.ts'
 import { type BulkDeleteLimits, PackedEntries } from '../kv/packed-entries.ts'
-import { ObjectRows, type RowMap, type RowMapSnapshot, type RowMapView } from './row-map.ts'
+import { History, type HistoryView } from '../kv-history/history.ts'
+import { ObjectRows, type RowMap, type RowMapView } from './row-map.ts'
 import type {
   Change,
+  Freeze,
   Indexes,
   IndexName,
   ReadTxn,
@@ -35,13 +37,19 @@ function newIndexes(): IndexMaps {
   return Object.fromEntries(INDEX_NAMES.map((name) => [name, new ObjectRows()])) as unknown as IndexMaps
 }
 
-class Reader implements ReadTxn {
+class Reader<H extends HistoryView> implements ReadTxn {
   protected readonly tables: RowMapViews
   protected readonly indexes: IndexViews
+  private readonly kvHistory: H
 
-  constructor(tables: RowMapViews, indexes: IndexViews) {
+  constructor(tables: RowMapViews, indexes: IndexViews, history: H) {
     this.tables = tables
     this.indexes = indexes
+    this.kvHistory = history
+  }
+
+  history(): H {
+    return this.kvHistory
   }
 
   get<T extends TableName>(table: T, key: string): Tables[T] | undefined {
@@ -66,7 +74,7 @@ class Reader implements ReadTxn {
   }
 }
 
-class Writer extends Reader implements WriteTxn {
+class Writer extends Reader<History> implements WriteTxn {
   private readonly maps: RowMaps
   private readonly indexMaps: IndexMaps
   private readonly interner = new RowInterner()
@@ -74,7 +82,7 @@ class Writer extends Reader implements WriteTxn {
   changes: Change[] | undefined = undefined
 
   constructor(maps: RowMaps, indexMaps: IndexMaps) {
-    super(maps, indexMaps)
+    super(maps, indexMaps, new History())
     this.maps = maps
     this.indexMaps = indexMaps
   }
@@ -180,16 +188,33 @@ class Writer extends Reader implements WriteTxn {
   }
 }
 
-class Snapshot extends Reader implements RowsSnapshot {
-  private readonly parts: RowMapSnapshot<unknown>[]
+/** Immutable views of all tables. They are released with the last snapshot that shares them. */
+interface Views {
+  tables: RowMapViews
+  indexes: IndexViews
+  history: HistoryView
+  parts: { release(): void }[]
+  snapshots: number
+}
 
-  constructor(tables: RowMapViews, indexes: IndexViews, parts: RowMapSnapshot<unknown>[]) {
-    super(tables, indexes)
-    this.parts = parts
+class Snapshot extends Reader<HistoryView> implements RowsSnapshot {
+  private views: Views | undefined
+
+  constructor(views: Views) {
+    super(views.tables, views.indexes, views.history)
+    this.views = views
+    views.snapshots += 1
+  }
+
+  /** Another snapshot of the same state, which is released separately. */
+  share(): Snapshot {
+    return new Snapshot(this.views!)
   }
 
   release(): void {
-    for (const part of this.parts) part.release()
+    const { views } = this
+    this.views = undefined
+    if (views !== undefined && --views.snapshots === 0) for (const part of views.parts) part.release()
   }
 }
 
@@ -199,6 +224,8 @@ class MemoryRows implements Rows {
   private indexes = newIndexes()
   private writer: Writer
   private writing = false
+  /** What readers see during a freeze. */
+  private frozen: Snapshot | undefined = undefined
   /** Records the changes for rollback when the caller passes no list. */
   private readonly scratch: Change[] = []
 
@@ -209,14 +236,18 @@ class MemoryRows implements Rows {
   }
 
   read<T>(run: (txn: ReadTxn) => T): T {
-    return run(this.writer)
+    return run(this.frozen ?? this.writer)
+  }
+
+  get history(): History {
+    return this.writer.history()
   }
 
   write<T>(run: (txn: WriteTxn) => T, changes: Change[] = this.scratch): T {
     assert(!this.writing, 'write transactions cannot be nested')
     assert(changes.length === 0, 'the list of changes must start empty')
     const { writer } = this
-    this.tables.kvs.reclaim?.()
+    this.reclaim()
     this.writing = true
     writer.changes = changes
     try {
@@ -236,17 +267,22 @@ class MemoryRows implements Rows {
   }
 
   freeBytes(): number {
-    return this.tables.kvs.freeBytes ?? 0
+    return (this.tables.kvs.freeBytes ?? 0) + this.history.versions.records.freeBytes
   }
 
   reclaim(): boolean {
     assert(!this.writing, 'cannot reclaim during a write')
-    return this.tables.kvs.reclaim?.() ?? false
+    // The ranges in the changes of a frozen command must stay readable until it is published.
+    if (this.frozen !== undefined) return false
+    const hasMoreRecords = this.history.reclaim()
+    return (this.tables.kvs.reclaim?.() ?? false) || hasMoreRecords
   }
 
-  snapshot(): RowsSnapshot {
+  snapshot(): Snapshot {
     assert(!this.writing, 'cannot take a snapshot during a write')
-    const parts: RowMapSnapshot<unknown>[] = []
+    if (this.frozen !== undefined) return this.frozen.share()
+    const history = this.history.snapshot()
+    const parts: Views['parts'] = [history]
     const freeze = (map: RowMap<unknown>) => {
       const part = map.snapshot()
       parts.push(part)
@@ -254,11 +290,23 @@ class MemoryRows implements Rows {
     }
     const views = (maps: object) =>
       Object.fromEntries(Object.entries(maps).map(([name, map]) => [name, freeze(map as RowMap<unknown>)]))
-    return new Snapshot(
-      views(this.tables) as unknown as RowMapViews,
-      views(this.indexes) as unknown as IndexViews,
-      parts,
-    )
+    const tables = views(this.tables) as unknown as RowMapViews
+    const indexes = views(this.indexes) as unknown as IndexViews
+    return new Snapshot({ tables, indexes, history: history.view, parts, snapshots: 0 })
+  }
+
+  freeze(): Freeze {
+    assert(this.frozen === undefined, 'freezes cannot be nested')
+    const before = this.snapshot()
+    this.frozen = before
+    const thaw = () => {
+      if (this.frozen === before) this.frozen = undefined
+    }
+    const release = () => {
+      thaw()
+      before.release()
+    }
+    return { before, current: this.writer, thaw, release }
   }
 
   replace(): Replacement {
@@ -272,6 +320,7 @@ class MemoryRows implements Rows {
         this.tables = tables
         this.indexes = indexes
         this.writer = txn
+        this.frozen = undefined
       },
     }
   }

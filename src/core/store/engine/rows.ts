@@ -23,6 +23,7 @@ import type { Session } from '../../../model/session.ts'
 import type { UnknownRecord } from '../../../model/snapshot.ts'
 import type { SystemMetadata } from '../../../model/system-metadata.ts'
 import type { FreeVirtualIp, ServiceVirtualIp } from '../../../model/virtual-ip.ts'
+import type { History, HistoryView } from '../kv-history/history.ts'
 
 /** Tables and their rows. Key and index functions are declared as data in `tables.ts`. */
 export interface Tables {
@@ -157,6 +158,8 @@ export interface ReadTxn {
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */
   tableIndex(name: string): number
+  /** The KV history. It is not a table: it has no watches, and its changes are neither listed nor rolled back. */
+  history(): HistoryView
 }
 
 export interface WriteTxn extends ReadTxn {
@@ -164,6 +167,7 @@ export interface WriteTxn extends ReadTxn {
   delete<T extends TableName>(table: T, key: string): void
   /** Deletes all rows whose key starts with `prefix`, faster than one by one. */
   deleteUnder(table: TableName, prefix: string): void
+  history(): History
 }
 
 export interface Change {
@@ -171,7 +175,7 @@ export interface Change {
   key: string
   before?: unknown
   after?: unknown
-  /** Set if all rows with the prefix `key` were deleted in bulk and are not listed individually. */
+  /** Set if rows with the prefix `key` were deleted or restored in bulk, and are not listed individually. */
   range?: DeletedRange
 }
 
@@ -197,6 +201,18 @@ export interface Replacement {
   commit(): void
 }
 
+/** Hides a series of writes over several ticks from readers, until all of them are done. */
+export interface Freeze {
+  /** The rows as readers see them meanwhile. */
+  readonly before: ReadTxn
+  /** The rows as written so far. */
+  readonly current: ReadTxn
+  /** Shows the writes to readers. `before` stays valid. */
+  thaw(): void
+  /** Thaws too, and ends `before`. */
+  release(): void
+}
+
 /** The storage engine. It has a single writer, and a write that throws is rolled back. */
 export interface Rows {
   read<T>(run: (txn: ReadTxn) => T): T
@@ -213,6 +229,9 @@ export interface Rows {
   reclaim(): boolean
   /** Returns an immutable view that later writes do not affect. Must not be called inside a write. */
   snapshot(): RowsSnapshot
+  freeze(): Freeze
+  /** The history that writes change, also during a freeze. */
+  readonly history: History
   replace(): Replacement
   /** Removes all rows. */
   clear(): void

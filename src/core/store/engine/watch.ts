@@ -3,6 +3,7 @@
  * prefixes of every watched length. The cost is changes times distinct prefix lengths, regardless of the number of
  * watchers, and zero when there are none.
  */
+import type { HistoryView } from '../kv-history/history.ts'
 import type { Change, DeletedRange, Indexes, IndexName, ReadTxn, TableName, Tables } from './rows.ts'
 import { tableIndexKey } from './tables.ts'
 
@@ -73,6 +74,10 @@ export class TracingTxn implements ReadTxn {
     const key = tableIndexKey(name)
     if (!UNWATCHED_INDEXES.has(key) && !this.isWatchedByRow(key)) this.watchSet.keys.add(`index\0${key}`)
     return this.txn.tableIndex(name)
+  }
+
+  history(): HistoryView {
+    return this.txn.history()
   }
 
   private isWatchedByRow(table: string): boolean {

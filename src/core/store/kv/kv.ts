@@ -161,7 +161,7 @@ function addTombstone(txn: WriteTxn, index: Index, key: string): void {
 }
 
 /** As in Consul, null equals empty: overwriting one with the other is not a change. */
-function bytesEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
+export function bytesEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   if (a === null || b === null) return (a === null ? 0 : a.length) === (b === null ? 0 : b.length)
   if (a.length !== b.length) return false
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false

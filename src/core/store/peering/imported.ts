@@ -83,6 +83,10 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
     return this.txn.tableIndex(importedIndexKey(this.peer, name))
   }
 
+  history(): ReturnType<Txn['history']> {
+    return this.txn.history() as ReturnType<Txn['history']>
+  }
+
   protected keyOf(table: TableName, key: string): string {
     if (table === 'index') return fold(importedIndexKey(this.peer, key))
     return TABLE_OF[table] === undefined ? key : this.keyPrefix + key

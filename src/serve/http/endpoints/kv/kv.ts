@@ -13,6 +13,7 @@ import { NO_PARAMS } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
 import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
+import { isHistoryRead, readHistory } from './history.ts'
 import { isPaged, readPage } from './pages.ts'
 
 const NO_BYTES = new Uint8Array(0)
@@ -21,6 +22,8 @@ export function kv(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   switch (exchange.method) {
     case 'GET':
+      if (exchange.params !== NO_PARAMS && isHistoryRead(exchange.params))
+        return readHistory(exchange, options, { entries, raw, keys })
       if (exchange.params !== NO_PARAMS && isPaged(exchange.params)) return readPage(exchange, options)
       return exchange.params !== NO_PARAMS && exchange.params.has('keys')
         ? listKeys(exchange, options)

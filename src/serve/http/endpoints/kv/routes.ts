@@ -3,9 +3,17 @@
 import { KV_VALUE_BODY, OBJECT_BODY, SMALL_BODY, TXN_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, filteredBy, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, QUERY_HEADERS } from '../common.ts'
+import { changeRetention, listRetention, purgeHistory, restoreKeys } from './history.ts'
 import { kv } from './kv.ts'
 import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
 import { txn } from './txn.ts'
+
+const HISTORY_PARAMS = ['history', 'before', 'limit', 'at'] as const
+const GONE = {
+  description: 'The history cannot show this point',
+  response: 'text',
+  headers: ['OldestIndex', 'OldestTime', 'Feature'],
+} as const
 
 export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
@@ -16,11 +24,21 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
     methods: {
       GET: {
         summary: 'Read a key, or all keys with a prefix',
-        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys', 'KVS.Page', 'KVS.Count'),
-        parameters: [...BLOCKING_PARAMS, 'recurse', 'keys', 'separator', 'raw', 'page-size', 'after', 'count'],
-        response: ['KVPair[]', 'Text[]', 'Integer', 'text'],
+        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys', 'KVS.Page', 'KVS.Count', 'KVS.History', 'KVS.GetAt'),
+        parameters: [
+          ...BLOCKING_PARAMS,
+          'recurse',
+          'keys',
+          'separator',
+          'raw',
+          'page-size',
+          'after',
+          'count',
+          ...HISTORY_PARAMS,
+        ],
+        response: ['KVPair[]', 'KVVersion[]', 'Text[]', 'Integer', 'text'],
         headers: [...QUERY_HEADERS, 'NextAfter', 'Feature'],
-        statuses: { 404: { description: 'No key matches', headers: [...QUERY_HEADERS, 'Feature'] } },
+        statuses: { 404: { description: 'No key matches', headers: [...QUERY_HEADERS, 'Feature'] }, 410: GONE },
         blocking: true,
       },
       PUT: {
@@ -36,6 +54,72 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
         permission: viaRpc('KVS.Apply'),
         parameters: ['dc', 'recurse', 'cas'],
         response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/kv-restore/{key}',
+    handler: restoreKeys,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Restore a key, or all keys with a prefix, to a point in the history',
+        permission: viaRpc('KVS.Restore'),
+        parameters: ['dc', 'at', 'recurse', 'dry-run'],
+        response: 'KVRestore',
+        headers: ['Feature'],
+        statuses: {
+          409: { description: 'A key is locked, or the restore is too large', response: 'text', headers: ['Feature'] },
+          410: GONE,
+        },
+      },
+    },
+  },
+  {
+    path: '/v1/kv-history/{key}',
+    handler: purgeHistory,
+    methods: {
+      DELETE: {
+        summary: 'Purge the earlier versions of a key, or of all keys with a prefix',
+        permission: viaRpc('KVS.Purge'),
+        parameters: ['dc', 'recurse'],
+        response: 'KVPurge',
+        headers: ['Feature'],
+      },
+    },
+  },
+  {
+    path: '/v1/kv-retention',
+    handler: listRetention,
+    methods: {
+      GET: {
+        summary: 'List the retention rules of the KV history, with their usage',
+        permission: viaRpc('KVS.RetentionList'),
+        parameters: BLOCKING_PARAMS,
+        response: 'KVRetention[]',
+        headers: [...QUERY_HEADERS, 'Feature'],
+        blocking: true,
+      },
+    },
+  },
+  {
+    path: '/v1/kv-retention/{prefix}',
+    handler: changeRetention,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Set the retention rule of a prefix',
+        permission: viaRpc('KVS.RetentionApply'),
+        parameters: ['dc', 'versions', 'age', 'bytes'],
+        response: 'Boolean',
+        headers: ['Feature'],
+      },
+      DELETE: {
+        summary: 'Delete the retention rule of a prefix',
+        permission: viaRpc('KVS.RetentionApply'),
+        parameters: ['dc'],
+        response: 'Boolean',
+        headers: ['Feature'],
       },
     },
   },

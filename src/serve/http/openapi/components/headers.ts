@@ -66,6 +66,18 @@ export const HEADERS = {
     schema: integer,
     required: false,
   },
+  OldestIndex: {
+    name: 'X-Consul-Oldest-Index',
+    description: 'The oldest index from which on the history can be read',
+    schema: integer,
+    required: false,
+  },
+  OldestTime: {
+    name: 'X-Consul-Oldest-Time',
+    description: 'The oldest time from which on the history can be read, in RFC 3339',
+    schema: string,
+    required: false,
+  },
   Feature: {
     name: 'X-Consul-Feature',
     description: 'Confirms that the parameters of this feature took effect; older agents ignore them and omit it',

@@ -7,6 +7,7 @@ import { nodeService } from '../../../../model/service.ts'
 import { TXN_OPS_MAX } from '../../../../model/txn.ts'
 import { coordinate, datacenterMap, nodeCoordinate } from '../../../../wire/structs/coordinate.ts'
 import { dirEntry } from '../../../../wire/structs/kv.ts'
+import { keyVersion } from '../../../../wire/structs/kv-history.ts'
 import { preparedQuery } from '../../../../wire/structs/prepared-query.ts'
 import { session } from '../../../../wire/structs/session.ts'
 import {
@@ -49,6 +50,16 @@ const QUERY: readonly (keyof PreparedQuery)[] = ['Service']
 
 export const STATE_SCHEMAS = {
   KVPair: row(dirEntry, { optional: ['Session'], hidden: ['Deadline'], as: { ExpiresAt: time } }),
+  KVVersion: row(keyVersion, { optional: ['Session'], as: { Time: orNull(time) } }),
+  KVRestore: object({
+    ...{ Index: integer, Created: integer, Updated: integer, Deleted: integer },
+    Changes: list(object({ Key: string, Action: choice('create', 'update', 'delete') })),
+  }),
+  KVPurge: object({ Purged: integer }),
+  KVRetention: object({
+    ...{ Prefix: string, Versions: integer, Age: goDuration, Bytes: integer },
+    ...{ UsedVersions: integer, UsedBytes: integer, OldestIndex: integer, OldestTime: orNull(time) },
+  }),
   Session: row(session, { optional: ['Checks'], as: { LockDelay: nanos } }),
   SessionRequest: requestBody(session, {
     as: { LockDelay: requestDuration, Behavior: choice('', 'release', 'delete') },

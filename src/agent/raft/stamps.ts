@@ -1,0 +1,36 @@
+/** Adds the time and the author to the commands that can change a key, while the KV history is on. */
+import type { Store } from '../../core/store/store.ts'
+import type { Host } from '../../host/host.ts'
+import type { CommandType, Stamp } from '../../model/command.ts'
+import type { Replica } from './replica.ts'
+
+/** A registration can end a session, which releases or deletes its keys. */
+const STAMPED: ReadonlySet<CommandType> = new Set(['KVS', 'Txn', 'Session', 'Register', 'Deregister'])
+
+export interface StampsDeps {
+  host: Pick<Host, 'date'>
+  store: Pick<Store, 'history'>
+  /** In dev mode the first stamp turns retention on. A command of its own would shift the indexes from Consul's. */
+  dev: boolean
+}
+
+export function withStamps(replica: Replica, { host, store, dev }: StampsDeps): Replica {
+  /** Proposals of rules that are not applied yet. The commands behind them need stamps already. */
+  let pendingRules = 0
+  return {
+    ...replica,
+    propose(command, accessor = '') {
+      const { isOn, retention, loadedIndex } = store.history
+      const startsDev = dev && retention === undefined
+      if (command.type === 'KVHistory' && command.body.Op === 'rules') {
+        pendingRules += 1
+        return replica.propose(command).finally(() => {
+          pendingRules -= 1
+        })
+      }
+      if (!(isOn || startsDev || pendingRules > 0) || !STAMPED.has(command.type)) return replica.propose(command)
+      const stamp: Stamp = command.stamp ?? { time: Math.floor(host.date()), accessor }
+      return replica.propose({ ...command, stamp: startsDev ? { ...stamp, devRetention: loadedIndex } : stamp })
+    },
+  }
+}

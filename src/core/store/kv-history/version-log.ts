@@ -1,0 +1,257 @@
+/**
+ * Links the records of the KV history twice: by key, and in one list per retention rule, both ordered by index
+ * and key. A record is only ever appended, or dropped as the oldest of its key. Records are named by their address.
+ *
+ * A view needs no copy. It ignores the records above its index, and while any view is open, dropped records stay linked
+ * and are marked with the number of views taken so far.
+ */
+import { OrderedMap } from '../../../base/ordered-map.ts'
+import type { Index } from '../../../base/units.ts'
+import { type HistoryRecord, Link, NONE, PackedRecords } from './packed-records.ts'
+
+/** A key's slot: its newest record, its oldest record that is not dropped, and the number of those. */
+const NEWEST = 0
+const OLDEST = 1
+const COUNT = 2
+const SLOT_WORDS = 3
+
+interface List {
+  first: number
+  last: number
+  /** The first record that is not dropped. */
+  oldest: number
+}
+
+/** The data that the log shares with its views. */
+class Shared {
+  readonly records = new PackedRecords()
+  readonly slotOf = new OrderedMap<number>()
+  readonly keys: string[] = []
+  slots = new Int32Array(0)
+  readonly lists: (List | undefined)[] = []
+  /** Dropped records that are still linked, with the number of views taken before the drop. */
+  readonly dropped = new Map<number, number>()
+}
+
+/** The records as of one index. Each method that returns an address returns `NONE` if there is no such record. */
+export class VersionView {
+  readonly records: PackedRecords
+  protected readonly shared: Shared
+  private readonly upTo: Index
+  private readonly number: number
+
+  constructor(shared: Shared, upTo: Index, number: number) {
+    this.shared = shared
+    this.records = shared.records
+    this.upTo = upTo
+    this.number = number
+  }
+
+  key(address: number): string {
+    return this.shared.keys[this.records.link(address, Link.slot)]!
+  }
+
+  read(address: number): HistoryRecord {
+    const { records } = this
+    return {
+      key: this.key(address),
+      change: records.change(address),
+      previous: records.previous(address),
+      before: records.before(address),
+      purge: records.isPurge(address),
+    }
+  }
+
+  newest(key: string): number {
+    const slot = this.shared.slotOf.get(key)
+    return slot === undefined ? NONE : this.newestOf(slot)
+  }
+
+  /** The keys with the prefix, in order, each with its newest record. That is `NONE` for some. */
+  *under(prefix: string): Generator<[key: string, newest: number]> {
+    const cursor = this.shared.slotOf.cursor(prefix)
+    while (cursor.next()) yield [cursor.key, this.newestOf(cursor.value!)]
+  }
+
+  older(address: number): number {
+    const older = this.records.link(address, Link.older)
+    return older !== NONE && this.sees(older) ? older : NONE
+  }
+
+  newer(address: number): number {
+    const newer = this.records.link(address, Link.newer)
+    return newer !== NONE && this.sees(newer) ? newer : NONE
+  }
+
+  /** The first record of a rule's list, whether or not this view `sees` it. Follow `Link.later` from there. */
+  first(list: number): number {
+    return this.shared.lists[list]?.first ?? NONE
+  }
+
+  /** Like `first`, for `Link.earlier`. */
+  last(list: number): number {
+    return this.shared.lists[list]?.last ?? NONE
+  }
+
+  /** The records of these lists, by index and key. It also yields `NONE` for each that this view does not see. */
+  *inOrder(lists: readonly number[]): Generator<number> {
+    const heads = lists.map((list) => this.first(list)).filter((address) => address !== NONE)
+    while (heads.length > 0) {
+      let first = 0
+      for (let at = 1; at < heads.length; at++) if (this.precedes(heads[at]!, heads[first]!)) first = at
+      const address = heads[first]!
+      yield this.sees(address) ? address : NONE
+      heads[first] = this.records.link(address, Link.later)
+      if (heads[first] === NONE) heads.splice(first, 1)
+    }
+  }
+
+  precedes(a: number, b: number): boolean {
+    const order = this.records.index(a) - this.records.index(b)
+    return order < 0 || (order === 0 && this.key(a) < this.key(b))
+  }
+
+  sees(address: number): boolean {
+    if (this.records.index(address) > this.upTo) return false
+    return !this.records.isDropped(address) || this.shared.dropped.get(address)! > this.number
+  }
+
+  private newestOf(slot: number): number {
+    let address = this.shared.slots[slot * SLOT_WORDS + NEWEST]!
+    while (address !== NONE && this.records.index(address) > this.upTo) address = this.records.link(address, Link.older)
+    return address !== NONE && this.sees(address) ? address : NONE
+  }
+}
+
+export class VersionLog extends VersionView {
+  private readonly unusedSlots: number[] = []
+  private viewsTaken = 0
+  private viewsOpen = 0
+  private reclaiming: Iterator<number, undefined> | undefined = undefined
+
+  constructor() {
+    super(new Shared(), Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY)
+  }
+
+  /** @param upTo the index of the newest record, or a higher one that no later record will have */
+  view(upTo: Index): { view: VersionView; release(): void } {
+    this.viewsOpen += 1
+    let isOpen = true
+    const release = () => {
+      if (isOpen) this.viewsOpen -= 1
+      isOpen = false
+    }
+    return { view: new VersionView(this.shared, upTo, this.viewsTaken++), release }
+  }
+
+  /** @param newest the result of `newest(record.key)`, which spares a lookup */
+  append(record: HistoryRecord, listNumber: number, newest: number): number {
+    const { records, shared } = this
+    const slot = newest === NONE ? this.slotFor(record.key) : records.link(newest, Link.slot)
+    const { slots } = shared
+    const at = slot * SLOT_WORDS
+    const address = records.add(record, listNumber)
+    const older = slots[at + NEWEST]!
+    records.setLink(address, Link.slot, slot)
+    records.setLink(address, Link.older, older)
+    records.setLink(address, Link.newer, NONE)
+    if (older !== NONE) records.setLink(older, Link.newer, address)
+    slots[at + NEWEST] = address
+    if (slots[at + COUNT]!++ === 0) slots[at + OLDEST] = address
+
+    shared.lists[listNumber] ??= { first: NONE, last: NONE, oldest: NONE }
+    const list = shared.lists[listNumber]
+    records.setLink(address, Link.earlier, list.last)
+    records.setLink(address, Link.later, NONE)
+    if (list.last === NONE) list.first = address
+    else records.setLink(list.last, Link.later, address)
+    list.last = address
+    if (list.oldest === NONE) list.oldest = address
+    return address
+  }
+
+  /** The number of records of the key that `address` belongs to. */
+  count(address: number): number {
+    return this.shared.slots[this.records.link(address, Link.slot) * SLOT_WORDS + COUNT]!
+  }
+
+  oldestOfKey(address: number): number {
+    return this.shared.slots[this.records.link(address, Link.slot) * SLOT_WORDS + OLDEST]!
+  }
+
+  oldestOfList(list: number): number {
+    return this.shared.lists[list]?.oldest ?? NONE
+  }
+
+  /** @param address the oldest record of its key */
+  drop(address: number): void {
+    const { records, shared } = this
+    const at = records.link(address, Link.slot) * SLOT_WORDS
+    shared.slots[at + OLDEST] = records.link(address, Link.newer)
+    shared.slots[at + COUNT]! -= 1
+    records.markDropped(address)
+    const list = shared.lists[records.list(address)]!
+    while (list.oldest !== NONE && records.isDropped(list.oldest)) list.oldest = records.link(list.oldest, Link.later)
+    if (this.viewsOpen === 0) this.free(address)
+    else shared.dropped.set(address, this.viewsTaken)
+  }
+
+  /**
+   * Frees up to `limit` of the records that were dropped while a view was open.
+   * @returns whether more can be freed now
+   */
+  reclaim(limit: number): boolean {
+    const { dropped } = this.shared
+    if (dropped.size === 0 || this.viewsOpen > 0) return false
+    // One iterator serves all calls: a new one would first skip the entries that were deleted.
+    this.reclaiming ??= dropped.keys()
+    for (let left = limit; left > 0 && dropped.size > 0; left--) {
+      const address = this.reclaiming.next().value!
+      dropped.delete(address)
+      this.free(address)
+    }
+    if (dropped.size === 0) this.reclaiming = undefined
+    return dropped.size > 0
+  }
+
+  private free(address: number): void {
+    const { records, shared } = this
+    const list = shared.lists[records.list(address)]!
+    const earlier = records.link(address, Link.earlier)
+    const later = records.link(address, Link.later)
+    if (earlier === NONE) list.first = later
+    else records.setLink(earlier, Link.later, later)
+    if (later === NONE) list.last = earlier
+    else records.setLink(later, Link.earlier, earlier)
+
+    const slot = records.link(address, Link.slot)
+    const older = records.link(address, Link.older)
+    const newer = records.link(address, Link.newer)
+    if (older !== NONE) records.setLink(older, Link.newer, newer)
+    if (newer === NONE) shared.slots[slot * SLOT_WORDS + NEWEST] = older
+    else records.setLink(newer, Link.older, older)
+    if (older === NONE && newer === NONE) {
+      shared.slotOf.delete(shared.keys[slot]!)
+      shared.keys[slot] = ''
+      this.unusedSlots.push(slot)
+    }
+    records.release(address)
+  }
+
+  private slotFor(key: string): number {
+    const { shared } = this
+    const existing = shared.slotOf.get(key)
+    if (existing !== undefined) return existing
+    const slot = this.unusedSlots.pop() ?? shared.keys.length
+    if ((slot + 1) * SLOT_WORDS > shared.slots.length) {
+      const grown = new Int32Array(Math.max(64, slot + (slot >>> 1)) * SLOT_WORDS)
+      grown.set(shared.slots)
+      shared.slots = grown
+    }
+    shared.slots[slot * SLOT_WORDS + NEWEST] = NONE
+    shared.slots[slot * SLOT_WORDS + COUNT] = 0
+    shared.keys[slot] = key
+    shared.slotOf.set(key, slot)
+    return slot
+  }
+}

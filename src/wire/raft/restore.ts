@@ -1,0 +1,97 @@
+/**
+ * Encoding of a KV restore. It is a transaction of `cas` and `delete-cas` operations, so that Consul and earlier releases
+ * reach the same values without any history. They ignore its first field, `Restore`, which tells this version to decode
+ * and apply the operations in time slices. A large one is chunked between operations, and is never joined in memory.
+ */
+import { COMMAND_NUMBERS, type Command, type Stamp } from '../../model/command.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { KVRestoreCommand, RestoreOp, RestoreRun } from '../../model/kv-history.ts'
+import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { bytes, int, keyOf, struct, text, textOf, u64 } from '../schema.ts'
+
+type RestoreCommand = Extract<Command, { type: 'KVRestore' }>
+
+const RESTORE = keyOf('Restore')
+const OPS = keyOf('Ops')
+const START = Uint8Array.of(COMMAND_NUMBERS.Txn, 0x82, ...RESTORE)
+/** A run ends with the operation that takes it past this size. */
+export const RUN_BYTES = 256 * 1024
+
+const header = struct<{ Prefix: string; Time: number; AccessorID: string }>({
+  Prefix: text,
+  Time: int,
+  AccessorID: text,
+})
+const operation = struct<{ KV: RestoreOp }>({
+  KV: struct<RestoreOp>({
+    Verb: textOf<RestoreOp['Verb']>(),
+    DirEnt: struct<RestoreOp['DirEnt']>({ Key: text, Value: bytes, Flags: u64, LockIndex: int, ModifyIndex: int }),
+  }),
+})
+
+/** Encodes the operations as they are planned. */
+export class RestoreEncoder {
+  readonly #writer = new Writer()
+  readonly #runs: RestoreRun[] = []
+  #count = 0
+  #bytes = 0
+
+  get bytes(): number {
+    return this.#bytes + this.#writer.at
+  }
+
+  add(KV: RestoreOp): void {
+    operation.write(this.#writer, { KV })
+    this.#count += 1
+    if (this.#writer.at >= RUN_BYTES) this.#endRun()
+  }
+
+  finish(Prefix: string): KVRestoreCommand {
+    if (this.#writer.at > 0) this.#endRun()
+    return { Prefix, Count: this.#count, Runs: this.#runs }
+  }
+
+  #endRun(): void {
+    this.#bytes += this.#writer.at
+    this.#runs.push(runOf(this.#writer.take()))
+  }
+}
+
+/** @returns the pieces of the command, each of which can be a chunk */
+export function encodeRestore({ body, stamp }: RestoreCommand): Uint8Array[] {
+  const w = new Writer()
+  w.append(START)
+  header.write(w, { Prefix: body.Prefix, Time: stamp?.time ?? 0, AccessorID: stamp?.accessor ?? '' })
+  w.append(OPS)
+  w.arrayHeader(body.Count)
+  return [w.take(), ...body.Runs.map(({ bytes }) => bytes)]
+}
+
+export function isRestore(data: Uint8Array): boolean {
+  return data[0] === START[0] && START.every((byte, at) => data[at] === byte)
+}
+
+/** @throws MsgpackError if the start is malformed. The operations are decoded when they are iterated */
+export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreCommand {
+  const r = new Reader(first!, START.length)
+  const { Prefix, Time, AccessorID } = header.read(r)
+  if (!r.key(OPS)) throw new MsgpackError('malformed', 'a restore lacks its operations', r.at)
+  const Count = r.arrayHeader()
+  const Runs = [first!.subarray(r.at), ...rest].filter(({ length }) => length > 0).map(runOf)
+  const stamp: Stamp = { time: Time, accessor: AccessorID }
+  return { type: 'KVRestore', body: { Prefix, Count, Runs }, ...(Time > 0 && { stamp }) }
+}
+
+function runOf(bytes: Uint8Array): RestoreRun {
+  return {
+    bytes,
+    *ops() {
+      const r = new Reader(bytes, 0, bytes.length, true)
+      try {
+        while (r.at < bytes.length) yield operation.read(r).KV
+      } catch (error) {
+        throw error instanceof MsgpackError ? new ConsulError('refused', `malformed restore: ${error.message}`) : error
+      }
+    },
+  }
+}

@@ -1,0 +1,54 @@
+/** Codecs of the RPC methods of the KV history (docs/internals/kv-history.md). */
+import type {
+  IndexedKeyChanges,
+  IndexedKeyVersions,
+  IndexedPastEntries,
+  IndexedRetention,
+  KeyAtRequest,
+  KeyChangesRequest,
+  KeyHistoryRequest,
+} from '../../model/kv-history.ts'
+import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
+import { bool, int, list, struct, text } from '../schema.ts'
+import { dirEntry } from '../structs/kv.ts'
+import {
+  historyGone,
+  keyPurgeRequest,
+  keyRestoreReply,
+  keyRestoreRequest,
+  keyVersion,
+  POINT,
+  retentionRequest,
+  retentionStatus,
+} from '../structs/kv-history.ts'
+import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from '../structs/query.ts'
+
+const KEY_READ = { ...QUERY_OPTIONS, ...TO_DATACENTER, Key: text }
+
+export const KV_HISTORY_CODECS = {
+  'KVS.History': {
+    args: struct<KeyHistoryRequest>({ ...KEY_READ, Before: int, Limit: int }),
+    reply: struct<IndexedKeyVersions & Consistency>({ ...QUERY_META, Versions: list(keyVersion) }),
+  },
+  'KVS.GetAt': {
+    args: struct<KeyAtRequest>({ ...KEY_READ, ...POINT, Recurse: bool, KeysOnly: bool, Separator: text }),
+    reply: struct<IndexedPastEntries & Consistency>({
+      ...QUERY_META,
+      ...{ Entries: list(dirEntry), Keys: list(text), Gone: historyGone },
+    }),
+  },
+  'KVS.Changes': {
+    args: struct<KeyChangesRequest>({ ...KEY_READ, After: int, AfterKey: text, Now: bool, Limit: int }),
+    reply: struct<IndexedKeyChanges & Consistency>({
+      ...QUERY_META,
+      ...{ Changes: list(keyVersion), Through: int, ThroughKey: text, More: bool, Gone: historyGone },
+    }),
+  },
+  'KVS.Restore': { args: keyRestoreRequest, reply: keyRestoreReply },
+  'KVS.Purge': { args: keyPurgeRequest, reply: int },
+  'KVS.RetentionList': {
+    args: struct<QueryOptions & ToDatacenter>({ ...QUERY_OPTIONS, ...TO_DATACENTER }),
+    reply: struct<IndexedRetention & Consistency>({ ...QUERY_META, Rules: list(retentionStatus) }),
+  },
+  'KVS.RetentionApply': { args: retentionRequest, reply: bool },
+}
