@@ -163,7 +163,7 @@ wrk.body = string.rep("x", 100)
 request = function() n = n + 1; return wrk.format(nil, "/v1/kv/bench/put/" .. (n % 1000)) end
 `
 
-export const PARTS = ['dev', 'durable', 'tls', 'acl', 'connect', 'envoy', 'streams', 'start', 'kv-paging']
+export const PARTS = ['dev', 'durable', 'tls', 'acl', 'connect', 'envoy', 'streams', 'start', 'kv-paging', 'peering']
 
 export async function runPart(
   part: string,
@@ -172,7 +172,7 @@ export async function runPart(
   if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
   mkdirSync(CACHE, { recursive: true })
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
-  if (!['envoy', 'streams', 'start'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
+  if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   writeFileSync(join(CACHE, 'put.lua'), PUT_SCRIPT)
   const given = options.consul ?? (part in METRICS ? undefined : process.env.REAL_CONSUL_1_16)
   const commands: Record<TargetName, string> = { consul: findConsul(given), proconsul: stagePackage() }
@@ -182,6 +182,7 @@ export async function runPart(
   if (part === 'envoy') await (await import('./envoy/run.ts')).benchEnvoy(commands, options)
   if (part === 'streams') await (await import('./streams.ts')).benchStreams(commands, options)
   if (part === 'start') await (await import('./start.ts')).benchStart(commands, options)
+  if (part === 'peering') await (await import('./peering/run.ts')).benchPeering(commands, options)
   if (part === 'dev' || part === 'durable' || part === 'tls') {
     const pairs: { consul: Measured; proconsul: Measured }[] = []
     for (let i = 0; i < Number(options.pairs); i++) {
