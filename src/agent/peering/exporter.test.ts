@@ -221,6 +221,14 @@ suite('synthetic sidecars', () => {
     assert.deepEqual(await summary(), [['web-sidecar-proxy', []]])
   })
 
+  test("a sidecar never carries an older version of its gateway's node than the resource before it", async () => {
+    const { pull, write } = setUp([register(instance('g1', GATEWAY)), setExports({ west: ['web', 'db'] })])
+    await pull()
+    write(register(instance('n1', sidecarOf('web'))), register(instance({ Node: 'g1', Address: '10.0.0.2' }, 'db')))
+    const nodes = (await pull()).flatMap((each) => (each.type === 'service' ? each.Nodes : []))
+    assert.deepEqual(new Set(nodes.map(({ Node }) => Node.Address)), new Set(['10.0.0.2']))
+  })
+
   test('identities and protocol follow the whole discovery chain', async () => {
     const redirect = (Name: string, Redirect: object) => setEntry({ Kind: 'service-resolver', Name, Redirect })
     const { pull, write } = setUp([

@@ -108,16 +108,6 @@ export function chainNameOf(txn: ReadTxn, name: string): string | undefined {
   return undefined
 }
 
-/** Returns the service and all whose discovery chains may lead to it. */
-export function chainsThrough(txn: ReadTxn, service: string): Set<string> {
-  const names = new Set([service])
-  // Iterating a Set also visits the items added meanwhile.
-  for (const name of names) {
-    for (const { Name } of txn.prefix('config-references', serviceNamePrefix(name))) names.add(Name)
-  }
-  return names
-}
-
 function isInMesh(txn: ReadTxn, name: string): boolean {
   for (const _endpoint of txn.by('services-by-destination', serviceNamePrefix(name))) return true
   for (const { GatewayKind } of gatewaysOf(txn, name)) if (GatewayKind === 'terminating-gateway') return true

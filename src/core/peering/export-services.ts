@@ -18,10 +18,10 @@ import type { Change, ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { destinationOf, fold, nodePrefix, serviceKey } from '../store/engine/tables.ts'
 import { CHAIN_KINDS, entriesOf } from '../store/mesh/chain-entries.ts'
+import { dependentsOf } from '../store/mesh/config-index.ts'
 import type { Store } from '../store/store.ts'
 import {
   chainNameOf,
-  chainsThrough,
   exportedInstance,
   INSTANCE_COST,
   type LocalInstance,
@@ -61,7 +61,10 @@ interface Mark {
 
 /** What the peer was last sent of a listed service. It is forgotten when the name leaves the list. */
 interface Sent {
-  /** Every spelling in use, since Consul's importer compares the list with its catalog case-sensitively. */
+  /**
+   * Every spelling in use, since Consul's importer compares the list with its catalog case-sensitively. That of a config
+   * entry comes first, and names the sidecars.
+   */
   names: string[]
   instances: readonly LocalInstance[]
   /** Undefined until it is sent, even if empty: the peer may still have sidecars from an earlier stream. */
@@ -291,7 +294,7 @@ export class ServiceExports {
         return this.#nextSidecar(name)
       case 'chain':
         this.#mark('instances', name)
-        for (const each of this.#store.read((txn) => chainsThrough(txn, name))) this.#mark('sidecar', each)
+        for (const each of this.#store.read((txn) => dependentsOf(txn, name))) this.#mark('sidecar', each)
         break
       case 'node':
         for (const row of this.#store.read((txn) => [...txn.prefix('services', nodePrefix(name))])) {
@@ -344,17 +347,14 @@ export class ServiceExports {
     if (!selects(this.#selection, name)) return undefined
     const key = fold(name)
     const instances = yield* readInSlices(this.#store, (txn) => ordinaryInstances(txn, name))
-    const spellings = new Set<string>()
+    const configured = this.#selection.named.get(key) ?? this.#store.read((txn) => chainNameOf(txn, name))
+    const spellings = new Set(configured === undefined ? [] : [configured])
     for (const { service } of instances) spellings.add(service.Service)
     if (spellings.size === 0) {
-      const listed = this.#selection.named.get(key) ?? this.#store.read((txn) => chainNameOf(txn, name))
-      if (listed === undefined) {
-        this.#unlist(key)
-        return undefined
-      }
-      spellings.add(listed)
+      this.#unlist(key)
+      return undefined
     }
-    const names = [...spellings].sort()
+    const names = [...spellings]
     const before = this.#sent.get(key)
     const isRenamed = !deepEqual(before?.names, names)
     if (!isRenamed && before !== undefined && sameInstances(before.instances, instances)) return undefined
@@ -377,6 +377,8 @@ export class ServiceExports {
     if (sent === undefined || !this.#subscribed.has('service')) return undefined
     const { peering, datacenter, connect } = this.#options
     const name = sent.names[0]!
+    // Their mark may still be queued, and an outdated node would overwrite the one sent with another service.
+    this.#readGateways()
     const gateways = this.#gateways
     const hasGateways = connect && gateways.length > 0
     const meta = hasGateways ? this.#store.read((txn) => peerMetaOf(txn, name, peering.Name, datacenter)) : undefined

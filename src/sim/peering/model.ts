@@ -44,6 +44,11 @@ export function exportedNames(txn: ReadTxn, peer: string): string[] {
   return sorted(granted).filter((name) => name !== '*' && name !== 'consul' && !name.endsWith('-sidecar-proxy'))
 }
 
+function protocolOf(txn: ReadTxn, service: string): unknown {
+  const own = entries(txn, 'service-defaults').find(({ Name }) => same(Name, service))
+  return own?.Protocol ?? entries(txn, 'proxy-defaults')[0]?.Config?.protocol ?? 'tcp'
+}
+
 /** What the cluster must have exported to `peer` once the stream is quiet. */
 export function expectedImports(txn: ReadTxn, peer: string, datacenter: string): string[] {
   const [nodes, rows, checks] = [
@@ -75,11 +80,12 @@ export function expectedImports(txn: ReadTxn, peer: string, datacenter: string):
       [...txn.prefix('gateway-services', '')].some(
         ({ Service, GatewayKind }) => same(Service.Name, name) && GatewayKind === 'terminating-gateway',
       )
-    let target = name
-    for (let hops = 0; hops < 10; hops++) target = resolverOf(target)?.Redirect?.Service || target
-    if (!isInMesh || target === 'consul') continue
-    const own = entries(txn, 'service-defaults').find(({ Name }) => same(Name, name))
-    const protocol = (own === undefined ? entries(txn, 'proxy-defaults')[0]?.Config?.protocol : own.Protocol) || 'tcp'
+    const chain = new Set([name])
+    for (const each of chain) chain.add(resolverOf(each)?.Redirect?.Service || each)
+    const target = [...chain].at(-1)!
+    const protocol = protocolOf(txn, name)
+    // A chain with several protocols does not compile.
+    if (!isInMesh || target === 'consul' || [...chain].some((each) => protocolOf(txn, each) !== protocol)) continue
     const identities = [`ns/default/dc/${datacenter}/svc/${name}`, `gateway/mesh/dc/${datacenter}`]
     if (protocol === 'tcp' && !same(target, name)) identities.push(`ns/default/dc/${datacenter}/svc/${target}`)
     const sni = `${name}.default.default.${peer}.external.${domain}`

@@ -83,7 +83,7 @@ function referencesOf(entry: ConfigEntry | undefined): Tables['config-references
 }
 
 /** Returns the service and all services whose chains may read its entries. */
-function dependentsOf(txn: ReadTxn, service: string): Set<string> {
+export function dependentsOf(txn: ReadTxn, service: string): Set<string> {
   const found = new Set([service])
   // A set that grows during iteration also yields the added items.
   for (const each of found) {
