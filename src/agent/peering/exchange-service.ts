@@ -19,7 +19,7 @@ import { GRPC_METHODS } from '../../wire/rpc/grpc-methods.ts'
 const REQUEST_BYTES_MAX = 1 << 10
 /**
  * Maximum concurrent calls with a secret that this server does not know. Only the leader can tell whether it is wrong or
- * just new, and each forwarded call takes a connection to it.
+ * just new, and anybody who reaches the port can call.
  */
 const UNKNOWN_CALLS_MAX = 4
 

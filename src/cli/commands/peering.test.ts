@@ -56,6 +56,8 @@ west  ACTIVE   2              0              a=b
   ['peering read -name=west', { out: WEST }],
   ['peering read -name=west -format=json', { out: `${JSON.stringify(west)}\n` }],
   ['peering read -name=none', { code: 1, err: 'No peering with name none found.\n' }],
+  ['peering exported-services -name=west -format=json', { out: '[]\n' }],
+  ['peering exported-services -name=none', { code: 1, err: 'No peering with name none found.\n' }],
   ['peering read', { code: 1, err: 'Missing the required -name flag\n' }],
   ['peering delete -name=west', { out: 'Successfully submitted peering connection, west, for deletion\n' }],
   ['peering generate-token -name=new', { out: 'abc\n' }],
@@ -84,6 +86,26 @@ suite('peerings', () => {
       assert.deepEqual(await run(line.split(' '), { env }), { code: 0, out: '', err: '', ...expected })
     })
   }
+
+  test('shows since when and why a peering fails', async () => {
+    const failure = { FailingSince: '2026-01-02T03:04:05Z', LastError: 'connection refused\n\x1b[2J' }
+    const failing = { ...west, State: 'FAILING', StreamStatus: { ...west.StreamStatus, ...failure } }
+    const { env } = await cannedAgent({
+      'GET /v1/peerings': { body: [failing, east] },
+      'GET /v1/peering/west': { body: failing },
+    })
+    assert.deepEqual(
+      (await run(['peering', 'list'], { env })).out.split('\n').map((line) => line.trimEnd()),
+      [
+        'Name  State    Imported Svcs  Exported Svcs  Meta  Failing Since         Last Error',
+        'east  PENDING  0              0',
+        'west  FAILING  2              0              a=b   2026-01-02T03:04:05Z  connection refused [2J',
+        '',
+      ],
+    )
+    const { out } = await run(['peering', 'read', '-name=west'], { env })
+    assert.ok(out.includes('FAILING\nFailingSince: 2026-01-02T03:04:05Z\nLastError:    connection refused [2J\n'), out)
+  })
 
   test('lists no peerings', async () => {
     const { env } = await cannedAgent({ 'GET /v1/peerings': { body: [] } })

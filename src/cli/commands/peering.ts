@@ -158,16 +158,21 @@ Each subcommand has its own help.`,
 const countOf = (names: readonly string[] | null | undefined): string => String(names?.length ?? 0)
 const metaOf = ({ Meta }: Peering): string[] => Object.entries(Meta ?? {}).map(([key, value]) => `${key}=${value}`)
 
+/** The text may come from the peer, and must not control the terminal. */
+const printable = (text: string): string => text.replace(/\p{Cc}+/gu, ' ')
+
+/** Has Consul's columns, and two more while any peering has an error. */
 function table(found: readonly Peering[]): string {
+  const hasErrors = found.some(({ StreamStatus }) => StreamStatus?.LastError)
   return columnize([
-    ['Name', 'State', 'Imported Svcs', 'Exported Svcs', 'Meta'],
-    ...found.map((peer) => [
-      peer.Name,
-      peer.State,
-      countOf(peer.StreamStatus?.ImportedServices),
-      countOf(peer.StreamStatus?.ExportedServices),
-      metaOf(peer).join(','),
-    ]),
+    ['Name', 'State', 'Imported Svcs', 'Exported Svcs', 'Meta', ...(hasErrors ? ['Failing Since', 'Last Error'] : [])],
+    ...found.map((peer) => {
+      const { ImportedServices, ExportedServices, FailingSince = '', LastError = '' } = peer.StreamStatus ?? {}
+      return [
+        ...[peer.Name, peer.State, countOf(ImportedServices), countOf(ExportedServices), metaOf(peer).join(',')],
+        ...(hasErrors ? [FailingSince, printable(LastError)] : []),
+      ]
+    }),
   ])
 }
 
@@ -179,6 +184,8 @@ function pretty(peer: Peering): string {
     `ID:           ${peer.ID}`,
     ...(peer.DeletedAt ? [`DeletedAt:    ${peer.DeletedAt}`] : []),
     `State:        ${peer.State}`,
+    ...(stream?.FailingSince ? [`FailingSince: ${stream.FailingSince}`] : []),
+    ...(stream?.LastError ? [`LastError:    ${printable(stream.LastError)}`] : []),
     ...(meta.length > 0 ? ['Meta:', ...meta.map((pair) => `    ${pair}`)] : []),
     '',
     `Peer ID:               ${peer.PeerID ?? ''}`,

@@ -96,6 +96,15 @@ suite('establishing a peering', () => {
     )
   })
 
+  test("the web UI's list has the services that are exported to one peer", async () => {
+    const listed = async (query: string) => {
+      const url = `${east.agent.http}/v1/internal/ui/exported-services${query}`
+      const rows = await (await fetch(url, { headers: { 'X-Consul-Token': MANAGEMENT } })).json()
+      return (rows as { Name: string; Datacenter: string }[]).map(({ Name, Datacenter }) => `${Name} ${Datacenter}`)
+    }
+    assert.deepEqual([await listed('?peer=west'), await listed('?peer=north')], [['db east', 'web east'], []])
+  })
+
   test('a new service under the wildcard ends a blocking query of the exports', async () => {
     const { meta } = await east.consul.peering.exportedServices()
     const next = east.consul.peering.exportedServices({ index: meta.index })
@@ -239,6 +248,13 @@ suite('establishing a peering', () => {
     } finally {
       await relay.stop()
     }
+  })
+
+  test('the commands show since when and why a peering fails', async () => {
+    await eastServer.agent.stop()
+    const failure = /FAILING\nFailingSince: \d{4}-\S+Z\nLastError: +.*connection refused/
+    await until('read shows it', async () => failure.test((await cli(west, 'peering read -name=east')).out))
+    assert.match((await cli(west, 'peering list')).out, /\neast +FAILING .* \d{4}-\S+Z +\S/)
   })
 })
 

@@ -102,5 +102,55 @@ suite('peering tokens in a mixed datacenter', { skip: missing('1.16.4'), timeout
         }),
       )
     })
+
+    test(`under a leader of ${leader}, every agent reads, lists and deletes peerings, and lists the exports`, async () => {
+      const Name = `exporting-${++count}`
+      await generate(servers[0]!, Name)
+      await servers[0]!.must('PUT', '/v1/catalog/register', {
+        Node: 'n',
+        Address: '10.0.0.1',
+        Service: { Service: 'db' },
+      })
+      const Services = ['*', 'web'].map((service) => ({ Name: service, Consumers: [{ Peer: Name }] }))
+      await servers[0]!.must('PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
+      const path = `/v1/internal/ui/exported-services?peer=${Name}`
+      const summaries = await clients[1]!.must<{ Name: string }[]>('GET', path)
+      assert.deepEqual(
+        summaries.map((summary) => summary.Name),
+        ['db', 'web'],
+      )
+      const peering = await clients[1]!.must<Peering>('GET', `/v1/peering/${Name}`)
+      for (const agent of [...servers, ...clients]) {
+        assert.deepEqual(await agent.must('GET', path), summaries, agent.name)
+        assert.deepEqual(await agent.must('GET', `/v1/peering/${Name}`), peering, agent.name)
+        assert.ok(
+          (await agent.must<Peering[]>('GET', '/v1/peerings')).some(({ ID }) => ID === peering.ID),
+          agent.name,
+        )
+        await generate(agent, `${Name}-${agent.name}`)
+        await agent.must('DELETE', `/v1/peering/${Name}-${agent.name}`)
+        await agents.until('it is gone', async () => {
+          return (await agent.request('GET', `/v1/peering/${Name}-${agent.name}`)).status === 404
+        })
+        if (agent.kind !== 'ours') continue
+        const resolved = ['db', 'web'].map((Service) => ({ Service, Consumers: { Peers: [Name] } }))
+        assert.deepEqual(await agent.must('GET', '/v1/exported-services'), resolved, agent.name)
+        assert.equal((await agent.request('GET', '/v1/exported-services', undefined, '')).status, 403, agent.name)
+      }
+    })
+  }
+})
+
+test('no peering is created while a server would crash on it', { skip: missing('1.8.7') }, async (t) => {
+  const agents = secured()
+  t.after(() => agents.stop())
+  const ours = await agents.start({ kind: 'ours', name: 'ours', server: true, grpc: true, settings: PATIENT_GOSSIP })
+  await agents.start({ kind: '1.8.7', name: 'old', server: true, expect: 0, lan: [ours], settings: PATIENT_GOSSIP })
+  await agents.until('it has joined', async () => (await ours.must<unknown[]>('GET', '/v1/agent/members')).length === 2)
+  const bodies = { token: { PeerName: 'a' }, establish: { PeerName: 'a', PeeringToken: 'x' } }
+  for (const [action, body] of Object.entries(bodies)) {
+    const { status, body: text } = await ours.request('POST', `/v1/peering/${action}`, body)
+    assert.equal(status, 500)
+    assert.match(text, /^cluster peerings cannot be used yet: server "old" runs Consul 1\.8\.7/)
   }
 })

@@ -1,7 +1,6 @@
 /** `/v1/peering…`: cluster peering (agent/peering_endpoint.go). */
 
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { IndexedConfigEntries } from '../../../../model/config-entries/config-entry.ts'
 import type { EstablishRequest, GenerateTokenRequest } from '../../../../model/peering.ts'
 import type { QueryOptions, WriteRequest } from '../../../../model/query.ts'
 import { type Decode, struct, text, textMap, texts } from '../../../../wire/json/decode.ts'
@@ -63,17 +62,6 @@ export function peerings(exchange: Exchange): HttpResponse | Promise<HttpRespons
   return callRpc(exchange, 'Peering.List', leaderOptions(exchange), (_, reply) =>
     listWithMeta(exchange, reply, reply.Peerings, peeringJson),
   )
-}
-
-/**
- * Returns an empty list that supports blocking, since watchers would otherwise poll in a tight loop. Its index is that
- * of the exported-services config entries.
- */
-export function emptyPeerList(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
-  const args = { ...readOptions(exchange), Kind: 'exported-services' } as const
-  const respond = (_: Exchange, reply: IndexedConfigEntries) =>
-    jsonWithMeta(exchange, { ...reply, ResultsFilteredByACLs: false }, '[]')
-  return callRpc(exchange, 'ConfigEntry.List', args, respond)
 }
 
 export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse> {

@@ -1,7 +1,4 @@
-/**
- * `/v1/internal/ui/…`: overviews used by later versions of the web UI (agent/ui_endpoint.go). Endpoints for
- * unimplemented features, such as peering, respond as if the feature were unused.
- */
+/** `/v1/internal/ui/…`: overviews used by later versions of the web UI (agent/ui_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { HealthSummary } from '../../../../model/internal.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
@@ -9,10 +6,9 @@ import { intentionJson } from '../../../../wire/json/mesh.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
-import { readOptions } from '../../framework/options.ts'
-import { authorizer } from '../../framework/permit.ts'
+import { datacenter, readOptions } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
-import { emptyPeerList } from '../mesh/peering.ts'
+import { emptySummary, listingJson } from './summary.ts'
 
 export function uiCatalogOverview(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   // The reply has no index, so this is not a blocking query.
@@ -49,12 +45,14 @@ export function uiGatewayIntentions(exchange: Exchange): HttpResponse | Promise<
   )
 }
 
-/** Lists the services exported to a peer. Always empty, because there are no peers. */
-export async function uiExportedServices(exchange: Exchange): Promise<HttpResponse> {
-  readOptions(exchange)
+/** Lists the services exported to a peer, as summaries that have only a name. */
+export function uiExportedServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+  const args = { ...readOptions(exchange), PeerName: exchange.params.get('peer') }
   exchange.metaOnFailure = true
   refuseNamespace(exchange)
-  await authorizer(exchange)
-  if (exchange.params.get('peer') === '') throw new HttpError(500, 'must provide PeerName')
-  return emptyPeerList(exchange)
+  return callRpc(exchange, 'Internal.ExportedServicesForPeer', args, (_, reply) =>
+    listWithMeta(exchange, reply, reply.Services ?? [], ({ Name }, depth) =>
+      listingJson({ ...emptySummary(Name), datacenter: datacenter(exchange) }, depth),
+    ),
+  )
 }

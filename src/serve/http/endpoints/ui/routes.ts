@@ -1,6 +1,6 @@
 /** Endpoint declarations: the internal API of the web UI. */
 
-import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
+import { type Endpoint, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, LIST_PARAMS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import { uiCatalogOverview, uiExportedServices, uiGatewayIntentions } from './mesh.ts'
 import { uiMetricsProxy } from './metrics.ts'
@@ -82,10 +82,10 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
     handler: uiExportedServices,
     methods: {
       GET: {
-        summary: 'List the services exported to a peer (always empty)',
-        permission: NO_PERMISSION,
-        parameters: ['peer', ...BLOCKING_PARAMS],
-        response: 'Anything[]',
+        summary: 'List the services exported to a peer',
+        permission: viaRpc('Internal.ExportedServicesForPeer'),
+        parameters: ['peer', ...READ_PARAMS],
+        response: 'UiService[]',
         headers: QUERY_HEADERS,
         blocking: true,
       },
