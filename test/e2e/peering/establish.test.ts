@@ -197,7 +197,7 @@ suite('establishing a peering', () => {
     }
     await establish('again', await generate('again'))
     await untilState(west, 'again', 'ACTIVE')
-    await east.consul.peering.delete('again')
+    await east.agent.call('Peering.Delete', { Name: 'again', Token: MANAGEMENT })
     assert.ok(await generate('again'))
   })
 

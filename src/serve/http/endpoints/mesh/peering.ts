@@ -1,7 +1,9 @@
 /** `/v1/peering…`: cluster peering (agent/peering_endpoint.go). */
 
+import { type Millis, NANOS_PER_MS } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { EstablishRequest, GenerateTokenRequest } from '../../../../model/peering.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import { DELETING, type EstablishRequest, type GenerateTokenRequest } from '../../../../model/peering.ts'
 import type { QueryOptions, WriteRequest } from '../../../../model/query.ts'
 import { type Decode, struct, text, textMap, texts } from '../../../../wire/json/decode.ts'
 import { peeringJson } from '../../../../wire/json/peering.ts'
@@ -10,7 +12,9 @@ import { badRequest, HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, json, jsonWithMeta, refusePartition } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, readOptions, token } from '../../framework/options.ts'
-import { callRpc } from '../../framework/read.ts'
+import { callRpc, contextOf } from '../../framework/read.ts'
+
+const REMOVAL_WAIT_MS: Millis = 2_000
 
 type Body<T> = Omit<T, keyof WriteRequest>
 
@@ -68,11 +72,28 @@ export function peering(exchange: Exchange): HttpResponse | Promise<HttpResponse
   const options = leaderOptions(exchange)
   const { rest, method } = exchange
   if (rest === '') throw badRequest('Must specify a name to fetch.')
-  if (method === 'DELETE') {
-    return exchange.backend.call('Peering.Delete', { Name: rest, Token: token(exchange) }).then(done)
-  }
+  if (method === 'DELETE') return deletePeering(exchange, rest)
   return callRpc(exchange, 'Peering.Read', { ...options, Name: rest }, (_, reply) => {
     if (reply.Peering === null) throw new HttpError(404, `Peering not found for ${quoteGo(rest)}`)
     return jsonWithMeta(exchange, reply, peeringJson(reply.Peering, exchange.depth))
   })
+}
+
+/**
+ * The leader removes a deleted peering in the background, after its imports. Clients such as Terraform's provider expect
+ * it to be gone at once, so the response waits a moment for that.
+ */
+async function deletePeering(exchange: Exchange, Name: string): Promise<HttpResponse> {
+  const { backend } = exchange
+  const args = { Name, Token: token(exchange) }
+  await backend.call('Peering.Delete', args)
+  try {
+    const { Index, Peering } = await backend.call('Peering.Read', args)
+    const blocking = { ...args, MinQueryIndex: Index, MaxQueryTime: REMOVAL_WAIT_MS * NANOS_PER_MS }
+    if (Peering?.State === DELETING) await backend.call('Peering.Read', blocking, contextOf(exchange))
+  } catch (error) {
+    // The deletion has been committed, whatever became of the reads.
+    if (!(error instanceof ConsulError)) throw error
+  }
+  return done()
 }

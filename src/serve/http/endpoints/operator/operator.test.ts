@@ -1,8 +1,10 @@
 /** The operator endpoints respond as in Consul 1.16.4. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { headerOf, makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import { ConsulError } from '../../../../model/errors.ts'
+import { DELETING, NO_PEERING } from '../../../../model/peering.ts'
 
 suite('operator endpoints', () => {
   test('returns the agent version', async () => {
@@ -139,6 +141,17 @@ suite('operator endpoints', () => {
       assert.equal(status, 400)
       assert.match(text, /^PeerName is required in the payload/)
     }
+  })
+
+  test('deleting a peering waits for its removal, and succeeds even if that cannot be seen', async () => {
+    const server = makeTestHttpApi({ dev: false })
+    const Peering = { ...NO_PEERING, Name: 'x', State: DELETING }
+    server.stubs.set('Peering.Read', ({ MinQueryIndex }) => {
+      if (MinQueryIndex) throw new ConsulError('no-leader')
+      return { Index: 7, KnownLeader: true, LastContact: 0, Peering }
+    })
+    assert.equal((await server.request('DELETE', '/v1/peering/x')).status, 200)
+    assert.equal(server.calls.at(-1)?.args.MinQueryIndex, 7)
   })
 
   test('returns the web UI overviews', async () => {
