@@ -36,6 +36,10 @@ export interface PeeringStream {
   LastHeartbeat: string | null
   LastReceive: string | null
   LastSend: string | null
+  /** Since when the leader has had no stream. Consul reports neither this nor `LastError`. */
+  FailingSince?: string
+  /** Why there is no stream or, while there is one, why a resource was not replicated. */
+  LastError?: string
 }
 
 export interface PeeringInvitation {

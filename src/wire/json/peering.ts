@@ -32,11 +32,13 @@ const ifText = (name: string, text: string): string[] => (text === '' ? [] : [`"
 function streamJson(status: StreamStatus | null): string {
   const { ImportedServices = null, ExportedServices = null } = status ?? {}
   const { LastHeartbeat = null, LastReceive = null, LastSend = null } = status ?? {}
-  return `{"ImportedServices":${jsonTexts(ImportedServices)},"ExportedServices":${jsonTexts(
-    ExportedServices,
-  )},"LastHeartbeat":${protoTimeJson(LastHeartbeat)},"LastReceive":${protoTimeJson(LastReceive)},"LastSend":${protoTimeJson(
-    LastSend,
-  )}}`
+  return `{${[
+    `"ImportedServices":${jsonTexts(ImportedServices)},"ExportedServices":${jsonTexts(ExportedServices)}`,
+    `"LastHeartbeat":${protoTimeJson(LastHeartbeat)},"LastReceive":${protoTimeJson(LastReceive)}`,
+    `"LastSend":${protoTimeJson(LastSend)}`,
+    ...(status?.FailingSince ? [`"FailingSince":${protoTimeJson(status.FailingSince)}`] : []),
+    ...ifText('LastError', status?.LastError ?? ''),
+  ].join(',')}}`
 }
 
 function protoTimeJson(time: ProtoTime | null): string {
