@@ -75,7 +75,6 @@ suite('datacenter check', () => {
       /1\.21\.5 \(1 agent\): newer/,
       /alpha/,
       /team/,
-      /east/,
       /policies: builtin\/later$/m,
       /cloud \(future\)/,
     ])

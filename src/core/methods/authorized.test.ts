@@ -198,6 +198,7 @@ const SAMPLES: Samples = {
   'Internal.IntentionUpstreams': () => [{ ServiceName: GATEWAY }],
   'Internal.IntentionUpstreamsDestination': () => [{ ServiceName: GATEWAY }],
   'Internal.ServiceGateways': () => [{ ServiceName: SECRET, ServiceKind: 'terminating-gateway' }],
+  'Internal.ExportedServicesForPeer': () => [{ PeerName: 'West' }],
   'Internal.GatewayServiceDump': () => [{ ServiceName: GATEWAY }],
   'Internal.ServiceTopology': () => [{ ServiceName: INGRESS, ServiceKind: 'ingress-gateway' }],
 }

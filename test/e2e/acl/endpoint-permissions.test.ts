@@ -87,6 +87,9 @@ const SAMPLES: Record<string, Sample> = {
   'GET /v1/internal/ui/gateway-services-nodes/': { end: GATE },
   'GET /v1/internal/ui/gateway-intentions/': { end: GATE },
   'GET /v1/internal/ui/service-topology/': { end: 'ingress?kind=ingress-gateway' },
+  'GET /v1/internal/ui/exported-services': { end: '?peer=west' },
+  'POST /v1/peering/token': { body: { PeerName: 'west' } },
+  'POST /v1/peering/establish': { body: { PeerName: 'east', PeeringToken: 'junk' } },
   'DELETE /v1/kv/': { end: 'other' },
   'PUT /v1/kv-restore/': { end: `${NAME}?at=1&dry-run` },
   'PUT /v1/kv-retention/': { end: 'other?versions=2' },
@@ -173,6 +176,9 @@ suite('endpoint permissions', () => {
     await manage('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: GATE, Services: [{ Name: NAME }] })
     const Listeners = [{ Port: 3, Protocol: 'http', Services: [{ Name: NAME }] }]
     await manage('PUT', '/v1/config', { Kind: 'ingress-gateway', Name: 'ingress', Listeners })
+    await manage('POST', '/v1/peering/token', { PeerName: 'west' })
+    const Services = [{ Name: NAME, Consumers: [{ Peer: 'west' }] }]
+    await manage('PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
     await manage('PUT', `/v1/event/fire/${NAME}`, '')
     await manage('PUT', `/v1/connect/intentions/exact${intentionQuery}`, { Action: 'allow' })
     ids.session = (await manage('PUT', '/v1/session/create', { Node: NAME, Checks: [] })).ID
@@ -191,7 +197,7 @@ suite('endpoint permissions', () => {
   before(async () => {
     const agentTokens = `tokens { initial_management = "${MANAGEMENT}" agent = "${MANAGEMENT}" }`
     const acl = `-hcl=acl { enabled = true default_policy = "deny" ${agentTokens} }`
-    agent = await startAgentProcess(['-dev', `-node=${NAME}`, '-log-level=err', acl], { token: MANAGEMENT })
+    agent = await startAgentProcess(['-dev', `-node=${NAME}`, '-log-level=err', acl], { token: MANAGEMENT, grpc: true })
     await populate()
   })
   after(() => agent.kill())

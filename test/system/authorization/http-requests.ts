@@ -71,7 +71,7 @@ const WITHOUT_ROWS = [
   ...['federation-states', 'federation-states/mesh-gateways', 'ui/catalog-overview', 'ui/exported-services']
     .concat('ui/metrics-proxy/')
     .map((path) => `GET /v1/internal/${path}`),
-  ...['POST /v1/peering/token', 'POST /v1/peering/establish', 'POST /debug/pprof/symbol'],
+  'POST /debug/pprof/symbol',
   ...['', 'cmdline', 'profile', 'trace'].map((name) => `GET /debug/pprof/${name}`),
 ]
 
@@ -222,5 +222,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
 
   'PUT /v1/event/fire/': (i) => ({ rest: i.recased(i.pick(EVENTS)) }),
   ...each(() => ({ rest: 'dc1' }), 'GET /v1/internal/federation-state/', 'GET /v1/peering/', 'DELETE /v1/peering/'),
+  'POST /v1/peering/token': () => ({ body: { PeerName: 'dc1' } }),
+  'POST /v1/peering/establish': () => ({ body: { PeerName: 'dc1', PeeringToken: 'junk' } }),
   ...each(() => ({ query: { id: 'none' } }), 'DELETE /v1/operator/raft/peer', 'POST /v1/operator/raft/transfer-leader'),
 }
