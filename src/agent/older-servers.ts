@@ -10,6 +10,7 @@ import { SliceCounter, type Slices } from '../core/store/engine/slices.ts'
 import type { Store } from '../core/store/store.ts'
 import type { Host } from '../host/host.ts'
 import { FEATURES, type Feature, type FeatureUse } from '../model/features.ts'
+import { DEV_RETENTION } from '../model/kv-history.ts'
 import type { FeatureGateDeps } from './dispatch/feature-gate.ts'
 
 export interface OlderServersDeps extends Pick<FeatureGateDeps, 'datacenter' | 'pools'> {
@@ -51,6 +52,9 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
     const slice = new SliceCounter()
     let found: FeatureUse | undefined
     try {
+      // Dev mode's default is nothing that a user asked for.
+      const rules = feature === 'kv-history' ? (rows.history().retention?.rules ?? []) : []
+      if (rules.some(({ limits }) => limits !== DEV_RETENTION)) return { feature }
       for (const [table, useOf] of Object.entries(ROW_USES[feature])) {
         for (const row of rows.prefix(table as TableName, '')) {
           const use = (useOf as (row: unknown) => FeatureUse | undefined)(row)

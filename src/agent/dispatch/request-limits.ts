@@ -25,6 +25,7 @@ const WRITE_HANDLERS: ReadonlySet<Method> = new Set<Method>([
   'Session.Renew',
   'Coordinate.Update',
   'Internal.EventFire',
+  'KVS.Restore',
   'Peering.GenerateToken',
   'Peering.Establish',
 ])

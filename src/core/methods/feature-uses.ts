@@ -74,6 +74,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'policy-bindings': { 'acl-binding-rules': bindingRuleUse },
   'cluster-peering': { peerings: () => PEERING_USE },
   'service-ports': { services: ({ Service }) => serviceUse(Service) },
+  // The history is not a table (agent/older-servers.ts).
   'kv-history': {},
   'kv-expiry': { index: ({ Key }) => (Key === EXPIRY_CLOCK_KEY ? EXPIRY_USE : undefined) },
   'kv-paging': {},

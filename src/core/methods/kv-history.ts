@@ -82,10 +82,10 @@ export const kvHistoryMethods = {
 
   'KVS.Purge': {
     kind: 'write',
-    propose(txn, { Key, Recurse }, authorizer, env) {
+    propose(_txn, { Key, Recurse }, authorizer, env) {
       if (Key === '' && !Recurse) throw refused('Must provide key')
       requirePermission(authorizer, 'key', Recurse ? 'write-prefix' : 'write', Key)
-      if (txn.history().retention === undefined) return { response: 0 }
+      // Proposed even if this server has no history, since others may.
       return historyCommand({ Op: 'purge', Key, Recurse }, authorizer, env)
     },
     reply: (result) => (result.kind === 'number' ? result.value : 0),

@@ -14,8 +14,10 @@ type RestoreCommand = Extract<Command, { type: 'KVRestore' }>
 const RESTORE = keyOf('Restore')
 const OPS = keyOf('Ops')
 const START = Uint8Array.of(COMMAND_NUMBERS.Txn, 0x82, ...RESTORE)
+const ARRAY_32 = 0xdd
+const ARRAY_32_BYTES = 5
 /** A run ends with the operation that takes it past this size. */
-export const RUN_BYTES = 256 * 1024
+const RUN_BYTES = 256 * 1024
 
 const header = struct<{ Prefix: string; Time: number; AccessorID: string }>({
   Prefix: text,
@@ -63,7 +65,8 @@ export function encodeRestore({ body, stamp }: RestoreCommand): Uint8Array[] {
   w.append(START)
   header.write(w, { Prefix: body.Prefix, Time: stamp?.time ?? 0, AccessorID: stamp?.accessor ?? '' })
   w.append(OPS)
-  w.arrayHeader(body.Count)
+  w.byte(ARRAY_32)
+  for (const shift of [24, 16, 8, 0]) w.byte((body.Count >>> shift) & 0xff)
   return [w.take(), ...body.Runs.map(({ bytes }) => bytes)]
 }
 
@@ -75,9 +78,13 @@ export function isRestore(data: Uint8Array): boolean {
 export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreCommand {
   const r = new Reader(first!, START.length)
   const { Prefix, Time, AccessorID } = header.read(r)
-  if (!r.key(OPS)) throw new MsgpackError('malformed', 'a restore lacks its operations', r.at)
-  const Count = r.arrayHeader()
-  const Runs = [first!.subarray(r.at), ...rest].filter(({ length }) => length > 0).map(runOf)
+  // The reader would expect the array's elements in the same piece.
+  const array = r.key(OPS) ? first!.subarray(r.at) : undefined
+  if (array?.[0] !== ARRAY_32 || array.length < ARRAY_32_BYTES) {
+    throw new MsgpackError('malformed', 'a restore lacks its operations', r.at)
+  }
+  const Count = new DataView(array.buffer, array.byteOffset).getUint32(1)
+  const Runs = [array.subarray(ARRAY_32_BYTES), ...rest].filter(({ length }) => length > 0).map(runOf)
   const stamp: Stamp = { time: Time, accessor: AccessorID }
   return { type: 'KVRestore', body: { Prefix, Count, Runs }, ...(Time > 0 && { stamp }) }
 }

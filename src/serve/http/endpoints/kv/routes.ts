@@ -60,6 +60,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-restore/{key}',
     handler: restoreKeys,
+    literalPath: true,
     bodyLimit: SMALL_BODY,
     methods: {
       PUT: {
@@ -78,6 +79,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-history/{key}',
     handler: purgeHistory,
+    literalPath: true,
     methods: {
       DELETE: {
         summary: 'Purge the earlier versions of a key, or of all keys with a prefix',
@@ -105,6 +107,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-retention/{prefix}',
     handler: changeRetention,
+    literalPath: true,
     bodyLimit: SMALL_BODY,
     methods: {
       PUT: {
