@@ -163,7 +163,19 @@ wrk.body = string.rep("x", 100)
 request = function() n = n + 1; return wrk.format(nil, "/v1/kv/bench/put/" .. (n % 1000)) end
 `
 
-export const PARTS = ['dev', 'durable', 'tls', 'acl', 'connect', 'envoy', 'streams', 'start', 'kv-paging', 'peering']
+export const PARTS = [
+  'dev',
+  'durable',
+  'tls',
+  'acl',
+  'connect',
+  'envoy',
+  'streams',
+  'start',
+  'kv-history',
+  'kv-paging',
+  'peering',
+]
 
 export async function runPart(
   part: string,
@@ -171,6 +183,7 @@ export async function runPart(
 ): Promise<void> {
   if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
   mkdirSync(CACHE, { recursive: true })
+  if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   writeFileSync(join(CACHE, 'put.lua'), PUT_SCRIPT)

@@ -77,6 +77,11 @@ export class Arena {
     return this.reserved
   }
 
+  /** Bytes in records, after rounding. The ends of full pages count too. */
+  get usedBytes(): number {
+    return this.reserved - this.freed - (UNITS_PER_PAGE - this.filled) * UNIT_BYTES
+  }
+
   /** Bytes on the free lists: still allocated, and available to new records. */
   get freeBytes(): number {
     return this.freed

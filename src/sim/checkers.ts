@@ -172,8 +172,9 @@ export class Checkers implements ServerObserver {
     const canon = this.chains[index]
     if (canon === undefined) {
       this.chains[index] = record.chain
-      for (const { table, before, after } of changes) {
-        if (table === 'kvs') this.version(index, (after ?? before) as DirEntry, after === undefined)
+      for (const { table, before, after, range } of changes) {
+        if (table === 'kvs' && range === undefined)
+          this.version(index, (after ?? before) as DirEntry, after === undefined)
       }
     } else if (canon !== record.chain) this.fail(`${server.id} has another state at index ${index}`)
   }

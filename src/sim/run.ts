@@ -32,6 +32,16 @@ export interface RunOptions {
   makeRaft?: typeof makeRaft
   /** Receives one line per event. */
   trace?: (line: string) => void
+  /** Further clients and checks, with the settings that they need. */
+  workload?: Workload
+}
+
+export interface Workload {
+  settings: Partial<Settings>
+  /** Runs until `cluster.faultsStopped`, and reports to `cluster.checkers`. */
+  start(cluster: Cluster): void
+  /** Called once the servers have converged. */
+  finish(): void
 }
 
 export interface Outcome {
@@ -86,7 +96,8 @@ function planOf({ seed, faults }: RunOptions): Plan {
 export async function simulate(options: RunOptions): Promise<Outcome> {
   const plan = planOf(options)
   const { seed } = options
-  const { size, spares, settings } = plan
+  const { size, spares } = plan
+  const settings = { ...plan.settings, ...options.workload?.settings }
   const cluster = new Cluster({ seed, size, spares, settings, makeRaft: options.makeRaft ?? makeRaft })
   const { world, network, checkers, servers, history } = cluster
   const { trace } = options
@@ -95,6 +106,7 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
 
   for (const server of servers) cluster.start(server)
   for (const client of clients) void client.run()
+  options.workload?.start(cluster)
   const watchers = Array.from({ length: plan.watchers }, (_, n) => new Client(`w${n + 1}`, cluster))
   for (const watcher of watchers) void watcher.watch()
   for (const fault of plan.faults) {
@@ -133,6 +145,7 @@ export async function simulate(options: RunOptions): Promise<Outcome> {
   }
   if (checkers.violation === undefined) {
     checkers.compareStates()
+    if (converged) options.workload?.finish()
     const verdict = checkLinearizable(history.all())
     if (verdict.kind === 'undecided') undecided++
     if (verdict.kind === 'violated')

@@ -4,21 +4,25 @@
  * to the checkers. Gossip and wire encoding are not simulated.
  */
 
-import { UNRESTRICTED } from '../agent/acl/resolved-token.ts'
+import { authorizeWith, staticToken, UNRESTRICTED } from '../agent/acl/resolved-token.ts'
 import { type Dispatch, makeDispatch } from '../agent/dispatch/dispatch.ts'
+import { makeKvRestores } from '../agent/dispatch/kv-restore.ts'
 import type { Handlers } from '../agent/dispatch/routing.ts'
 import { userSnapshot } from '../agent/dispatch/snapshots.ts'
+import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
 import { makeSink, makeSource } from '../agent/raft/install.ts'
 import { openState } from '../agent/raft/open-state.ts'
 import { makeReplica, type Replica } from '../agent/raft/replica.ts'
 import { startSnapshotter } from '../agent/raft/snapshotter.ts'
+import { withStamps } from '../agent/raft/stamps.ts'
 import { ConnectionLost, type Pool } from '../agent/rpc/pool.ts'
 import { silentLog } from '../base/log.ts'
 import { NO_METRICS } from '../base/metrics.ts'
 import { type Random, uuid } from '../base/random.ts'
 import type { Index, Instant } from '../base/units.ts'
+import { allowAll } from '../core/acl/authorizer.ts'
 import { makeLockDelays } from '../core/leader/lock-delay.ts'
 import { methods } from '../core/methods/index.ts'
 import type { ConfigurationCodec, RaftTiming, Server, SnapshotMeta } from '../core/raft/messages.ts'
@@ -67,6 +71,11 @@ export interface Settings {
   appendEntriesMax: number
   /** Command decoders, by server ID, for servers that simulate an older version. */
   decoders?: Readonly<Record<string, CommandDecoder>>
+  /** Runs the leader's part of the KV history, and takes each token for its own accessor ID. */
+  kvHistory?: {
+    /** Called before a server applies anything. */
+    started(server: SimServer, store: Store): void
+  }
 }
 
 /** Observes everything that a server does (checkers.ts). */
@@ -130,6 +139,8 @@ export class SimServer {
   stateReplacements = 0
   /** Speed of this server's clock relative to virtual time. */
   rate = 1
+  /** Error of this server's wall clock. */
+  dateOffsetMs = 0
   private clock: { at: Instant; reads: Instant }
   private paused = false
   private backlog: (() => void)[] = []
@@ -247,7 +258,7 @@ export class SimServer {
       },
       breaksOff: () => random.float() < 0.1,
     })
-    const replica = makeReplica({
+    const unstamped = makeReplica({
       host,
       raft,
       disk: logDisk,
@@ -259,6 +270,11 @@ export class SimServer {
       reading: decoder,
       log: silentLog,
     })
+    const replica: Replica = withStamps(unstamped, { host, store, dev: false })
+    const { kvHistory } = settings
+    kvHistory?.started(this, store)
+    const resolveToken = (accessor: string) => (kvHistory ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED)
+    const kvRestores = makeKvRestores({ host, store, replica, authorize: authorizeWith(resolveToken) })
     const lockDelays = makeLockDelays()
     const env = {
       get now() {
@@ -278,11 +294,12 @@ export class SimServer {
       host,
       config: DISPATCH,
       methods,
-      handlers: {} as Handlers,
+      handlers: { 'KVS.Restore': kvRestores.restore } as Handlers,
+      kvRestores,
       router: { of: () => [], failed: () => {} },
       store,
       replica,
-      resolveToken: () => UNRESTRICTED,
+      resolveToken,
       pool: pool as Pick<Pool, 'call'>,
       env,
       log: silentLog,
@@ -328,7 +345,7 @@ export class SimServer {
       replica,
       store,
       dispatch,
-      duties: [],
+      duties: kvHistory ? [kvHistoryDuty({ host, store, replica, hasHistoryPeer: () => true, log: silentLog })] : [],
       prepare: [],
       reconcile: async () => {},
       olderServer: () => undefined,
@@ -418,7 +435,7 @@ export class SimServer {
     }
     return {
       now: () => this.now(),
-      date: () => 1_600_000_000_000 + Math.floor(world.now),
+      date: () => 1_600_000_000_000 + Math.floor(world.now) + this.dateOffsetMs,
       random,
       wake: (at, run) => {
         const delayMs = Math.max(0, (at - this.now()) / this.rate)

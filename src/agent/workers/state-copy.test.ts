@@ -60,6 +60,7 @@ const ARGUMENTS = [...SERVICES, ...GATEWAYS].map((name, n) => ({
   ...{ Kind: 'service-intentions', Connect: n % 4 === 1, PeerName: n % 5 === 4 ? PEERS[0] : '' },
   ...{ TokenID: SECRETS[n % SECRETS.length], TokenIDType: 'secret', PolicyIDs: POLICIES, RoleIDs: ROLES },
   ...{ AuthMethodName: METHODS[n % 3], BindingRuleID: RULES[n % 3], QueryID: QUERIES[n % 3] },
+  ...{ After: '', AfterKey: '', Separator: '', Size: 2, At: 10 * n, Recurse: n % 2 === 0 },
 }))
 
 /** The results of all read methods, with their indexes. */

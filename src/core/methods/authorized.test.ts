@@ -90,6 +90,7 @@ function withData() {
     cluster,
     ids: {
       session,
+      applied: cluster.store.applied,
       token: AccessorID,
       query: cluster.call('PreparedQuery.Apply', { Op: 'create', Query: query({ Token: UUID }) }),
     },
@@ -141,7 +142,9 @@ const SAMPLES: Samples = {
   ],
   'KVS.Page': () => [true, false].map((KeysOnly) => ({ Prefix: '', After: '', Separator: '', Size: 1, KeysOnly })),
   'KVS.History': () => [{ Key: SECRET, Before: 0, Limit: 0 }],
-  'KVS.GetAt': () => [{ Key: SECRET, At: 4e12, ByTime: true, Recurse: false, KeysOnly: false, Separator: '' }],
+  'KVS.GetAt': ({ applied: At }) => [
+    { Key: SECRET, At, ByTime: false, Recurse: false, KeysOnly: false, Separator: '' },
+  ],
   'KVS.Changes': () => [{ Key: '', After: 0, AfterKey: '', Now: false, Limit: 0 }],
   'KVS.Purge': () => [true, false].map((Recurse) => ({ Key: SECRET, Recurse })),
   'KVS.RetentionApply': () => [{ Op: 'set', Rule: RETENTION }],

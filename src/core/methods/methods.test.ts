@@ -549,6 +549,7 @@ test('only these methods are implemented by handlers', () => {
     'Coordinate.Update',
     'Internal.EventFire',
     'Internal.KeyringOperation',
+    'KVS.Restore',
     'Operator.AutopilotGetConfiguration',
     'Operator.AutopilotState',
     'Operator.RaftGetConfiguration',

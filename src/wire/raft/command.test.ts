@@ -65,16 +65,16 @@ suite('log commands', () => {
     assert.deepEqual(decodeCommand(data), command)
   })
 
-  test("all command types are Consul's, with its numbers", () => {
+  test("all command types are Consul's, with its numbers, or ignorable", () => {
     // From agent/structs/structs.go: the types that the 1.8.7 FSM applies, then those added since 1.9.
     const old = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 11, 12, 13, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30]
     const known = [...old, 31, 35, 36, 37, 38, 39, 40, 42, 43]
     assert.deepEqual(
       Object.values(COMMAND_NUMBERS).sort((a, b) => a - b),
-      known,
+      [...known, COMMAND_NUMBERS.KVHistory],
     )
-    // Exactly the types that 1.8.7 marks as ignorable have that bit.
-    const ignorable = new Set<CommandType>(['CoordinateBatchUpdate', 'ConnectCALeaf'])
+    // Exactly the types that 1.8.7 marks as ignorable have that bit, and ours.
+    const ignorable = new Set<CommandType>(['CoordinateBatchUpdate', 'ConnectCALeaf', 'KVHistory'])
     for (const [type, number] of Object.entries(COMMAND_NUMBERS) as [CommandType, number][]) {
       const emptyBody = type === 'CoordinateBatchUpdate' ? [] : undefined
       const [byte] = encodeCommand({ type, body: emptyBody } as unknown as Command)

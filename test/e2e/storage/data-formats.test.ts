@@ -83,3 +83,40 @@ for (const format of ['1', '2', '3', '3-encrypted']) {
     }
   })
 }
+
+test('format 3 opens with its KV history, from the snapshot and from the log', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-stored-'))
+  unpack('3-history', folder)
+  const agent = await startAgentProcess([
+    ...['-server', '-bootstrap', '-bind=127.0.0.1', '-node=stored', `-data-dir=${folder}`, '-log-level=err'],
+  ])
+  try {
+    const get = async (path: string) => JSON.parse((await agent.http('GET', path)).body)
+    const versions = (key: string): Promise<Record<string, string>[]> => get(`/v1/kv/${key}?history`)
+    const summary = async (key: string) =>
+      (await versions(key)).map(({ Value, Flags, Time }) => [Value && atob(Value), Flags, Time !== null])
+    assert.deepEqual(await summary('t/a'), [
+      ['second', 7, true],
+      [null, 0, true],
+      ['second', 7, true],
+      ['first', 0, false],
+    ])
+    assert.deepEqual(
+      [await summary('t/purged-early'), await summary('t/purged-late')],
+      Array(2).fill([['rotated', 0, true]]),
+    )
+    const first = (await versions('t/a')).at(-1)!.ModifyIndex
+    assert.equal((await agent.http('GET', `/v1/kv/t/a?raw&at=${first}`)).body, 'first')
+    assert.equal((await agent.http('GET', `/v1/kv/t/?recurse&at=${first}`)).status, 410)
+    assert.deepEqual(
+      (await get('/v1/kv-retention')).map(({ Prefix, Versions }: Record<string, unknown>) => [Prefix, Versions]),
+      [
+        ['late/', 3],
+        ['t/', 10],
+      ],
+    )
+  } finally {
+    await agent.kill()
+    rmSync(folder, { recursive: true })
+  }
+})

@@ -170,7 +170,14 @@ const ODD_QUERIES = [
 /** Routes that are not in Consul's route table. */
 const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 
-const OPERATIONS = ROUTES.flatMap(operationsOf)
+/** Proconsul's own parameters of Consul's KV and transaction routes. */
+const OWN_KV_PARAMETERS = /^(history|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
+
+const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
+  if (!/^\/v1\/(kv\/|txn)/.test(each.pattern)) return each
+  const parameters = (each.operation.parameters ?? []).filter((name) => !OWN_KV_PARAMETERS.test(name))
+  return { ...each, operation: { ...each.operation, parameters } }
+})
 
 /** The operations of a route, without those of its subpaths. */
 const operationsAt = (pattern: string) => OPERATIONS.filter((each) => each.pattern === pattern && each.subpath === '')

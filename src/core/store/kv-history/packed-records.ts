@@ -68,9 +68,8 @@ export class PackedRecords {
   private readonly arena = new Arena()
   private readonly names = new SharedNames()
 
-  /** Allocated bytes, without those on the free lists. */
   get usedBytes(): number {
-    return this.arena.bytes - this.arena.freeBytes
+    return this.arena.usedBytes
   }
 
   get freeBytes(): number {
