@@ -161,7 +161,7 @@ export function peeringLab(): PeeringLab {
     let found: Peering | undefined
     await until(`${at.name} shows its peering with ${peer.name} as ${state} ${error ?? ''}`, async () => {
       found = await at.peering(peer)
-      const { LastError = '' } = (found?.StreamStatus ?? {}) as { LastError?: string }
+      const { LastError = '' } = found?.StreamStatus ?? {}
       if (found?.State === state && (error?.test(LastError) ?? true)) return true
       throw new Error(`it is ${found?.State} ${LastError}`)
     })
