@@ -9,10 +9,11 @@
  *     await west.export(east, ['web'])
  *     await lab.untilImported(east, west, 'web', ['web-1'])
  */
+import { cpSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Peering } from '../../src/api/peering.ts'
 import { makeTestCa, serverNames, writeAll } from './certificates.ts'
-import { freePorts } from './process.ts'
+import { freePorts, runCommand } from './process.ts'
 import { type SecuredAgent, type SecuredAgentOptions, secured } from './secured.ts'
 
 export type PeerKind = 'ours' | '1.16.4'
@@ -43,6 +44,8 @@ export interface PeerCluster {
   addClient(kind: PeerKind): Promise<SecuredAgent>
   /** Starts a stopped agent again, with its ports and its data. It replaces the old one in `servers` or `clients`. */
   restart(agent: SecuredAgent): Promise<SecuredAgent>
+  /** Stops an agent, and starts one of the other product in its place: same name, ports and node ID. */
+  replace(agent: SecuredAgent, kind: PeerKind): Promise<SecuredAgent>
   /** @returns undefined if there is none */
   peering(peer: PeerCluster): Promise<Peering | undefined>
   /** Replaces all exports. */
@@ -100,6 +103,17 @@ export function peeringLab(): PeeringLab {
       return agent
     }
 
+    async function startAgain(old: SecuredAgent, kind: SecuredAgent['kind']): Promise<SecuredAgent> {
+      const before = started.get(old)!
+      // A server with an empty directory must not bootstrap a cluster of its own.
+      const agentOptions = { ...before, kind, lan: servers.filter(isRunning), ...(kind !== old.kind && { expect: 0 }) }
+      const agent = await all.start(agentOptions)
+      started.set(agent, agentOptions)
+      const list = servers.includes(old) ? servers : clients
+      list[list.indexOf(old)] = agent
+      return agent
+    }
+
     const self: PeerCluster = {
       ...{ name, servers, clients },
       get front() {
@@ -118,13 +132,16 @@ export function peeringLab(): PeeringLab {
       },
       addServer: (kind) => add(kind, true),
       addClient: (kind) => add(kind, false),
-      async restart(old) {
-        const agentOptions = { ...started.get(old)!, lan: servers.filter(isRunning) }
-        const agent = await all.start(agentOptions)
-        started.set(agent, agentOptions)
-        const list = servers.includes(old) ? servers : clients
-        list[list.indexOf(old)] = agent
-        return agent
+      restart: (old) => startAgain(old, old.kind),
+      async replace(old, kind) {
+        const home = (of: string) => join(all.folder, `${old.name}-${of}`)
+        await old.agent.kill('SIGTERM')
+        rmSync(home(kind), { recursive: true, force: true })
+        if (kind === 'ours') {
+          const { code, stderr } = await runCommand(['migrate', 'data', home(old.kind), home(kind)])
+          if (code !== 0) throw new Error(stderr)
+        } else cpSync(join(home(old.kind), 'node-id'), join(home(kind), 'node-id'))
+        return startAgain(old, kind)
       },
       peering: async (peer) =>
         (await self.must<Peering[]>('GET', '/v1/peerings')).find(({ Name }) => Name === peer.name),

@@ -12,6 +12,8 @@ import type { Instant, Millis } from '../../base/units.ts'
 const STAGGER_MS: Millis = 200
 /** The least time for which an unanswered `Open` holds back others. On a slow link it is twice the connection's setup. */
 const OPEN_MS: Millis = 400
+/** An address is dialed again beside an attempt this old, since a load balancer may have sent that to a frozen server. */
+const OVERLAP_MS: Millis = 1_000
 const ATTEMPT_MS: Millis = 10_000
 /** The pause between rounds doubles from the first value up to one of the others. */
 const PAUSE_MS: Millis = 25
@@ -177,7 +179,8 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
     }
     if (now < this.#nextAt) return
     if (this.#round === undefined) {
-      const busy = [this.#stream?.address, ...Array.from(this.#attempts.values(), ({ address }) => address)]
+      const recent = [...this.#attempts.values()].filter(({ startedAt }) => now - startedAt < OVERLAP_MS)
+      const busy = [this.#stream?.address, ...recent.map(({ address }) => address)]
       this.#round = this.#addresses.filter((address) => !busy.includes(address))
     }
     const address = this.#round.shift()
