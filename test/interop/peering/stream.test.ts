@@ -10,6 +10,7 @@ import { GRPC } from '../../../src/wire/grpc/frames.ts'
 import { type ScriptedDialer, scriptedDialer } from '../../support/peer-dialer.ts'
 import { type PeerCluster, peeringLab } from '../../support/peering.ts'
 import { MANAGEMENT, PATIENT_GOSSIP } from '../../support/secured.ts'
+import { registerBulk, untilBulkImported } from './bulk.ts'
 
 /** Elections are quick, but a pause of two seconds causes none. */
 const settings = {
@@ -65,6 +66,14 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
       await untilGauge(at, 'healthy', 1)
       await untilGauge(at, 'exported_services', 1)
     }
+  })
+
+  test('carries more than its windows hold in both directions at once', async () => {
+    await Promise.all([east.export(west, ['web']), west.export(east, ['web'])])
+    await Promise.all([east, west].map(registerBulk))
+    await Promise.all([east.export(west, ['*']), west.export(east, ['*'])])
+    await untilBulkImported(lab, east, west)
+    await untilBulkImported(lab, west, east)
   })
 
   test('refuses bad dialers, and replaces the stream of a good one', async (t) => {

@@ -38,6 +38,8 @@ export class Datacenter {
   readonly servers: Agent[]
   readonly clients: Agent[]
   readonly agents: Agent[]
+  /** The servers of other clusters. */
+  readonly peers: Agent[] = []
   readonly daemons: Daemon[] = []
   readonly folder: string
   readonly ports: Ports
@@ -92,6 +94,17 @@ export class Datacenter {
       client.daemon.start()
     }
     await this.healthy()
+  }
+
+  /** Starts another cluster of one server, with the same settings and management token. */
+  async startPeer(): Promise<Agent> {
+    const peer = this.addAgent(`peer-${this.peers.length + 1}`, `127.0.0.3${this.peers.length + 1}`)
+    const tokens = { initial_management: this.managementToken, agent: this.managementToken }
+    this.peers.push(peer)
+    await this.issueCertificate(peer)
+    this.configure(peer, { ...this.serverSettings(peer), bootstrap_expect: 1, retry_join: [], acl: { ...ACL, tokens } })
+    peer.daemon.start()
+    return peer
   }
 
   async stop(): Promise<void> {

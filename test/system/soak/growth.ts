@@ -48,7 +48,7 @@ export class Usage {
   }
 
   private agent() {
-    return this.datacenter.agents.find(({ daemon }) => daemon === this.daemon)
+    return [...this.datacenter.agents, ...this.datacenter.peers].find(({ daemon }) => daemon === this.daemon)
   }
 
   private async sampleDescriptors(): Promise<void> {
