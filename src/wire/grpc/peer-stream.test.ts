@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { type PeerMessage, type PeerResource, RESOURCE_URLS, resourceIdOf, UPSERT } from '../../model/peer-stream.ts'
-import { decode, ProtobufError } from '../protobuf/protobuf.ts'
+import { bytes, decode, message, ProtobufError } from '../protobuf/protobuf.ts'
 import {
   decodeLeaderHint,
   decodePeerMessage,
@@ -92,6 +92,17 @@ suite('peering stream messages', () => {
       )
     }
     assert.equal(decodeLeaderHint(encodeLeaderHint({ Code: 9, Message: 'follower' }, '10.0.0.1:8503')), '10.0.0.1:8503')
+  })
+
+  test('have no Proxy in an ordinary instance', () => {
+    const fields = (number: number) => message<{ items: Uint8Array }>({ items: bytes(number) })
+    const field = (from: Uint8Array, number: number) => decode(fields(number), from).items
+    const [service] = RESOURCES
+    assert.ok(service?.type === 'service')
+    for (const each of service.Nodes) {
+      const proxy = field(field(field(encodeResource({ ...service, Nodes: [each] }).Value, 1), 2), 11)
+      assert.equal(proxy.length > 0, each.Service.Kind === 'connect-proxy')
+    }
   })
 
   test('are refused if they would decode to far more than their size', () => {

@@ -30,7 +30,7 @@ import {
 } from '../protobuf/protobuf.ts'
 import { BYTES, Reader } from '../protobuf/reader.ts'
 import { remoteCluster, trustBundle } from '../structs/peering.ts'
-import { instance } from './subscribe.ts'
+import { peerInstance } from './subscribe.ts'
 
 const LEADER_ADDRESS_URL = 'type.googleapis.com/hashicorp.consul.internal.peerstream.LeaderAddress'
 
@@ -91,7 +91,7 @@ export function decodePeerMessage(encoded: Uint8Array): PeerMessage {
 }
 
 const names = message<{ items: string[] | null }>({ items: texts(1) })
-const exportedService = message<{ Nodes: CheckServiceNode[] }>({ Nodes: messages(1, instance) })
+const exportedService = message<{ Nodes: CheckServiceNode[] }>({ Nodes: messages(1, peerInstance) })
 
 export function encodeResource(resource: PeerResource): EncodedResource {
   return { TypeUrl: RESOURCE_URLS[resource.type], Value: resourceBytes(resource) }
@@ -135,7 +135,7 @@ function* decodeInstances(value: Uint8Array): Generator<void, CheckServiceNode[]
     const tag = r.tag()
     objects += 1
     if (tag === 1 * 8 + BYTES) {
-      const found = instance.read(r.message({ fields: ITEM_FIELDS_MAX }))
+      const found = peerInstance.read(r.message({ fields: ITEM_FIELDS_MAX }))
       const { Upstreams, Expose, EnvoyExtensions } = found.Service.Proxy
       for (const list of [found.Checks, Upstreams, Expose.Paths, EnvoyExtensions]) objects += list?.length ?? 0
       instances.push(found)

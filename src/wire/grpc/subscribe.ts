@@ -130,33 +130,34 @@ const proxy = fullMessage<ConnectProxyConfig, 'MutualTLSMode'>({
 
 const peerMeta = fullMessage<PeeringServiceMeta>({ SNI: texts(1), SpiffeID: texts(2), Protocol: text(3) })
 
-const service = fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof RaftIndex>(
-  {
-    Kind: text(1),
-    ID: text(2),
-    Service: text(3),
-    Tags: texts(4),
-    Address: text(5),
-    Meta: map(6, text(2)),
-    Port: int(7),
-    Weights: optional(8, fullMessage<Weights>({ Passing: int(1), Warning: int(2) })),
-    EnableTagOverride: bool(9),
-    Proxy: present(11, proxy),
-    Connect: present(
-      12,
-      fullMessage<ServiceConnect, 'SidecarService'>({ Native: bool(1), PeerMeta: maybe(4, peerMeta) }),
-    ),
-    TaggedAddresses: map(15, present(2, fullMessage<ServiceAddress>({ Address: text(1), Port: int(2) }))),
-    SocketPath: text(17),
-    PeerName: text(18),
-    Locality: maybe(19, locality),
-    Ports: someMessages(1000, fullMessage<ServicePort>({ Name: text(1), Port: int(2), Default: bool(3) })),
-  },
-  [
-    [14, raftIndex],
-    [16, nothing],
-  ],
-)
+const serviceWith = (proxyField: Field<ConnectProxyConfig>) =>
+  fullMessage<NodeService, 'LocallyRegisteredAsSidecar' | keyof RaftIndex>(
+    {
+      Kind: text(1),
+      ID: text(2),
+      Service: text(3),
+      Tags: texts(4),
+      Address: text(5),
+      Meta: map(6, text(2)),
+      Port: int(7),
+      Weights: optional(8, fullMessage<Weights>({ Passing: int(1), Warning: int(2) })),
+      EnableTagOverride: bool(9),
+      Proxy: proxyField,
+      Connect: present(
+        12,
+        fullMessage<ServiceConnect, 'SidecarService'>({ Native: bool(1), PeerMeta: maybe(4, peerMeta) }),
+      ),
+      TaggedAddresses: map(15, present(2, fullMessage<ServiceAddress>({ Address: text(1), Port: int(2) }))),
+      SocketPath: text(17),
+      PeerName: text(18),
+      Locality: maybe(19, locality),
+      Ports: someMessages(1000, fullMessage<ServicePort>({ Name: text(1), Port: int(2), Default: bool(3) })),
+    },
+    [
+      [14, raftIndex],
+      [16, nothing],
+    ],
+  )
 
 /** The values of an HTTP header, wrapped in their own message. */
 const values: Field<string[]> = (() => {
@@ -221,10 +222,23 @@ const check = fullMessage<HealthCheck, keyof RaftIndex>(
   ],
 )
 
-export const instance = message<CheckServiceNode>({
-  Node: present(1, node),
-  Service: present(2, service),
-  Checks: messages(3, check),
+const instanceWith = (proxyField: Field<ConnectProxyConfig>) =>
+  message<CheckServiceNode>({
+    Node: present(1, node),
+    Service: present(2, serviceWith(proxyField)),
+    Checks: messages(3, check),
+  })
+
+const alwaysProxy = present(11, proxy)
+const instance = instanceWith(alwaysProxy)
+
+/**
+ * An instance for a peer, which has `Proxy` only if it is a proxy. Consul's importer takes an empty one for a change, and
+ * would rewrite every instance each time that it gets the service.
+ */
+export const peerInstance = instanceWith({
+  ...alwaysProxy,
+  write: (w, value) => (value?.DestinationServiceName ? alwaysProxy.write(w, value) : undefined),
 })
 
 const update = message<ServiceHealthUpdate>({ Op: uint(1), CheckServiceNode: present(2, instance) })

@@ -215,10 +215,8 @@ suite('a datacenter with a peering', { skip, timeout: 300_000 }, () => {
     await sameEverywhere(COMPARED_PATHS)
     await quorum.until('real servers ask ours', async () => {
       const [theirs, own] = await Promise.all([peeringsAt(real()), peeringsAt(ours())])
-      return own[0]!.Name === 'west' && isDeepStrictEqual(theirs, own)
+      return own[0]!.State === 'ACTIVE' && isDeepStrictEqual(theirs, own)
     })
-    const refused = await real().ask('POST', '/v1/peering/token', JSON.stringify({ PeerName: 'north' }))
-    assert.match(refused.body, /not implemented in Proconsul/)
     assert.equal((await real().ask('DELETE', '/v1/peering/west')).status, 200)
     await quorum.until('nothing is left of it', async () => {
       const { body } = await ours().ask('GET', '/v1/health/service/web?peer=west')

@@ -1,7 +1,7 @@
 /**
  * Replaces the servers of a peered Consul 1.16.4 cluster with Proconsul one at a time, and then back, without peering
  * again. The cluster accepts one peering and dials another. After each step the new server takes the leadership, and
- * changes must cross both peerings in both directions. Imports that did not change must stay as they are.
+ * changes must cross both peerings in both directions. Imports that did not change must never be rewritten or removed.
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
@@ -45,11 +45,7 @@ test('a peered Consul cluster is replaced server by server, and back', {
     Promise.all(
       directions.map(async ([at, from]) => {
         const path = `/v1/health/service/steady?peer=${from.name}`
-        const { body } = await at.request('GET', path)
-        // Consul's importer rewrites an unchanged instance whenever it gets it again.
-        const found = JSON.parse(body, (key, value) => (key === 'ModifyIndex' ? undefined : value))
-        console.log('TMP', at.name, from.name, JSON.parse(body)[0].Service.ModifyIndex)
-        return [(await at.peering(from))?.ID, found]
+        return [(await at.peering(from))?.ID, await at.must('GET', path)]
       }),
     )
   const before = await unchanging()
@@ -66,12 +62,13 @@ test('a peered Consul cluster is replaced server by server, and back', {
     const startedAt = Date.now()
     instances.push(`web-${instances.length}`)
     for (const cluster of [hub, dialer, acceptor]) await cluster.register('web', instances.at(-1)!)
-    for (const [at, from] of directions) {
+    const times = directions.map(async ([at, from]) => {
       // A Consul dialer's pauses grow to over a minute, and are never reset.
       await lab.untilImported(at, from, 'web', instances).catch(() => lab.untilImported(at, from, 'web', instances))
       await lab.untilState(at, from, 'ACTIVE')
-    }
-    t.diagnostic(`${fresh.name} runs ${kind}: all four directions replicate after ${Date.now() - startedAt} ms`)
+      return `${from.name} to ${at.name} ${Date.now() - startedAt} ms`
+    })
+    t.diagnostic(`${fresh.name} runs ${kind}: ${(await Promise.all(times)).join(', ')}`)
     assert.deepEqual(await unchanging(), before)
   }
 

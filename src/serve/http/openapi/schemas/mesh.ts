@@ -110,10 +110,14 @@ export const MESH_SCHEMAS = {
     },
     ['Partition', 'DeletedAt', 'Meta', 'PeerID', 'PeerCAPems', 'PeerServerName', 'PeerServerAddresses'],
   ),
-  PeeringStreamStatus: object({
-    ...{ ImportedServices: listOrNull(string), ExportedServices: listOrNull(string) },
-    ...{ LastHeartbeat: orNull(time), LastReceive: orNull(time), LastSend: orNull(time) },
-  }),
+  PeeringStreamStatus: object(
+    {
+      ...{ ImportedServices: listOrNull(string), ExportedServices: listOrNull(string) },
+      ...{ LastHeartbeat: orNull(time), LastReceive: orNull(time), LastSend: orNull(time) },
+      ...{ FailingSince: time, LastError: string },
+    },
+    ['FailingSince', 'LastError'],
+  ),
   ExportedService: object({ Service: string, Consumers: object({ Peers: list(string) }) }),
   PeeringTokenRequest: body({ PeerName: string, Meta: map(string), ServerExternalAddresses: list(string) }, [
     'PeerName',
