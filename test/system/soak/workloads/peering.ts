@@ -20,19 +20,23 @@ export const workload: Workload = {
     for (const PeerName of PEERINGS) {
       const [acceptor, dialer] = PeerName === 'accepted' ? [own, peer] : [peer, own]
       await datacenter.until(`the peering "${PeerName}" is established`, async () => {
-        const token = await datacenter.call<{ PeeringToken: string }>(acceptor, 'POST', '/v1/peering/token', { PeerName })
+        const token = await datacenter.call<{ PeeringToken: string }>(acceptor, 'POST', '/v1/peering/token', {
+          PeerName,
+        })
         await datacenter.call(dialer, 'POST', '/v1/peering/establish', { PeerName, PeeringToken: token.PeeringToken })
         return true
       })
     }
     const Services = [{ Name: SERVICE, Consumers: PEERINGS.map((Peer) => ({ Peer })) }]
-    for (const agent of [own, peer]) await write(agent, '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
+    for (const agent of [own, peer])
+      await write(agent, '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
 
     async function replicate(sequence: number): Promise<void> {
       const sides = [pick(datacenter.clients, sequence), peer]
       const version = String(sequence)
       const Service = { Service: SERVICE, Port: 80, Meta: { version } }
-      for (const agent of sides) await write(agent, '/v1/catalog/register', { Node: SERVICE, Address: '192.0.2.1', Service })
+      for (const agent of sides)
+        await write(agent, '/v1/catalog/register', { Node: SERVICE, Address: '192.0.2.1', Service })
       for (const agent of sides) {
         for (const name of PEERINGS) {
           await datacenter.until(`${agent.name} imports version ${version} from "${name}"`, async () => {
