@@ -16,6 +16,7 @@ export type Program =
   | 'opentofu'
   | 'envoy'
   | 'moto'
+  | 'minio'
   | 'go'
   | 'h2spec'
   | 'image'
