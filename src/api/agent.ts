@@ -306,7 +306,9 @@ export function makeAgent(caller: Caller): Agent {
     checks: (options) => read('/v1/agent/checks', options),
     registerService: (service, options) => put('/v1/agent/service/register', options, service),
     deregisterService: (id, options) => put(`/v1/agent/service/deregister/${escapePath(id)}`, options),
-    registerCheck: (check, options) => put('/v1/agent/check/register', options, check),
+    // Unlike a service's check, a standalone one has its ID in `ID`.
+    registerCheck: ({ CheckID, ...check }, options) =>
+      put('/v1/agent/check/register', options, { ID: CheckID, ...check }),
     deregisterCheck: (id, options) => put(`/v1/agent/check/deregister/${escapePath(id)}`, options),
     updateCheck: (id, status, output = '', options = {}) =>
       put(`/v1/agent/check/update/${escapePath(id)}`, options, { Status: status, Output: output }),
