@@ -26,6 +26,8 @@ const ENTRIES: Record<BundleName, string> = {
   aws_profile: 'src/host/aws/sdk-profile.ts',
   aws_container: 'src/host/aws/sdk-container.ts',
   discover: 'src/agent/discover/lookup.ts',
+  backup: 'src/agent/backup/server.ts',
+  snapshot_agent: 'src/cli/snapshot-agent/command.ts',
   child: 'src/cli/child.ts',
   regexps: relative(ROOT, createRequire(import.meta.url).resolve('re2js')),
 }
@@ -66,6 +68,13 @@ const lazyBundles: Plugin = {
     context.onResolve({ filter: /^\.\/lookup\.ts$/ }, ({ importer }) =>
       /agent.discover.discover\.ts$/.test(importer) ? { path: './discover.cjs', external: true } : undefined,
     )
+    context.onResolve({ filter: /^\.\/server\.ts$/ }, ({ importer }) =>
+      /agent.backup.open\.ts$/.test(importer) ? { path: './backup.cjs', external: true } : undefined,
+    )
+    context.onResolve({ filter: /^\.\/snapshot-agent\/command\.ts$/ }, () => ({
+      path: './snapshot_agent.cjs',
+      external: true,
+    }))
     context.onResolve({ filter: /^\.\.\/child\.ts$/ }, ({ importer }) =>
       /commands.(lock|watch)\.ts$/.test(importer) ? { path: './child.cjs', external: true } : undefined,
     )

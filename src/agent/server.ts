@@ -10,6 +10,7 @@ import type { Server } from '../core/raft/messages.ts'
 import { withListenError } from '../host/net/listen-error.ts'
 import type { SecureConn } from '../host/tls/secure-conn.ts'
 import { servingOlderAgents } from './acl/older-agents.ts'
+import { openServerBackups } from './backup/open.ts'
 import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { trackPendingWrites } from './dispatch/pending-writes.ts'
@@ -103,6 +104,15 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     }),
     leave,
   })
+  const { updateCheck } = local.self
+  const backups = await openServerBackups({
+    ...common,
+    members: pools.lanMembers,
+    snapshot,
+    internalToken,
+    updateCheck,
+    onReload,
+  })
   const leader = openLeader({
     ...common,
     dispatch,
@@ -110,6 +120,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     pool,
     onReload,
     streams,
+    backups,
     onLead: local.leaderChanged,
   })
   const { store } = raft

@@ -33,6 +33,7 @@ import { makeStatus, type Status } from './status.ts'
 import { makeTxn, type Txn } from './txn.ts'
 import { runWatch, type WatchPlan, type WatchRun } from './watch.ts'
 
+export type { BackupSource, BackupStatus, SavedBackup } from '../model/backup.ts'
 export type * from '../model/certificates.ts'
 export type { ServicePort } from '../model/service.ts'
 export type { Acl, AclFilter } from './acl.ts'

@@ -1,6 +1,17 @@
 /** The operator API: Raft peers, autopilot configuration, and server health. */
 import type { Index } from '../base/units.ts'
-import { ApiError, bodyText, type Caller, decodeJson, expectOk, type RequestOptions } from './client.ts'
+import type { BackupStatus } from '../model/backup.ts'
+import {
+  ApiError,
+  bodyText,
+  type Caller,
+  decodeJson,
+  expectOk,
+  queryMeta,
+  type ReadOptions,
+  type Reply,
+  type RequestOptions,
+} from './client.ts'
 
 export interface RaftServer {
   ID: string
@@ -106,6 +117,8 @@ export interface Operator {
   autopilotState(options?: OperatorReadOptions): Promise<AutopilotState>
   /** Usage by datacenter: of the requested one, or with `global` of all reachable ones. */
   usage(options?: OperatorReadOptions & { global?: boolean }): Promise<Record<string, ServiceUsage>>
+  /** The status of scheduled backups: those of the servers, and of a snapshot agent with the default lock key. */
+  backups(options?: ReadOptions): Promise<Reply<BackupStatus[]>>
   /** Transfers leadership to the given server, or by default to the most up-to-date one. */
   transferLeader(options?: RequestOptions & { id?: string }): Promise<void>
 }
@@ -142,6 +155,10 @@ export function makeOperator(caller: Caller): Operator {
       const parameters = { global: options?.global || undefined }
       const response = expectOk(await caller.send('GET', '/v1/operator/usage', options, parameters))
       return decodeJson<{ Usage: Record<string, ServiceUsage> }>(response).Usage
+    },
+    async backups(options) {
+      const response = expectOk(await caller.send('GET', '/v1/operator/backups', options))
+      return { value: decodeJson<BackupStatus[]>(response), meta: queryMeta(response) }
     },
     async transferLeader(options) {
       const parameters = { id: options?.id }

@@ -189,6 +189,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'operator.setAutopilot': ({ operator }) => operator.setAutopilot({ CleanupDeadServers: true }, { cas: 1 }),
   'operator.health': ({ operator }) => operator.health(),
   'operator.autopilotState': ({ operator }) => operator.autopilotState(),
+  'operator.backups': ({ operator }) => operator.backups(),
   'operator.usage': ({ operator }) => operator.usage({ global: true }),
   'operator.transferLeader': ({ operator }) => operator.transferLeader({ id: 'i' }),
 

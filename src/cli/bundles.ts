@@ -18,6 +18,8 @@ export type BundleName =
   | 'aws_profile'
   | 'aws_container'
   | 'discover'
+  | 'backup'
+  | 'snapshot_agent'
   | 'child'
 
 /** File name of a code cache, which is specific to the platform, architecture and Node.js version. */

@@ -1,7 +1,8 @@
 /**
  * All commands by full name, with their synopsis and module. A module is loaded only when one of its commands runs. The
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
- * `acl templated-policy` from later ones. `acl explain` and `migrate` are Proconsul extensions.
+ * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `migrate` and
+ * `snapshot decrypt` are Proconsul extensions.
  * The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
@@ -74,6 +75,7 @@ const debug = large('debug')
 const migrate = large('migrate')
 const services = large('services')
 const snapshot = large('snapshot')
+const snapshotAgent = () => import('./snapshot-agent/command.ts')
 const snapshotInspect = large('snapshotInspect')
 const tlsCa = large('tlsCa')
 const tlsCert = large('tlsCert')
@@ -210,6 +212,8 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   },
   'services register': { synopsis: 'Add services to the agent', module: services },
   snapshot: { synopsis: 'Saves, restores and inspects snapshots of Consul server state', module: snapshot },
+  'snapshot agent': { synopsis: 'Save snapshots on a schedule', module: snapshotAgent },
+  'snapshot decrypt': { synopsis: 'Turn an encrypted backup into a plain snapshot file', module: snapshot },
   'snapshot inspect': { synopsis: 'Summarize the contents of a snapshot file', module: snapshotInspect },
   'snapshot restore': { synopsis: 'Replace the cluster state with a snapshot', module: snapshot },
   'snapshot save': { synopsis: 'Write the cluster state to a snapshot file', module: snapshot },

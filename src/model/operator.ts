@@ -1,6 +1,8 @@
 /** The operator RPC methods: Raft configuration, server health, autopilot and usage. */
+
 import type { Index, Nanos, Term } from '../base/units.ts'
 import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
+import type { BackupRecords } from './backup.ts'
 import type { DCSpecificRequest } from './catalog.ts'
 import type { FederationState } from './federation-state.ts'
 import type { QueryMeta, ToDatacenter, WriteRequest } from './query.ts'
@@ -122,6 +124,7 @@ export interface OperatorMethods {
   'Operator.AutopilotSetConfiguration': { args: AutopilotSetConfigRequest; reply: boolean }
   'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
   'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
+  'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
   'Operator.Usage': { args: UsageRequest; reply: Usage }
   /** A Proconsul extension. Consul servers use gRPC for this. */
   'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }

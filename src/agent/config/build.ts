@@ -10,6 +10,7 @@ import { buildAcl } from './acl.ts'
 import { type AddressReader, type Interface, makeAddressReader } from './addresses.ts'
 import { buildAudit } from './audit.ts'
 import { buildAutoConfig } from './auto-config.ts'
+import { buildServerBackup } from './backup.ts'
 import { bootstrapEntries } from './bootstrap-entries.ts'
 import { clusterAddresses } from './cluster-addresses.ts'
 import { buildConnect } from './connect.ts'
@@ -77,7 +78,8 @@ function buildConfig(
 ): RuntimeConfig {
   const read = makeReader(settings, problems, { fallbacks: true })
   const reader = makeAddressReader(sources.interfaces, problems)
-  const definitions = buildDefinitions(settings, problems)
+  const scheduled = buildServerBackup(settings, problems, warnings)
+  const definitions = buildDefinitions(settings, problems, scheduled === undefined ? [] : [scheduled.service])
   const ranges = buildPortRanges(read, problems)
   const dns = buildDns(settings, read, reader, problems)
   const server = read.isEnabled('server')
@@ -126,6 +128,7 @@ function buildConfig(
       keyFile: read.string('proconsul.encryption.key_file') ?? '',
       enabled: read.isEnabled('proconsul.encryption.enabled'),
     },
+    backup: scheduled?.backup,
     memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
     readWorkers: {
       min: read.integer('proconsul.read_workers.min'),

@@ -26,7 +26,7 @@ export interface Decoded {
  * @param raw parsed JSON, or HCL with integers as bigints
  * @throws ConfigError that lists all unknown keys or wrong types
  */
-export function decodeSettings(source: string, raw: unknown): Decoded {
+export function decodeSettings(source: string, raw: unknown, shape: StructShape = CONFIG_SHAPE): Decoded {
   const state: DecodeState = { typeErrors: [], unknown: [], given: [], warnings: [] }
   if (raw === null) return { settings: {}, setKeys: [], warnings: [] }
   if (!isObject(raw)) {
@@ -34,14 +34,14 @@ export function decodeSettings(source: string, raw: unknown): Decoded {
       `failed to parse ${source}: json: cannot unmarshal ${jsonName(raw)} into Go value of type map[string]interface {}`,
     )
   }
-  const settings = decodeStruct(state, raw, CONFIG_SHAPE, '', false)
+  const settings = decodeStruct(state, raw, shape, '', false)
   if (state.typeErrors.length > 0) {
     const points = state.typeErrors.sort().map((problem) => `* ${problem}`)
     throw new ConfigError(`failed to parse ${source}: ${points.length} error(s) decoding:\n\n${points.join('\n')}`)
   }
   if (state.unknown.length > 0) {
     throw new ConfigError(
-      `failed to parse ${source}: ${listProblems(state.unknown.map((key) => unknownKeyText(key, CONFIG_SHAPE)))}`,
+      `failed to parse ${source}: ${listProblems(state.unknown.map((key) => unknownKeyText(key, shape)))}`,
     )
   }
   gatherSingle(settings, 'check', 'checks')

@@ -23,11 +23,14 @@ export interface Definitions {
   checks: ConfiguredCheck[]
 }
 
-/** Errors are appended to `problems`. */
-export function buildDefinitions(settings: Settings, problems: string[]): Definitions {
+/**
+ * Errors are appended to `problems`.
+ * @param implied services that other settings call for
+ */
+export function buildDefinitions(settings: Settings, problems: string[], implied: Settings[] = []): Definitions {
   return {
     checks: listOf(settings.checks).map((check) => buildCheck(check, problems)),
-    services: listOf(settings.services).map((service) => buildService(service, problems)),
+    services: [...listOf(settings.services), ...implied].map((service) => buildService(service, problems)),
   }
 }
 

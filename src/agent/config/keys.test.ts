@@ -61,7 +61,7 @@ const SAMPLES: Record<string, Setting> = {
   'ui_config.metrics_proxy.base_url': 'http://a',
 }
 /** These need certificate files or a second key to change anything. */
-const DEPENDENT = /^(tls\.|server_name$|telemetry\.disable_hostname$)/
+const DEPENDENT = /^(tls\.|proconsul\.snapshot_agent\.|server_name$|telemetry\.disable_hostname$)/
 
 function sampleOf({ name, type, default: initial, devDefault }: ConfigKey): Setting {
   if (name in SAMPLES) return SAMPLES[name]!

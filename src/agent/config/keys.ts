@@ -4,6 +4,7 @@
  * reference in docs/configuration.md all derive from the declarations in `keys/`.
  */
 import { ACL_KEYS } from './keys/acl.ts'
+import { BACKUP_KEYS } from './keys/backup.ts'
 import { DEPRECATED_KEYS } from './keys/deprecated.ts'
 import { INACTIVE_KEYS } from './keys/inactive.ts'
 import { INTERFACE_KEYS } from './keys/interfaces.ts'
@@ -19,6 +20,7 @@ const DECLARATIONS = [
   ...NODE_KEYS,
   ...NETWORK_KEYS,
   ...SERVER_KEYS,
+  ...BACKUP_KEYS,
   ...ACL_KEYS,
   ...TLS_KEYS,
   ...INTERFACE_KEYS,

@@ -14,6 +14,7 @@ import type { PortRange } from '../../model/sidecar.ts'
 import type { AclConfig } from './acl.ts'
 import type { AuditSink } from './audit.ts'
 import type { AutoConfigSettings } from './auto-config.ts'
+import type { BackupSettings } from './backup.ts'
 import type { ConnectConfig } from './connect.ts'
 import type { Definitions } from './definitions.ts'
 import type { Settings } from './settings.ts'
@@ -210,6 +211,8 @@ export interface RuntimeConfig extends Definitions {
   memoryLimitMb: number
   /** If `max` is undefined, it follows the number of cores. */
   readWorkers: { min: number; max: number | undefined }
+  /** Scheduled backups; undefined on client agents and without the block. */
+  backup: BackupSettings | undefined
   bindAddr: string
   advertiseAddr: string
   advertiseAddrWan: string

@@ -52,6 +52,7 @@ export interface LeaderDeps {
   onReload: OnReload
   /** The streams to peers. */
   streams: Duty
+  backups: Duty
   /** Called whenever this server becomes leader. */
   onLead(): void
   log: Log
@@ -166,6 +167,7 @@ export function openLeader(deps: LeaderDeps): Leader {
       kvHistory,
       disposables.adopt(deps.streams, stop),
       expiry,
+      deps.backups,
       { start: onLead, stop: () => {} },
       { start: pools.announceLeader, stop: () => {} },
     ],

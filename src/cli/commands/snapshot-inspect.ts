@@ -9,6 +9,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { tabbed } from '../columns.ts'
 import { command } from '../command.ts'
 import { boolFlag, FORMAT, intFlag, stringFlag } from '../flag-kinds.ts'
+import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 import { canRead, oneFile } from './snapshot.ts'
 
 const DEPTH = 2
@@ -36,6 +37,7 @@ Data from a newer Consul version that this version does not understand is listed
 FILE may also be a state.bin in a server's data directory, with its meta.json in the same directory.`,
   flags: [
     FORMAT,
+    KEY_FILE_FLAG,
     boolFlag('kvdetails', 'Also show the space used by each KV prefix.'),
     intFlag('kvdepth', 'Number of key segments to group by. Used with -kvdetails.', String(DEPTH)),
     stringFlag('kvfilter', 'Include only keys with this prefix. Used with -kvdetails.'),
@@ -54,7 +56,9 @@ FILE may also be a state.bin in a server's data directory, with its meta.json in
     try {
       const grouping = kvdetails ? { depth: kvdepth, prefix: kvfilter } : undefined
       const found =
-        basename(file).toLowerCase() === BARE_STATE ? await ofState(file, grouping) : await ofArchive(file, grouping)
+        basename(file).toLowerCase() === BARE_STATE
+          ? await ofState(file, grouping)
+          : await ofArchive(file, flags['encryption-key-file'], grouping)
       io.out(format === 'json' ? json(found) : pretty(found))
       return 0
     } catch (error) {
@@ -65,9 +69,9 @@ FILE may also be a state.bin in a server's data directory, with its meta.json in
 
 type KeyGrouping = { depth: number; prefix: string } | undefined
 
-async function ofArchive(file: string, grouping: KeyGrouping): Promise<Inspected> {
+async function ofArchive(file: string, keyFile: string | undefined, grouping: KeyGrouping): Promise<Inspected> {
   const { inspectArchive } = await import('../../agent/raft/archive.ts')
-  return inspectArchive(createReadStream(file), grouping)
+  return inspectArchive(await openSnapshotFile(file, keyFile), grouping)
 }
 
 async function ofState(file: string, grouping: KeyGrouping): Promise<Inspected> {

@@ -1,7 +1,7 @@
-/** `consul snapshot save` and `restore`. */
+/** `consul snapshot save`, `restore` and `decrypt`. */
 
 import { createReadStream } from 'node:fs'
-import { open } from 'node:fs/promises'
+import { open, stat } from 'node:fs/promises'
 import { dirname, extname } from 'node:path'
 import type { Consul } from '../../api/index.ts'
 import { openError, systemErrorMessage } from '../../base/errno.ts'
@@ -11,6 +11,7 @@ import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
@@ -43,36 +44,42 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
       const { snapshot } = consul
       const file = await withSuffixes(consul, path, wanted)
       const { index, archive } = await snapshot.save({ stale: flags.stale })
-      const unverified = `${file}.unverified`
-      const fail = (what: string, error: unknown) => {
-        io.err(`Error ${what}: ${systemErrorMessage(error)}`)
-        return 1
-      }
-      try {
-        try {
-          await writeDurably(unverified, archive)
-        } catch (error) {
-          return fail('writing unverified snapshot file', openError(error, unverified))
-        }
-        try {
-          await verifyFile(unverified)
-        } catch (error) {
-          return fail('verifying snapshot file', error)
-        }
-        try {
-          await rename(unverified, file)
-          await syncFolder(dirname(file))
-        } catch (error) {
-          return fail(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
-        }
-      } finally {
-        await rm(unverified, { force: true })
-      }
+      if ((await writeVerified(io, file, archive, 0o666)) !== 0) return 1
       io.out(`Saved and verified snapshot to index ${index}`)
       return 0
     })
   },
 })
+
+/** Writes an archive under another name, and renames it once it is verified. @returns the exit code */
+async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8Array>, mode: number): Promise<number> {
+  const unverified = `${file}.unverified`
+  const fail = (what: string, error: unknown) => {
+    io.err(`Error ${what}: ${systemErrorMessage(error)}`)
+    return 1
+  }
+  try {
+    try {
+      await writeDurably(unverified, archive, mode)
+    } catch (error) {
+      return fail('writing unverified snapshot file', openError(error, unverified))
+    }
+    try {
+      await verifyFile(unverified)
+    } catch (error) {
+      return fail('verifying snapshot file', error)
+    }
+    try {
+      await rename(unverified, file)
+      await syncFolder(dirname(file))
+    } catch (error) {
+      return fail(`renaming ${quoteGo(unverified)} to ${quoteGo(file)}`, error)
+    }
+  } finally {
+    await rm(unverified, { force: true })
+  }
+  return 0
+}
 
 /** File name suffixes, always appended in this order. */
 const NAME_PARTS: Record<string, (consul: Consul) => Promise<string>> = {
@@ -100,24 +107,64 @@ const restore = command({
   about: `Replaces the entire state of a datacenter with a snapshot. This is intended for disaster recovery, and is not designed to tolerate server failures while it runs.
 
 A snapshot from a newer version may contain data that this version does not understand. Such data is preserved and included in later snapshots, but has no effect. The command lists it on standard error before restoring; use "consul snapshot inspect" to see it in advance.`,
-  flags: HTTP,
+  flags: [...HTTP, KEY_FILE_FLAG],
   async run(io, flags, args) {
     const file = oneFile(io, args)
     if (file === undefined) return 1
     return withAgent(io, flags, 'Error restoring snapshot', async ({ snapshot }) => {
       if (!(await canRead(io, file))) return 1
-      await warnUnknownRecords(io, file)
-      await snapshot.restore(createReadStream(file))
+      const read = () => openSnapshotFile(file, flags['encryption-key-file'])
+      // A pipe can be read only once.
+      if ((await stat(file)).isFile()) await warnUnknownRecords(io, await read())
+      await snapshot.restore(await read())
       io.out('Restored snapshot')
       return 0
     })
   },
 })
 
-/** Warns about records that this version does not understand. Validation is left to the servers. */
-async function warnUnknownRecords(io: Io, file: string): Promise<void> {
+const decrypt = command({
+  usage: 'consul snapshot decrypt [options] BACKUP FILE',
+  about: `Decrypts a backup of "consul snapshot agent" or of the servers into a plain snapshot file, which Consul can restore too. The snapshot is verified before it is renamed to FILE, and only its owner can read it.
+
+    $ consul snapshot decrypt -encryption-key-file=backup.key consul-1798283520000000000.snap plain.snap`,
+  flags: [KEY_FILE_FLAG],
+  async run(io, flags, args) {
+    const [backup, file] = args
+    if (backup === undefined || file === undefined || args.length > 2) {
+      io.err(`Expected the arguments BACKUP and FILE, got ${args.length}`)
+      return 1
+    }
+    if (!(await canRead(io, backup))) return 1
+    try {
+      const archive = await openSnapshotFile(backup, flags['encryption-key-file'], true)
+      if ((await writeVerified(io, file, archive, 0o600)) !== 0) return 1
+    } catch (error) {
+      io.err(`Error decrypting snapshot: ${systemErrorMessage(error)}`)
+      return 1
+    }
+    io.out(`Decrypted and verified snapshot to ${file}`)
+    return 0
+  },
+})
+
+/**
+ * Warns about records that this version does not understand. Validation is left to the servers.
+ * @throws Error if the file cannot be read or decrypted
+ */
+async function warnUnknownRecords(io: Io, archive: AsyncIterable<Uint8Array>): Promise<void> {
   const { describeUnknown, unknownInArchive } = await import('../../agent/raft/archive.ts')
-  const unknown = await unknownInArchive(createReadStream(file)).catch(() => [])
+  let readError: unknown
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    try {
+      yield* archive
+    } catch (error) {
+      readError = error
+      throw error
+    }
+  }
+  const unknown = await unknownInArchive(chunks()).catch(() => [])
+  if (readError !== undefined) throw readError
   if (unknown.length === 0) return
   io.err(`Preserved but ignored by this version: ${unknown.map(describeUnknown).join(', ')}`)
 }
@@ -147,8 +194,10 @@ async function verifyFile(file: string) {
   return verifyArchive(createReadStream(file))
 }
 
-async function writeDurably(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  const file = await open(path, 'w', 0o666)
+async function writeDurably(path: string, chunks: AsyncIterable<Uint8Array>, mode: number): Promise<void> {
+  // A file that is left over would keep its mode.
+  await rm(path, { force: true }).catch(() => {})
+  const file = await open(path, 'w', mode)
   try {
     for await (const chunk of chunks) await file.writeFile(chunk)
     await file.sync()
@@ -168,6 +217,7 @@ export const commands = {
 
 Each subcommand has its own help.`,
   ),
+  'snapshot decrypt': decrypt,
   'snapshot restore': restore,
   'snapshot save': save,
 }

@@ -171,6 +171,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
   'Operator.TransferLeader': OPERATOR_WRITE,
+  'Operator.Backups': OPERATOR_READ,
   'Operator.Usage': OPERATOR_READ,
 
   // Denied operations are reported as errors in the response. The HTTP API only offers operations on keys, nodes,

@@ -3,7 +3,10 @@
  * handlers in agent/dispatch/operator.ts. Source: Consul's agent/consul/operator_*_endpoint.go.
  */
 
+import { BACKUP_RECORD_KEY, parseBackupRecord, SNAPSHOT_LOCK_KEY } from '../../model/backup.ts'
 import { serviceUsage } from '../store/catalog/usage.ts'
+import { kvGet } from '../store/kv/kv.ts'
+import { systemMetadata, systemMetadataIndex } from '../store/system-metadata.ts'
 import { requirePermission } from './errors.ts'
 import { type MethodTable, sliced } from './table.ts'
 
@@ -25,6 +28,19 @@ export const operatorMethods = {
   'Operator.ServerHealth': { kind: 'handler' },
   'Operator.AutopilotState': { kind: 'handler' },
   'Operator.TransferLeader': { kind: 'handler' },
+  'Operator.Backups': {
+    kind: 'read',
+    run(txn, _args, authorizer) {
+      requirePermission(authorizer, 'operator', 'read', '')
+      const lock = authorizer.allowed('key', 'read', SNAPSHOT_LOCK_KEY) ? kvGet(txn, SNAPSHOT_LOCK_KEY) : undefined
+      const ofAgent = parseBackupRecord(lock?.Entries?.[0]?.Value)
+      return {
+        Index: Math.max(systemMetadataIndex(txn), lock?.Index ?? 0),
+        Servers: systemMetadata(txn, BACKUP_RECORD_KEY) ?? '',
+        SnapshotAgent: ofAgent === undefined ? '' : JSON.stringify(ofAgent),
+      }
+    },
+  },
   // Usage of this datacenter only. The dispatcher queries the others.
   'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
     requirePermission(authorizer, 'operator', 'read', '')

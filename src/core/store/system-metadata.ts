@@ -38,3 +38,5 @@ function putSystemMetadata(txn: WriteTxn, index: Index, entry: SystemMetadata): 
 export function systemMetadata(txn: ReadTxn, key: string): string | undefined {
   return txn.get('system-metadata', exactKey(key))?.Value
 }
+
+export const systemMetadataIndex = (txn: ReadTxn): Index => txn.tableIndex(INDEX_KEY)

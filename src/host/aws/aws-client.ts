@@ -6,8 +6,8 @@ import { type CallSts, findCredentials, readProfile } from './credentials.ts'
 import { resolveEndpoint } from './endpoints.ts'
 import { AwsError } from './error.ts'
 import { instanceMetadata, metadataRegion } from './metadata.ts'
-import { decodeJson, decodeQuery, encodeJson, encodeQuery, type Payload } from './protocols.ts'
-import { signRequest } from './sign.ts'
+import { decodeJson, decodeQuery, decodeRest, encodeJson, encodeQuery, type Payload } from './protocols.ts'
+import { signRequest, signRest } from './sign.ts'
 import { isTransient, send, withRetries } from './transport.ts'
 import type { Aws, AwsCredentials, AwsDeps, AwsOptions, AwsService } from './types.ts'
 
@@ -104,6 +104,10 @@ export function makeAws(deps: AwsDeps, options: AwsOptions): Aws {
     query: (service, action, params) => call(service, action, encodeQuery(service, action, params), decodeQuery),
     json: (service, action, input) => call(service, action, encodeJson(service, action, input), decodeJson),
     decodeQueryResponse: decodeQuery,
+    endpoint: async (service) => (await endpointOf(service)).url,
+    signRest: async (service, method, target, headers) =>
+      signRest(service, await endpointOf(service), { method, ...target, headers }, await cache.get(), host.date()),
+    decodeRestResponse: decodeRest,
   }
 }
 

@@ -61,6 +61,19 @@ export async function readProfile(
 }
 
 export async function findCredentials(deps: AwsDeps, options: AwsOptions, callSts: CallSts): Promise<AwsCredentials> {
+  const source = await findInChain(deps, options, callSts)
+  const { assumeRoleArn: RoleArn } = options
+  if (!RoleArn) return source
+  const params = { RoleArn, RoleSessionName: sessionName(deps, options) }
+  return from(deps, `role ${RoleArn}`, async () =>
+    assumedRole('AssumeRole', await callSts('AssumeRole', params, source)),
+  )
+}
+
+const sessionName = ({ env, host }: AwsDeps, options: AwsOptions) =>
+  options.roleSessionName || env.AWS_ROLE_SESSION_NAME || `consul-${host.date()}`
+
+async function findInChain(deps: AwsDeps, options: AwsOptions, callSts: CallSts): Promise<AwsCredentials> {
   const { env } = deps
   const { accessKeyId, secretAccessKey, sessionToken } = options
   if (accessKeyId && secretAccessKey) return { accessKeyId, secretAccessKey, sessionToken }
@@ -84,7 +97,7 @@ export async function findCredentials(deps: AwsDeps, options: AwsOptions, callSt
     return assumedRole(action, await callSts(action, Object.fromEntries(entries), source))
   }
   if (RoleArn && readToken) {
-    const RoleSessionName = options.roleSessionName || env.AWS_ROLE_SESSION_NAME || `consul-${deps.host.date()}`
+    const RoleSessionName = sessionName(deps, options)
     return from(deps, 'the web identity token', async () => {
       const WebIdentityToken = await readToken()
       return assume('AssumeRoleWithWebIdentity', { RoleArn, RoleSessionName, WebIdentityToken })

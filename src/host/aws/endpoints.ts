@@ -57,6 +57,11 @@ export function resolveEndpoint(
     const home = IAM_REGIONS[name] ?? signingRegion
     return at(`${label}.${name === 'aws-cn' && isDualStack ? 'global' : home}`, home)
   }
+  if (service === 's3') {
+    // S3 marks its dual-stack endpoints with a label instead of another domain.
+    const labels = `s3${isFips ? '-fips' : ''}${isDualStack ? '.dualstack' : ''}.${signingRegion}`
+    return { url: new URL(`https://${labels}.${dnsSuffix}`), signingRegion }
+  }
   if (region === undefined && !isFips && !isDualStack) return at(service, GLOBAL_REGION)
   // In GovCloud, the standard endpoints of all these services but ECS are FIPS endpoints.
   const hasFipsName = isFips && (!isGovCloud || isDualStack || service === 'ecs')

@@ -46,6 +46,12 @@ export async function decodeQuery(action: string, response: OutboundResponse): P
   return root
 }
 
+export async function decodeRest(action: string, status: number, body: Uint8Array): Promise<Xml> {
+  const document = body.length === 0 ? '' : ((await parseXml(new TextDecoder().decode(body))) ?? '')
+  if (status === 200 || status === 204) return document
+  throw serviceError(action, { status }, xmlText(document, 'Error', 'Code'), xmlText(document, 'Error', 'Message'))
+}
+
 export function decodeJson(action: string, response: OutboundResponse): Record<string, unknown> {
   // Actions without output may return an empty body.
   const output = parseObject(bodyText(response) || '{}')
@@ -73,7 +79,7 @@ export function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
-function serviceError(action: string, { status }: OutboundResponse, rawCode: string, message: string): AwsError {
+function serviceError(action: string, { status }: { status: number }, rawCode: string, message: string): AwsError {
   const code = CODE.test(rawCode) ? rawCode : ''
   // A signature error continues with the canonical request, which contains the session token.
   const firstLine = message.trimStart().split(/[\r\n]/, 1)[0]!

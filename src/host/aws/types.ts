@@ -35,6 +35,8 @@ export interface AwsOptions {
   readCredentialsFile?: (() => Promise<string>) | undefined
   /** The role to assume with a web identity token. */
   roleArn?: string | undefined
+  /** The role to assume with the credentials that the other options and the environment select. */
+  assumeRoleArn?: string | undefined
   roleSessionName?: string | undefined
   readWebIdentityToken?: (() => Promise<string>) | undefined
   /** Endpoint URLs; `https://` is assumed if one has no scheme. */
@@ -45,7 +47,17 @@ export interface AwsOptions {
 
 export type QueryService = 'ec2' | 'iam' | 'sts'
 export type JsonService = 'ecs' | 'acm-pca'
-export type AwsService = QueryService | JsonService
+export type RestService = 's3'
+export type AwsService = QueryService | JsonService | RestService
+
+/** What the signature of a REST request covers of its URL. */
+export interface RestTarget {
+  host: string
+  /** Percent-encoded. */
+  path: string
+  /** Not encoded. */
+  query: Record<string, string>
+}
 
 /** Parameters of the Query protocol, flattened: `Filter.1.Name`. Undefined values are omitted. */
 export type QueryParams = Readonly<Record<string, string | undefined>>
@@ -91,4 +103,18 @@ export interface Aws {
    * @returns its root element
    */
   decodeQueryResponse(action: string, response: OutboundResponse): Promise<Xml>
+  endpoint(service: RestService): Promise<URL>
+  /**
+   * Signs a REST request that the caller sends itself.
+   * @param headers by lower-case name, including `x-amz-content-sha256`
+   * @returns all headers to send
+   */
+  signRest(
+    service: RestService,
+    method: string,
+    target: RestTarget,
+    headers: Record<string, string>,
+  ): Promise<Record<string, string>>
+  /** @returns the document of a successful response; "" if it has none */
+  decodeRestResponse(action: string, status: number, body: Uint8Array): Promise<Xml>
 }

@@ -90,6 +90,7 @@ import { dirEntry, kvsReply, kvsRequest } from '../structs/kv.ts'
 import { KV_PAGE_CODECS } from '../structs/kv-page.ts'
 import {
   autopilotState,
+  backupRecords,
   operatorHealthReply,
   raftConfigurationResponse,
   raftRemovePeerRequest,
@@ -287,6 +288,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Internal.KeyringOperation': { args: keyringRequest, reply: keyringResponses },
   'Operator.ServerHealth': { args: dcSpecific, reply: operatorHealthReply },
   'Operator.AutopilotState': { args: dcSpecific, reply: autopilotState },
+  'Operator.Backups': { args: dcSpecific, reply: backupRecords },
   'Operator.Usage': { args: usageRequest, reply: usage },
   'Operator.TransferLeader': { args: transferLeaderRequest, reply: transferLeaderResponse },
   'Catalog.VirtualIPForService': { args: virtualIpRequest, reply: text },

@@ -1,4 +1,5 @@
 /** Wire structs of the operator methods (docs/internals/rpc.md). */
+import type { BackupRecords } from '../../model/backup.ts'
 import type {
   AutopilotServer,
   AutopilotState,
@@ -137,3 +138,5 @@ export const serviceUsage = struct<ServiceUsage>({
 })
 
 export const usage = struct<Usage & Consistency>({ ...QUERY_META, Usage: filled(map(serviceUsage), () => ({})) })
+
+export const backupRecords = struct<BackupRecords & Consistency>({ ...QUERY_META, Servers: text, SnapshotAgent: text })

@@ -18,6 +18,7 @@ export const NOT_COVERED: Record<string, string> = {
   'PUT /v1/agent/leave': 'stops the agent; covered by the CLI tests',
   'PUT /v1/agent/reload': 'briefly removes services and checks; covered by the CLI tests',
   'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
+  'GET /v1/operator/backups': 'a Proconsul extension; covered by the tests of scheduled backups',
   'GET /v1/agent/metrics/certificates': 'added in Consul 2.0; covered by the certificate telemetry tests',
   'GET /v1/exported-services': 'added in Consul 1.17; covered by the peering tests',
   'GET /v1/agent/metrics/stream': 'streams until the client disconnects; covered by the metrics tests',

@@ -64,7 +64,9 @@ const WITHOUT_ROWS = [
     ['connect/ca/configuration', 'operator/autopilot/configuration', 'snapshot'].map((path) => `${method} /v1/${path}`),
   ),
   ...['GET', 'POST', 'PUT', 'DELETE'].map((method) => `${method} /v1/operator/keyring`),
-  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage'].map((path) => `GET /v1/operator/${path}`),
+  ...['raft/configuration', 'autopilot/health', 'autopilot/state', 'usage', 'backups'].map(
+    (path) => `GET /v1/operator/${path}`,
+  ),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']
     .concat('status/leader', 'status/peers', 'peerings', 'exported-services', 'openapi.json', 'features')
     .map((path) => `GET /v1/${path}`),

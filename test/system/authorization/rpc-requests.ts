@@ -187,6 +187,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.ServerHealth': none,
   'Operator.AutopilotState': none,
   'Operator.TransferLeader': () => ({ ID: 'none' }),
+  'Operator.Backups': none,
   'Operator.Usage': none,
 
   'Txn.Apply': (i) => ({ Ops: i.some(3, () => operation(i)) }),

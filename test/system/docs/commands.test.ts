@@ -18,6 +18,7 @@ const PAGES = {
   'docs/zh-CN/quick-start.md': false,
   'docs/access-control.md': false,
   'docs/operations.md': true,
+  'docs/backups.md': true,
 }
 
 /** Prefixes of commands that are not run, with the reason. */

@@ -16,9 +16,13 @@ export const INACTIVE_KEYS = [
     devDefault: true,
     inactive: 'ignored',
   }),
-  object('snapshot_agent', "Settings of Consul Enterprise's snapshot agent, which may share the agent's files.", {
-    inactive: 'ignored',
-  }),
+  object(
+    'snapshot_agent',
+    "Settings of [`consul snapshot agent`](backups.md#the-snapshot-agent), which may share the agent's files.",
+    {
+      inactive: 'ignored',
+    },
+  ),
   string('cloud.resource_id', 'Resource ID of the cluster in HashiCorp Cloud Platform (HCP).', {
     inactive: MISSING.HCP,
   }),

@@ -4,6 +4,7 @@ import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
+import { backups } from './backups.ts'
 import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, transferLeader, usage } from './operator.ts'
 import { snapshot } from './snapshot.ts'
@@ -121,6 +122,20 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
         permission: viaRpc('Operator.AutopilotState'),
         parameters: ['dc'],
         response: 'AutopilotState',
+      },
+    },
+  },
+  {
+    path: '/v1/operator/backups',
+    handler: backups,
+    methods: {
+      GET: {
+        summary: 'Read the status of scheduled backups',
+        permission: viaRpc('Operator.Backups'),
+        parameters: BLOCKING_PARAMS,
+        response: 'BackupStatuses',
+        headers: CONSISTENCY_HEADERS,
+        blocking: true,
       },
     },
   },

@@ -1,4 +1,4 @@
-/** Schemas of the operator API: Raft, autopilot, usage and the gossip keyring. */
+/** Schemas of the operator API: Raft, autopilot, usage, backups and the gossip keyring. */
 import { autopilotConfig } from '../../../../wire/structs/autopilot.ts'
 import { keyringResponse } from '../../../../wire/structs/keyring.ts'
 import { raftServer, serverHealth, serviceUsage } from '../../../../wire/structs/operator.ts'
@@ -7,10 +7,12 @@ import {
   boolean,
   goDuration,
   integer,
+  list,
   listOrNull,
   map,
   mapOrNull,
   object,
+  orNull,
   ref,
   requestBody,
   requestDuration,
@@ -63,6 +65,16 @@ export const OPERATOR_SCHEMAS = {
     ...{ NotModified: boolean, Backend: integer, ResultsFilteredByACLs: boolean },
   }),
   ServiceUsage: row(serviceUsage, { as: { ConnectServiceInstances: map(integer) } }),
+  BackupStatuses: list(ref('BackupStatus')),
+  BackupStatus: object({
+    ...{ Source: string, Writer: string, Status: string, Output: string, Interval: goDuration, AgeSeconds: integer },
+    ...{ NextAttempt: time, Failures: integer },
+    ...{ LastSuccess: orNull(ref('SavedBackup')), LastFailure: orNull(object({ Time: time, Error: string })) },
+  }),
+  SavedBackup: object({
+    ...{ Time: time, ID: string, Index: integer, Bytes: integer, DurationMs: integer },
+    ...{ Encrypted: boolean, Locations: list(string) },
+  }),
   Keyring: row(keyringResponse, {
     optional: ['Messages', 'Error'],
     as: { Keys: map(integer), PrimaryKeys: map(integer) },

@@ -1,0 +1,77 @@
+/** `consul snapshot agent`: takes backups once or on a schedule. This is the entry of the `snapshot_agent` bundle. */
+import { type Log, makeLog } from '../../base/log.ts'
+import { textLine } from '../../base/log-lines.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { readKeyFile } from '../../host/encryption/key-file.ts'
+import { nodeHost } from '../../host/node.ts'
+import { openSyslog } from '../agent/syslog.ts'
+import { command, type Io } from '../command.ts'
+import { interruptible } from '../interrupt.ts'
+import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
+import { backupsOf, openConnection, type SnapshotAgentDeps } from './connection.ts'
+import { runDaemon } from './daemon.ts'
+import { FLAGS } from './flags.ts'
+
+const agent = command({
+  usage: 'consul snapshot agent [options]',
+  about: `Saves snapshots of a datacenter's state on a schedule, to a directory or an S3 bucket. Each snapshot is read back and verified before old ones are deleted.
+
+As a daemon it registers a service with health checks. Several agents elect one with a lock, and continue one another's schedule:
+
+    $ consul snapshot agent -interval=1h -retain=30 -local-path=/var/backups/consul
+
+Take one snapshot and exit, without a lock or a service:
+
+    $ consul snapshot agent -interval=0
+
+The token needs acl:write. A daemon also needs write access to the lock key, to sessions of its agent's node, and to its service.`,
+  flags: FLAGS,
+  async run(io, flags, args) {
+    if (args.length > 0) {
+      io.err(`Too many arguments (expected 0, got ${args.length})`)
+      return 1
+    }
+    let log: Log | undefined
+    try {
+      const config = loadSnapshotAgentConfig(flags)
+      if (config.backup.keyFile !== '') await readKeyFile(config.backup.keyFile)
+      log = openLog(io, config)
+      const deps = { config, log, env: io.env, host: nodeHost(log) }
+      return await interruptible((signal) =>
+        config.backup.intervalMs === 0 ? runOnce(deps, signal) : runDaemon(deps, signal).then(() => 0),
+      )
+    } catch (error) {
+      io.err(`Error running the snapshot agent: ${log?.secrets.redact(messageOf(error)) ?? messageOf(error)}`)
+      return 1
+    }
+  },
+})
+
+async function runOnce(deps: SnapshotAgentDeps, signal: AbortSignal): Promise<number> {
+  const { consul, close } = await openConnection(deps, signal)
+  const { errors } = await backupsOf(deps, consul, signal)({ prune: true }).finally(close)
+  if (errors.length > 0) throw new Error(signal.aborted ? 'interrupted' : errors.join('; '))
+  return 0
+}
+
+function openLog(io: Io, { logLevel, syslogFacility: facility, secrets }: SnapshotAgentConfig): Log {
+  const after = (ms: number, run: () => void) => {
+    const timer = setTimeout(run, ms).unref()
+    return () => clearTimeout(timer)
+  }
+  const onError = (reason: string) => io.err(`failed to write to syslog: ${reason}`)
+  const syslog = facility === undefined ? undefined : openSyslog({ facility, onError, after, clock: Date.now })
+  const log = makeLog(
+    'snapshot',
+    (record) => {
+      const line = textLine(record, Date.now())
+      io.out(line)
+      syslog?.write(line, record.level)
+    },
+    () => logLevel,
+  )
+  for (const secret of secrets) log.secrets.hide(secret)
+  return log
+}
+
+export const commands = { 'snapshot agent': agent }

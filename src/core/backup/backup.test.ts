@@ -1,0 +1,78 @@
+/** Names, retention, health and the stored record of backups. The schedule is tested in agent/backup/loop.test.ts. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { type BackupRecord, parseBackupRecord } from '../../model/backup.ts'
+import { backupName, expiredBackups, nextBackupId } from './names.ts'
+import { adopted, begun, finished } from './schedule.ts'
+import { backupHealth, backupStatus } from './status.ts'
+
+const [HOUR, NOW] = [3_600_000, Date.parse('2026-01-01T00:00:00Z')]
+const FRESH = adopted(undefined, 's1', HOUR, NOW)
+const saved = {
+  ...{ Time: NOW, ID: nextBackupId(NOW), Index: 9, Bytes: 100 },
+  ...{ DurationMs: 5, Encrypted: false, Locations: ['/b/1'] },
+}
+const GOOD = finished(begun(FRESH, NOW), { saved, stored: true, errors: [] }, NOW + 5)
+
+test('IDs are nanoseconds, and rise when the clock is set back', () => {
+  assert.equal(backupName(nextBackupId(NOW)), 'consul-1767225600000000000.snap')
+  assert.equal(nextBackupId(NOW - HOUR, '1767225600000000000'), '1767225600000000001')
+  assert.equal(nextBackupId(NOW, '9'.repeat(19)), '1767225600000000000')
+})
+
+test('the retention deletes only the oldest backups, and never the one just verified', () => {
+  const name = fc.integer({ min: 0, max: 50 }).map((hours) => backupName(nextBackupId(NOW + hours * HOUR)))
+  const property = fc.property(
+    fc.array(name),
+    fc.array(fc.string()),
+    name,
+    fc.nat(8),
+    (own, foreign, verified, retain) => {
+      const expired = expiredBackups([...foreign, ...own, verified], retain, verified)
+      const all = new Set([...own, verified])
+      const others = [...all].filter((each) => each !== verified && !expired.includes(each))
+      assert.ok(expired.every((each) => all.has(each) && each !== verified && others.every((other) => each < other)))
+      assert.equal(others.length + 1, retain === 0 ? all.size : Math.min(retain, all.size))
+    },
+  )
+  fc.assert(property, { seed: 35 })
+})
+
+test('the health follows the age of the last good backup, and the failures since', () => {
+  const failed = finished(GOOD, { saved: undefined, stored: false, errors: ['disk full'] }, NOW + HOUR)
+  const status = (record: BackupRecord, hours: number) => backupHealth(record, NOW + hours * HOUR).Status
+  assert.deepEqual([status(FRESH, 0), status(FRESH, 2.1)], ['warning', 'critical'])
+  assert.deepEqual([status(GOOD, 2), status(GOOD, 2.1)], ['passing', 'critical'])
+  assert.deepEqual(backupHealth(failed, NOW + HOUR), {
+    Status: 'warning',
+    Output:
+      'Last good backup: 1h0m0s ago, at 2026-01-01T00:00:00.000Z, in /b/1\n' +
+      'Consecutive failures: 1. The last one: disk full',
+  })
+  const { AgeSeconds, NextAttempt } = backupStatus('servers', failed, NOW + HOUR)
+  assert.deepEqual([AgeSeconds, NextAttempt], [3_600, '2026-01-01T01:00:10.000Z'])
+})
+
+test('any stored value is either no record, or one that has a status and a next ID', () => {
+  assert.deepEqual(parseBackupRecord(Buffer.from(JSON.stringify(GOOD))), GOOD)
+  const value = fc.oneof(fc.jsonValue(), fc.double(), fc.maxSafeNat())
+  const changed = <T extends object>(base: T) =>
+    fc.tuple(fc.constantFrom(...Object.keys(base)), value).map(([key, each]) => ({ ...base, [key]: each }))
+  const record = fc.oneof(
+    changed(GOOD),
+    changed(saved).map((LastSuccess) => ({ ...GOOD, LastSuccess })),
+    value,
+  )
+  const text = fc.oneof(
+    record.map((each) => JSON.stringify(each)),
+    fc.string(),
+  )
+  const property = fc.property(text, (stored) => {
+    const parsed = parseBackupRecord(stored)
+    if (parsed === undefined) return
+    assert.ok(Date.parse(backupStatus('snapshot-agent', parsed, NOW).NextAttempt) >= NOW)
+    assert.match(nextBackupId(NOW, parsed.LastSuccess?.ID), /^\d{19}$/)
+  })
+  fc.assert(property, { seed: 35, numRuns: 2_000 })
+})

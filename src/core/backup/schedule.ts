@@ -1,0 +1,66 @@
+/**
+ * The schedule of backups, as transitions of their replicated record. It depends on nothing else, so a new leader or a
+ * restarted process continues where the last one stopped: missed backups collapse into one, and none is taken early.
+ */
+import type { Millis, WallMs } from '../../base/units.ts'
+import type { BackupRecord, SavedBackup } from '../../model/backup.ts'
+
+const RETRY_MS: Millis = 10_000
+const RETRY_MS_MAX: Millis = 600_000
+/** A recorded time further in the future comes from a wrong clock, and must not suspend the backups. */
+export const CLOCK_SKEW_MS: Millis = 60_000
+const ERROR_LENGTH_MAX = 2_000
+
+export interface Outcome {
+  /** Set if at least one copy was verified. */
+  saved: SavedBackup | undefined
+  /** Whether any destination has a new file. Retrying early would then push its older backups out. */
+  stored: boolean
+  errors: string[]
+}
+
+/** Takes over the schedule, or starts it. */
+export function adopted(
+  record: BackupRecord | undefined,
+  Writer: string,
+  IntervalMs: Millis,
+  now: WallMs,
+): BackupRecord {
+  const first = { Since: now, LastAttempt: 0, RetryAt: 0, Failures: 0, LastSuccess: null, LastFailure: null }
+  return { ...(record ?? first), Writer, IntervalMs }
+}
+
+/** The time of the next attempt, which is at most one interval away. */
+export function dueAt({ LastAttempt, RetryAt, IntervalMs }: BackupRecord, now: WallMs): WallMs {
+  if (LastAttempt === 0 || LastAttempt > now + CLOCK_SKEW_MS) return now
+  return Math.max(now, Math.min(RetryAt || LastAttempt + IntervalMs, now + IntervalMs))
+}
+
+/** Records an attempt before it starts, so that a process that keeps crashing in it does not retry without a pause. */
+export function begun(record: BackupRecord, now: WallMs): BackupRecord {
+  return { ...record, LastAttempt: now, RetryAt: now + retryDelay(record) }
+}
+
+export function finished(record: BackupRecord, { saved, stored, errors }: Outcome, now: WallMs): BackupRecord {
+  const failed = errors.length > 0
+  return {
+    ...record,
+    RetryAt: stored ? 0 : now + retryDelay(record),
+    Failures: failed ? record.Failures + 1 : 0,
+    LastSuccess: saved ?? record.LastSuccess,
+    LastFailure: failed ? { Time: now, Error: errors.join('; ').slice(0, ERROR_LENGTH_MAX) } : record.LastFailure,
+  }
+}
+
+function retryDelay({ Failures, IntervalMs }: BackupRecord): Millis {
+  return Math.min(IntervalMs, RETRY_MS_MAX, RETRY_MS * 2 ** Failures)
+}
+
+/**
+ * Chooses between the record that this process wrote last and the stored one. The stored one is older after the restore
+ * of a snapshot, or if it could not be written.
+ */
+export function latest(own: BackupRecord | undefined, stored: BackupRecord | undefined): BackupRecord | undefined {
+  if (own === undefined || stored === undefined) return own ?? stored
+  return stored.LastAttempt > own.LastAttempt ? stored : own
+}

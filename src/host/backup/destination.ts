@@ -1,0 +1,60 @@
+/** The interface of a place that stores backups, and the settings of each kind. */
+
+export type Chunks = AsyncIterable<Uint8Array>
+
+/** A verified backup that can be read repeatedly. */
+export interface BackupFile {
+  size: number
+  sha256: Buffer
+  md5: Buffer
+  read(): Chunks
+}
+
+export interface Destination {
+  /** The folder, or the bucket and prefix, for messages. */
+  readonly label: string
+  /** False if every backup overwrites the previous one. */
+  readonly rotates: boolean
+  /**
+   * Stores a copy atomically, and reads it back. Leaves nothing behind if it rejects, unless with `UnverifiedError`.
+   * @returns its location
+   */
+  store(name: string, file: BackupFile): Promise<string>
+  /** The names of files that start with the prefix. */
+  list(prefix: string): Promise<string[]>
+  remove(name: string): Promise<void>
+}
+
+/** The destination accepted a copy and still has it, but it could not be verified. */
+export class UnverifiedError extends Error {
+  override name = 'UnverifiedError'
+}
+
+export const COPY_DIFFERS = 'the copy that was read back differs from what was written'
+
+export interface FolderSettings {
+  kind: 'folder'
+  path: string
+}
+
+/** Strings are "" if unset. */
+export interface S3Settings {
+  kind: 's3'
+  bucket: string
+  region: string
+  /** Without slashes at its ends. */
+  prefix: string
+  /** The whole key of every backup. */
+  staticName: string
+  endpoint: string
+  pathStyle: boolean
+  serverSideEncryption: '' | 'AES256' | 'aws:kms'
+  kmsKey: string
+  accessKeyId: string
+  secretAccessKey: string
+  sessionToken: string
+  roleArn: string
+  roleSessionName: string
+  webIdentityTokenFile: string
+  stsEndpoint: string
+}

@@ -1,0 +1,164 @@
+/**
+ * Stores backups in an S3 bucket. Each is streamed in a single PUT, which S3 applies atomically and checks against the
+ * signed SHA-256. Unlike a multipart upload, one that is interrupted leaves nothing behind.
+ */
+import { createHash } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import { messageOf } from '../../base/message-of.ts'
+import { withoutSecret } from '../../base/secrets.ts'
+import type { Millis } from '../../base/units.ts'
+import { AwsError } from '../aws/error.ts'
+import { openAws } from '../aws/index.ts'
+import { withRetries } from '../aws/transport.ts'
+import type { Aws, AwsDeps, AwsOptions } from '../aws/types.ts'
+import { type Xml, xmlList, xmlText } from '../aws/xml.ts'
+import { type Transfer, transfer } from '../http-client/transfer.ts'
+import { type BackupFile, COPY_DIFFERS, type Destination, type S3Settings, UnverifiedError } from './destination.ts'
+import { s3Target } from './s3-address.ts'
+
+/** S3's limit for a single PUT. */
+const OBJECT_BYTES_MAX = 5 * 2 ** 30
+const IDLE_MS: Millis = 60_000
+const RETRIES_MAX = 2
+/** A page of a listing is parsed in one event loop tick. */
+const PAGE_KEYS = 50
+const PAGES_MAX = 2_000
+/** Maximum size of a listing or an error response. */
+const DOCUMENT_BYTES_MAX = 1 << 20
+const EMPTY_SHA256 = createHash('sha256').digest('hex')
+
+export interface S3Deps extends AwsDeps {
+  signal: AbortSignal
+  /** Maximum time for which a request may make no progress. */
+  idleMs?: Millis
+}
+
+interface S3Request {
+  action: string
+  method: Transfer['method']
+  key: string
+  query?: Record<string, string>
+  headers?: Record<string, string>
+  file?: BackupFile
+  /** Called for each attempt. Returns the receiver of a successful response's body, which is then not parsed. */
+  receiver?(): (chunk: Uint8Array) => void
+}
+
+export function openS3(settings: S3Settings, deps: S3Deps): Destination {
+  const { bucket, prefix, staticName, serverSideEncryption, kmsKey } = settings
+  const { signal, idleMs = IDLE_MS } = deps
+  const folder = prefix === '' ? '' : `${prefix}/`
+  let client: Aws | undefined
+
+  async function attempt({ action, method, key, query, headers, file, receiver }: S3Request): Promise<Xml> {
+    client ??= await openAws(deps, awsOptions(settings, deps))
+    const { url, ...target } = s3Target(await client.endpoint('s3'), settings, key, query)
+    const payloadHash = file?.sha256.toString('hex') ?? EMPTY_SHA256
+    const signed = await client.signRest('s3', method, target, { ...headers, 'x-amz-content-sha256': payloadHash })
+    const receive = receiver?.()
+    const document: Uint8Array[] = []
+    let size = 0
+    const onBody = (chunk: Uint8Array, status: number) => {
+      if (receive !== undefined && status === 200) return receive(chunk)
+      size += chunk.length
+      if (size > DOCUMENT_BYTES_MAX) throw new Error(`response body exceeds ${DOCUMENT_BYTES_MAX} bytes`)
+      document.push(Buffer.from(chunk))
+    }
+    const body = file && { size: file.size, chunks: file.read() }
+    const status = await transfer({ method, url, headers: signed, body, onBody, idleMs, signal }).catch((error) => {
+      throw new AwsError('network', `${action} failed: ${messageOf(error)}`)
+    })
+    return client.decodeRestResponse(action, status, Buffer.concat(document)).catch((error: AwsError) => {
+      // An error response may quote the request.
+      const token = signed['x-amz-security-token']
+      throw token === undefined ? error : new AwsError(error.kind, withoutSecret(error.message, token), error)
+    })
+  }
+
+  const send = (request: S3Request) => withRetries(deps, RETRIES_MAX, () => attempt(request))
+  const removeKey = async (key: string) => void (await send({ action: 'DeleteObject', method: 'DELETE', key }))
+
+  async function readsBackAs(key: string, file: BackupFile): Promise<boolean> {
+    let hash = createHash('sha256')
+    const receiver = () => {
+      hash = createHash('sha256')
+      let size = 0
+      return (chunk: Uint8Array) => {
+        size += chunk.length
+        if (size > file.size + DOCUMENT_BYTES_MAX) throw new Error('the object is larger than what was written')
+        hash.update(chunk)
+      }
+    }
+    await send({ action: 'GetObject', method: 'GET', key, receiver })
+    return hash.digest().equals(file.sha256)
+  }
+
+  return {
+    label: `s3://${bucket}/${staticName || folder}`,
+    rotates: staticName === '',
+    async store(name, file) {
+      if (file.size > OBJECT_BYTES_MAX) throw new Error(`the backup has ${file.size} bytes, and S3 accepts 5 GiB`)
+      const key = staticName || folder + name
+      const headers = {
+        'content-type': 'application/octet-stream',
+        // Buckets with Object Lock require it.
+        'content-md5': file.md5.toString('base64'),
+        ...(serverSideEncryption && { 'x-amz-server-side-encryption': serverSideEncryption }),
+        ...(kmsKey && { 'x-amz-server-side-encryption-aws-kms-key-id': kmsKey }),
+      }
+      await send({ action: 'PutObject', method: 'PUT', key, headers, file })
+      const isIntact = await readsBackAs(key, file).catch((error: unknown) => {
+        const advice = error instanceof AwsError && error.status === 403 ? ' (allow s3:GetObject)' : ''
+        throw new UnverifiedError(`${key} was uploaded, but cannot be read back${advice}: ${messageOf(error)}`)
+      })
+      if (isIntact) return `s3://${bucket}/${key}`
+      if (staticName !== '') throw new UnverifiedError(COPY_DIFFERS)
+      await removeKey(key).catch((error: unknown) => {
+        throw new UnverifiedError(`${COPY_DIFFERS}, and ${key} cannot be deleted: ${messageOf(error)}`)
+      })
+      throw new Error(COPY_DIFFERS)
+    },
+    async list(namePrefix) {
+      const names: string[] = []
+      const first = {
+        'list-type': '2',
+        prefix: folder + namePrefix,
+        'max-keys': `${PAGE_KEYS}`,
+        'encoding-type': 'url',
+      }
+      let query: Record<string, string> = first
+      for (let pages = 0; pages < PAGES_MAX; pages++) {
+        const { keys, next } = readPage(await send({ action: 'ListObjectsV2', method: 'GET', key: '', query }))
+        for (const key of keys) if (key.startsWith(first.prefix)) names.push(key.slice(folder.length))
+        if (next === '') return names
+        query = { ...first, 'continuation-token': next }
+      }
+      throw new Error(`ListObjectsV2 failed: more than ${PAGES_MAX} pages`)
+    },
+    remove: (name) => removeKey(folder + name),
+  }
+}
+
+function readPage(document: Xml): { keys: string[]; next: string } {
+  const [page] = xmlList(document, 'ListBucketResult')
+  if (page === undefined) throw new Error('ListObjectsV2 failed: the response is not a ListBucketResult')
+  const isEncoded = xmlText(page, 'EncodingType') === 'url'
+  const decode = (key: string) => (isEncoded ? (new URLSearchParams(`key=${key}`).get('key') ?? '') : key)
+  const keys = xmlList(page, 'Contents').map((object) => decode(xmlText(object, 'Key')))
+  if (xmlText(page, 'IsTruncated') !== 'true') return { keys, next: '' }
+  const next = xmlText(page, 'NextContinuationToken')
+  if (next === '') throw new Error('ListObjectsV2 failed: the response is truncated, but has no continuation token')
+  return { keys, next }
+}
+
+function awsOptions(settings: S3Settings, { env }: AwsDeps): AwsOptions {
+  const { region, accessKeyId, secretAccessKey, sessionToken, roleArn, roleSessionName } = settings
+  const tokenFile = settings.webIdentityTokenFile
+  const hasWebIdentity = Boolean(tokenFile || env.AWS_WEB_IDENTITY_TOKEN_FILE)
+  return {
+    ...{ region, accessKeyId, secretAccessKey, sessionToken, roleSessionName },
+    ...(hasWebIdentity ? { roleArn } : { assumeRoleArn: roleArn }),
+    readWebIdentityToken: tokenFile === '' ? undefined : () => readFile(tokenFile, 'utf8'),
+    endpoints: { s3: settings.endpoint || env.AWS_S3_ENDPOINT, sts: settings.stsEndpoint },
+  }
+}

@@ -1,0 +1,162 @@
+/** Backups to MinIO, directly and through a proxy that refuses, stalls or damages requests. */
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { after, before, suite, type TestContext, test } from 'node:test'
+import { anArchive, backupsFor, chunksOf, settingsOf } from '../../../src/agent/backup/take.testing.ts'
+import type { Settings } from '../../../src/agent/config/settings.ts'
+import { silentLog } from '../../../src/base/log.ts'
+import type { S3Settings } from '../../../src/host/backup/destination.ts'
+import { openS3 } from '../../../src/host/backup/s3.ts'
+import { nodeHost } from '../../../src/host/node.ts'
+import { KMS_KEY, type Minio, NO_MINIO, startMinio } from '../../support/minio.ts'
+
+const nameOf = (n: number) => `consul-${10n ** 18n + BigInt(n)}.snap`
+const OLD = `consul-snapshot/${nameOf(0)}`
+
+/** @returns true if it has handled the request */
+type Fault = (incoming: IncomingMessage, outgoing: ServerResponse) => unknown
+
+suite('backups to S3', { skip: NO_MINIO }, () => {
+  let minio: Minio
+  let archive: Buffer
+  let buckets = 0
+  before(async () => {
+    ;[minio, archive] = await Promise.all([startMinio(), anArchive(1_500_000)])
+  })
+  after(() => minio?.stop())
+
+  /** A bucket with one old backup. */
+  async function setUp(extra: Settings = {}, retain = 1, signal = new AbortController().signal) {
+    const bucket = `bucket-${++buckets}`
+    const block = { aws_storage: { ...(await minio.bucket(bucket)), ...extra }, snapshot: { retain } }
+    await minio.request('PUT', bucket, OLD, 'old')
+    const take = backupsFor(block, archive, { env: minio.env, signal })
+    return { bucket, block, take, keys: () => minio.keys(bucket) }
+  }
+
+  async function through(t: TestContext, fault: Fault) {
+    const server = createServer((incoming, outgoing) => {
+      if (fault(incoming, outgoing)) return
+      const { method, url, headers } = incoming
+      const upstream = request(minio.url + url, { method, headers, agent: false }, (response) => {
+        response.pipe(outgoing.writeHead(response.statusCode!, response.headers))
+      })
+      incoming.pipe(upstream.on('error', () => outgoing.destroy()))
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    t.after(() => server.close().closeAllConnections())
+    return { s3_endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+  }
+  const refuse = (outgoing: ServerResponse, status: number, code: string) =>
+    outgoing.writeHead(status).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`)
+  const isDownload = ({ method, url }: IncomingMessage) => method === 'GET' && url!.endsWith('.snap')
+
+  test('the retention pages through the bucket, and deletes only backups directly under its prefix', async () => {
+    const prefix = 'dc 1/ü+%41=(x)'
+    const { bucket, take, keys } = await setUp({ s3_key_prefix: prefix }, 3)
+    const own = Array.from({ length: 105 }, (_, n) => `${prefix}/${nameOf(n)}`)
+    const foreign = [`${prefix}/consul-x/${nameOf(1)}`, `${prefix}/${nameOf(1)}.bak`, `${prefix}2/${nameOf(1)}`]
+    for (const key of [...own, ...foreign]) await minio.request('PUT', bucket, key, 'old')
+    const { saved, errors } = await take()
+    assert.deepEqual(errors, [])
+    const key = `${prefix}/consul-${saved!.ID}.snap`
+    assert.deepEqual(saved!.Locations, [`s3://${bucket}/${key}`])
+    assert.deepEqual((await keys()).sort(), [OLD, ...foreign, ...own.slice(-2), key].sort())
+    assert.ok((await minio.request('GET', bucket, key)).bytes.equals(archive))
+  })
+
+  test('server-side encryption, under a static name that is overwritten and deletes nothing', async () => {
+    const kinds = {
+      AES256: { s3_server_side_encryption: true },
+      'aws:kms': { s3_enable_kms: true, s3_kms_key: KMS_KEY },
+    }
+    for (const [kind, settings] of Object.entries(kinds)) {
+      const { bucket, take, keys } = await setUp({ ...settings, s3_static_snapshot_name: 'latest.snap' })
+      assert.deepEqual([(await take()).errors, (await take()).errors], [[], []])
+      assert.deepEqual(await keys(), [OLD, 'latest.snap'])
+      const { headers } = await minio.request('HEAD', bucket, 'latest.snap')
+      assert.equal(headers.get('x-amz-server-side-encryption'), kind)
+    }
+  })
+
+  test('a role is assumed with the static credentials', async (t) => {
+    const tokens: unknown[] = []
+    const proxy = await through(t, ({ headers }) => void tokens.push(headers['x-amz-security-token']))
+    const { take } = await setUp({
+      ...proxy,
+      sts_endpoint: minio.url,
+      role_arn: 'arn:aws:iam::123456789012:role/backup',
+    })
+    assert.deepEqual((await take()).errors, [])
+    assert.ok(tokens.length > 0 && tokens.every((token) => typeof token === 'string'))
+  })
+
+  test("a refused upload reports S3's reason, and deletes nothing", async () => {
+    const cases = {
+      SignatureDoesNotMatch: { secret_access_key: 'another-password' },
+      NoSuchBucket: { s3_bucket: 'missing' },
+    }
+    for (const [code, settings] of Object.entries(cases)) {
+      const { take, keys } = await setUp(settings)
+      const { saved, stored, errors } = await take()
+      assert.deepEqual([saved, stored, await keys()], [undefined, false, [OLD]])
+      assert.match(errors[0]!, new RegExp(`^cannot save to s3://.*: PutObject failed with status 40.: ${code}`))
+    }
+  })
+
+  test('a server error, a reset and a download that breaks off are retried', async (t) => {
+    let [uploads, downloads] = [0, 0]
+    const proxy = await through(t, (incoming, outgoing) => {
+      if (incoming.method === 'PUT' && ++uploads === 1) return refuse(outgoing, 500, 'InternalError')
+      if (incoming.method === 'PUT' && uploads === 2) return incoming.once('data', () => incoming.socket.destroy())
+      if (!isDownload(incoming) || ++downloads > 1) return false
+      outgoing.writeHead(200, { 'content-length': archive.length })
+      outgoing.write(archive.subarray(0, 1_000), () => outgoing.destroy())
+      return true
+    })
+    const { take, keys } = await setUp(proxy)
+    const { saved, errors } = await take()
+    assert.deepEqual([errors, uploads, downloads], [[], 3, 2])
+    assert.deepEqual(await keys(), [`consul-snapshot/consul-${saved!.ID}.snap`])
+  })
+
+  test('a copy that reads back differently is deleted, instead of the old backup', async (t) => {
+    const damage: Fault = (incoming, outgoing) => isDownload(incoming) && outgoing.end(Buffer.alloc(archive.length))
+    const { take, keys } = await setUp(await through(t, damage))
+    const { saved, stored, errors } = await take()
+    assert.deepEqual([saved, stored, await keys()], [undefined, false, [OLD]])
+    assert.match(errors[0]!, /read back differs/)
+  })
+
+  test('a copy that may not be read back is kept, and so is the old backup', async (t) => {
+    const deny: Fault = (incoming, outgoing) => isDownload(incoming) && refuse(outgoing, 403, 'AccessDenied')
+    const { take, keys } = await setUp(await through(t, deny))
+    const { saved, stored, errors } = await take()
+    assert.deepEqual([saved, stored, (await keys()).length], [undefined, true, 2])
+    assert.match(errors[0]!, /allow s3:GetObject/)
+  })
+
+  test('a refused deletion is reported, and the backup counts', async (t) => {
+    const deny: Fault = ({ method }, outgoing) => method === 'DELETE' && refuse(outgoing, 403, 'AccessDenied')
+    const { saved, errors } = await (await setUp(await through(t, deny))).take()
+    assert.equal(saved!.Locations.length, 1)
+    assert.match(errors[0]!, /^cannot delete old backups in s3:.*AccessDenied/)
+  })
+
+  test('a hanging upload times out, and can be cancelled', async (t) => {
+    const cancel = new AbortController()
+    const cancelling = await through(t, () => cancel.abort() ?? true)
+    const { take, keys } = await setUp(cancelling, 1, cancel.signal)
+    assert.deepEqual([(await take()).stored, await keys()], [false, [OLD]])
+
+    const { block } = await setUp(await through(t, () => true))
+    const deps = { host: nodeHost(silentLog), env: minio.env, signal: new AbortController().signal, idleMs: 100 }
+    const s3 = openS3(settingsOf(block).destinations[0] as S3Settings, deps)
+    const [sha256, md5] = [createHash('sha256').digest(), createHash('md5').digest()]
+    const file = { size: archive.length, sha256, md5, read: () => chunksOf(archive) }
+    await assert.rejects(s3.store(nameOf(1), file), /PutObject failed: .*(no progress for 0.1s|timeout)/)
+  })
+})
