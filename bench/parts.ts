@@ -173,6 +173,7 @@ export const PARTS = [
   'streams',
   'start',
   'kv-history',
+  'kv-expiry',
   'kv-paging',
   'peering',
 ]
@@ -184,6 +185,7 @@ export async function runPart(
   if (!PARTS.includes(part)) throw new Error(`--only takes one of ${PARTS.join(', ')}`)
   mkdirSync(CACHE, { recursive: true })
   if (part === 'kv-history') return (await import('./kv-history.ts')).benchKvHistory(stagePackage(), options)
+  if (part === 'kv-expiry') return (await import('./kv-expiry.ts')).benchKvExpiry()
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   writeFileSync(join(CACHE, 'put.lua'), PUT_SCRIPT)

@@ -6,7 +6,7 @@ import { NANOS_PER_SECOND } from '../../base/units.ts'
 import type { Session } from '../../model/session.ts'
 import { makeLockDelays } from './lock-delay.ts'
 import { makeSessionTimers } from './sessions.ts'
-import { makeTombstoneClock, TOMBSTONE_BIN_MS, TOMBSTONE_TTL_MS } from './tombstones.ts'
+import { makeTombstoneClock, REAP_STEP, TOMBSTONE_BIN_MS, TOMBSTONE_TTL_MS } from './tombstones.ts'
 
 const TICK = { kind: 'tick' } as const
 
@@ -137,6 +137,20 @@ suite('tombstone GC', () => {
     assert.deepEqual(reaps(clock), [9])
     clock.step(TOMBSTONE_TTL_MS + 60_000, TICK)
     assert.deepEqual(reaps(clock), [12])
+  })
+
+  test('many tombstones are reaped in steps, also by a leader that saw them as a follower', () => {
+    const clock = makeTombstoneClock('dc1')
+    const changes = Array.from({ length: REAP_STEP.tombstones / 2 }, () => tombstone)
+    for (let index = 1; index <= 5; index++) clock.step(0, { kind: 'commit', index, changes })
+    clock.step(0, { kind: 'lead', lastIndex: 5 })
+    const due = TOMBSTONE_TTL_MS + TOMBSTONE_BIN_MS
+    for (const [step, index] of [2, 4, 5].entries()) {
+      assert.equal(clock.wakeAt(), due + step * REAP_STEP.pauseMs)
+      clock.step(clock.wakeAt()!, TICK)
+      assert.deepEqual(reaps(clock), [index])
+    }
+    assert.equal(clock.wakeAt(), null)
   })
 
   test("a new leader reaps its predecessor's tombstones, and a follower reaps none", () => {

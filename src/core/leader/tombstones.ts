@@ -1,11 +1,13 @@
 /**
  * The leader's garbage collection of KV tombstones, as a pure core. 15 minutes after a delete it proposes to reap up to
- * that index. Deletes are grouped into bins, so that a stream of them costs two commands a minute. Source: Consul's
+ * that index. Deletes are grouped into bins, so that a stream of them costs two commands a minute. A large number
+ * of tombstones, as keys that expire together leave, is reaped in steps. Source: Consul's
  * agent/consul/state/tombstone_gc.go.
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
+import type { Tombstone } from '../../model/kv.ts'
 import type { Change } from '../store/store.ts'
 
 /**
@@ -14,6 +16,9 @@ import type { Change } from '../store/store.ts'
  */
 export const TOMBSTONE_TTL_MS: Millis = 15 * 60_000
 export const TOMBSTONE_BIN_MS: Millis = 30_000
+
+/** Tombstones per step, which takes a few milliseconds, and the pause between steps. */
+export const REAP_STEP = { tombstones: 4096, pauseMs: 100 }
 
 export type TombstoneInput =
   /** This server became leader. Its predecessors' tombstones are reaped up to `lastIndex`. */
@@ -27,6 +32,10 @@ export interface TombstoneReap {
 export function makeTombstoneClock(datacenter: string): Core<TombstoneInput, TombstoneReap> {
   /** The highest index of each bin by its expiry time, in chronological order. */
   const bins = new Map<Instant, Index>()
+  /** The indexes at which steps end, in ascending order. Followers record them too, for when they lead. */
+  const steps: Index[] = []
+  let sinceStep = 0
+  let pausedUntil: Instant = 0
   let out: TombstoneReap[] = []
   let leading = false
 
@@ -37,11 +46,29 @@ export function makeTombstoneClock(datacenter: string): Core<TombstoneInput, Tom
 
   function reap(now: Instant): void {
     for (const [end, index] of bins) {
-      if (end > now) return
-      bins.delete(end)
-      const body = { Op: 'reap' as const, ReapIndex: index, Datacenter: datacenter, Token: '' }
+      if (end > now || pausedUntil > now) return
+      const ReapIndex = Math.min(index, steps[0] ?? index)
+      if (ReapIndex === steps[0]) steps.shift()
+      if (ReapIndex < index) pausedUntil = now + REAP_STEP.pauseMs
+      else bins.delete(end)
+      const body = { Op: 'reap' as const, ReapIndex, Datacenter: datacenter, Token: '' }
       out.push({ kind: 'propose', command: { type: 'Tombstone', body } })
     }
+  }
+
+  function followCommit(now: Instant, index: Index, changes: readonly Change[]): void {
+    let created = 0
+    for (const { table, before, after } of changes) {
+      if (table !== 'tombstones') continue
+      if (after !== undefined) created += 1
+      else while (steps.length > 0 && steps[0]! <= ((before as Tombstone | undefined)?.Index ?? 0)) steps.shift()
+    }
+    if (created === 0) return
+    if (leading) addToBin(now, index)
+    sinceStep += created
+    if (sinceStep < REAP_STEP.tombstones) return
+    steps.push(index)
+    sinceStep = 0
   }
 
   return {
@@ -51,9 +78,9 @@ export function makeTombstoneClock(datacenter: string): Core<TombstoneInput, Tom
         out = []
         leading = input.kind === 'lead'
         if (input.kind === 'lead' && input.lastIndex > 0) addToBin(now, input.lastIndex)
-      } else if (leading) {
-        if (input.kind === 'commit' && input.changes.some(createsTombstone)) addToBin(now, input.index)
-        reap(now)
+      } else {
+        if (input.kind === 'commit') followCommit(now, input.index, input.changes)
+        if (leading) reap(now)
       }
     },
 
@@ -64,12 +91,8 @@ export function makeTombstoneClock(datacenter: string): Core<TombstoneInput, Tom
     },
 
     wakeAt() {
-      for (const end of bins.keys()) return end
+      for (const end of bins.keys()) return Math.max(end, pausedUntil)
       return null
     },
   }
-}
-
-function createsTombstone(change: Change): boolean {
-  return change.table === 'tombstones' && change.after !== undefined
 }
