@@ -16,7 +16,7 @@ const TXN_OPS = 64
 const VALUE = 'x'.repeat(100)
 const SINGLE_KEYS = 20
 /** Time for writing the keys before they are due. */
-const FILL_MS = 3_000 + KEYS / 5
+const FILL_MS = 3_000 + KEYS * 0.4
 
 const keyOf = (n: number) => `bench/${n % 100}/${n}`
 const show = (what: string, ms: number, target = '') =>

@@ -6,6 +6,7 @@
 import { assert } from '../../../base/assert.ts'
 import { RowInterner } from '../catalog/intern.ts'
 import { type BulkDeleteLimits, PackedEntries } from '../kv/packed-entries.ts'
+import { TombstoneRows } from '../kv/tombstone-rows.ts'
 import { History, type HistoryView } from '../kv-history/history.ts'
 import { ObjectRows, type RowMap, type RowMapView } from './row-map.ts'
 import type {
@@ -30,7 +31,11 @@ type IndexViews = { [I in IndexName]: RowMapView<Tables[Indexes[I]]> }
 
 function newTables(bulkDelete: BulkDeleteLimits | undefined): RowMaps {
   const plain = TABLE_NAMES.map((name) => [name, new ObjectRows()])
-  return { ...Object.fromEntries(plain), kvs: new PackedEntries(bulkDelete) } as RowMaps
+  return {
+    ...Object.fromEntries(plain),
+    kvs: new PackedEntries(bulkDelete),
+    tombstones: new TombstoneRows(),
+  } as RowMaps
 }
 
 function newIndexes(): IndexMaps {
@@ -60,8 +65,8 @@ class Reader<H extends HistoryView> implements ReadTxn {
     return this.tables[table].under(prefix, behind)
   }
 
-  highestUnder(prefix: string, known: number): number | undefined {
-    return this.tables.kvs.highestUnder?.(prefix, known)
+  highestUnder(prefix: string, known: number, table: 'kvs' | 'tombstones' = 'kvs'): number | undefined {
+    return this.tables[table].highestUnder?.(prefix, known)
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {

@@ -6,7 +6,7 @@ export interface RowMapView<R> {
   get(key: string): R | undefined
   /** Rows whose key starts with `prefix`, in key order. @param after see `ReadTxn.prefix` */
   under(prefix: string, after?: string): Iterable<R>
-  /** KV table only: see `ReadTxn.highestUnder`. */
+  /** KV entries and tombstones only: see `ReadTxn.highestUnder`. */
   highestUnder?(prefix: string, known: number): number | undefined
 }
 

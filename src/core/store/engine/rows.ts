@@ -152,8 +152,9 @@ export interface ReadTxn {
   /**
    * Returns the maximum of `known` and the ModifyIndex of all KV entries under a prefix, or undefined if only a full
    * scan could determine it. No scan is needed if one of the entries was written recently.
+   * @param table `tombstones` for the Index of the tombstones instead
    */
-  highestUnder(prefix: string, known: number): number | undefined
+  highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined
   /** Rows whose index key starts with `prefix`, in index order. */
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */

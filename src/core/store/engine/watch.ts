@@ -46,9 +46,9 @@ export class TracingTxn implements ReadTxn {
     return this.txn.prefix(table, prefix, after)
   }
 
-  highestUnder(prefix: string, known: number): number | undefined {
+  highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined {
     this.watchSet.prefixes.add(`kvs\0${prefix}`)
-    return this.txn.highestUnder(prefix, known)
+    return this.txn.highestUnder(prefix, known, table)
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {

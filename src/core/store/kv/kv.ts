@@ -200,7 +200,7 @@ export function* kvListSlices(
     if (entry.ModifyIndex > highestIndex) highestIndex = entry.ModifyIndex
     if (visible === undefined || visible(entry.Key)) entries.push(entry)
   }
-  return { Index: listIndex(txn, prefix, highestIndex), Entries: entries.length === 0 ? null : entries }
+  return { Index: yield* listIndex(txn, prefix, highestIndex), Entries: entries.length === 0 ? null : entries }
 }
 
 /**
@@ -234,7 +234,7 @@ export function* kvKeysSlices(
       seen += 1
       if (seen < SEEK_THRESHOLD || index === null) continue
       index ??=
-        prefix === '' ? kvTableIndex(txn) : (txn.highestUnder(keyPrefix, highestTombstoneIndex(txn, prefix)) ?? null)
+        prefix === '' ? kvTableIndex(txn) : (txn.highestUnder(keyPrefix, yield* withTombstones(txn, prefix, 0)) ?? null)
       if (index !== null) rows = txn.prefix('kvs', keyPrefix, kvKey(branch))[Symbol.iterator]()
       continue
     }
@@ -248,22 +248,33 @@ export function* kvKeysSlices(
     seen = 0
     keys.push(branch)
   }
-  return { Index: index ?? listIndex(txn, prefix, highestIndex), Keys: keys.length === 0 ? null : keys }
+  return { Index: index ?? (yield* listIndex(txn, prefix, highestIndex)), Keys: keys.length === 0 ? null : keys }
 }
 
 /** Number of entries in a branch after which it pays to seek past the rest. */
 const SEEK_THRESHOLD = 16
 
-function highestTombstoneIndex(txn: ReadTxn, prefix: string): Index {
-  let highestIndex = 0
-  for (const tombstone of txn.prefix('tombstones', byteKey(prefix)))
+/** Below this number of tombstones, a scan is faster than a search of the latest ones. */
+const SEARCH_THRESHOLD = 64
+
+/** The maximum of `known` and the indexes of the tombstones under the prefix. */
+function* withTombstones(txn: ReadTxn, prefix: string, known: Index): Slices<Index> {
+  const keyPrefix = byteKey(prefix)
+  const slice = new SliceCounter()
+  let highestIndex = known
+  let seen = 0
+  for (const tombstone of txn.prefix('tombstones', keyPrefix)) {
     if (tombstone.Index > highestIndex) highestIndex = tombstone.Index
+    const found = ++seen === SEARCH_THRESHOLD ? txn.highestUnder(keyPrefix, highestIndex, 'tombstones') : undefined
+    if (found !== undefined) return found
+    if (slice.full()) yield
+  }
   return highestIndex
 }
 
-function listIndex(txn: ReadTxn, prefix: string, highest: Index): Index {
+function* listIndex(txn: ReadTxn, prefix: string, highest: Index): Slices<Index> {
   if (prefix === '') return kvTableIndex(txn)
-  const highestIndex = Math.max(highest, highestTombstoneIndex(txn, prefix))
+  const highestIndex = yield* withTombstones(txn, prefix, highest)
   if (highestIndex > 0) return highestIndex
   watchNearestPrefix(txn, kvKey(prefix))
   return kvTableIndex(txn)

@@ -69,8 +69,8 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
     return this.txn.prefix((TABLE_OF[table] ?? table) as T, this.keyOf(table, prefix), mappedAfter)
   }
 
-  highestUnder(prefix: string, known: number): number | undefined {
-    return this.txn.highestUnder(prefix, known)
+  highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined {
+    return this.txn.highestUnder(prefix, known, table)
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {
