@@ -17,6 +17,39 @@ const row = (key: string, value: string | null, more = {}) => ({
 })
 const TREE = [row('a/b', 'hello world'), row('a/empty', null), row('a/z', 'x\ny', { Session: 's-1', LockIndex: 2 })]
 
+suite('expiry through an agent that does not support it', () => {
+  const older = cannedAgent({ 'PUT /v1/kv/k?expire-after=30s': { body: true } })
+  const balanced = cannedAgent({
+    'GET /v1/features': { body: { Features: ['kv-expiry'] } },
+    'PUT /v1/kv/k?expire-after=30s': { body: true },
+  })
+  const importing = (expires_at: unknown) => ['kv', 'import', JSON.stringify([{ key: 'k', expires_at }])]
+
+  test('put and import write nothing', async () => {
+    const { env, requests } = await older
+    for (const args of [['kv', 'put', '-expire-after=30s', 'k'], importing('2999-01-01T00:00:00Z')]) {
+      const { code, err } = await run(args, { env })
+      assert.deepEqual([code, /the agent does not support expiring keys: /.test(err)], [1, true])
+    }
+    assert.deepEqual(
+      requests.map(({ url }) => url),
+      ['/v1/features', '/v1/features'],
+    )
+  })
+
+  test('a write that is not confirmed is an error', async () => {
+    const { code, err } = await run(['kv', 'put', '-expire-after=30s', 'k'], { env: (await balanced).env })
+    assert.deepEqual([code, /has handled the request as a plain one/.test(err)], [1, true])
+  })
+
+  test('an invalid duration or time is refused', async () => {
+    const { env } = await older
+    assert.match((await run(['kv', 'put', '-expire-after=0', 'k'], { env })).err, /must be a duration from 1ms/)
+    for (const time of [30, 'tomorrow', '2999-13-01T00:00:00Z'])
+      assert.match((await run(importing(time), { env })).err, /entry 1: expires_at must be an RFC 3339 time/)
+  })
+})
+
 suite('get', () => {
   const agent = cannedAgent({
     'GET /v1/kv/a/b': { body: [TREE[0]] },
