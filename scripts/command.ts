@@ -20,6 +20,7 @@ const ENTRIES: Record<BundleName, string> = {
   commands: 'src/cli/main.ts',
   large: 'src/cli/large.ts',
   acl: 'src/cli/acl-commands.ts',
+  kv: 'src/cli/kv-commands.ts',
   signer: 'src/host/x509/signer.ts',
   envoy: 'src/agent/xds/envoy.ts',
   aws: 'src/host/aws/aws-client.ts',
@@ -59,6 +60,7 @@ const lazyBundles: Plugin = {
   setup(context) {
     context.onResolve({ filter: /^\.\.?\/large\.ts$/ }, () => ({ path: './large.cjs', external: true }))
     context.onResolve({ filter: /^\.\/acl-commands\.ts$/ }, () => ({ path: './acl.cjs', external: true }))
+    context.onResolve({ filter: /^\.\/kv-commands\.ts$/ }, () => ({ path: './kv.cjs', external: true }))
     context.onResolve({ filter: /^\.\/envoy\.ts$/ }, ({ importer }) =>
       /agent.xds.methods\.ts$/.test(importer) ? { path: './envoy.cjs', external: true } : undefined,
     )

@@ -64,6 +64,7 @@ async function warmUpAgent(): Promise<void> {
   await Promise.race([put(), ended])
   for (const words of [
     ['kv', 'get', 'colour'],
+    ['kv', 'history', 'colour'],
     ['members'],
     ['catalog', 'services'],
     ['event', '-name=built', '-service=.'],

@@ -105,6 +105,20 @@ export type {
 } from './internal.ts'
 export type { Keyring, KeyringOptions, KeyringResponse } from './keyring.ts'
 export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv.ts'
+export type { ChangesOptions, KVChange } from './kv-changes.ts'
+export type {
+  HistoryOptions,
+  KVHistory,
+  KVPoint,
+  KVRestore,
+  KVRetention,
+  KVRetentionRule,
+  KVVersion,
+  PastOptions,
+  RestoreOptions,
+  RetentionLimits,
+} from './kv-history.ts'
+export { HistoryGoneError } from './kv-history.ts'
 export type { KVPages, Page, PageOptions, ScanOptions } from './kv-pages.ts'
 export { type Held, LockConflict, type LockOptions } from './lock.ts'
 export type { AutopilotConfiguration, ClusterHealth, Operator, RaftServer, ServerHealth } from './operator.ts'

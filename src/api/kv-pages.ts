@@ -14,6 +14,7 @@ import {
   type Reply,
 } from './client.ts'
 import { expectFeature } from './features.ts'
+import { expectKeys, type PastOptions, pointText } from './kv-history.ts'
 import { decodePairChunks, decodePairs, type KVPair } from './kv-pairs.ts'
 
 export interface PageOptions extends ReadOptions {
@@ -28,10 +29,10 @@ export interface Page<T> extends Reply<T[]> {
   nextAfter: string | undefined
 }
 
-export interface ScanOptions extends Omit<ReadOptions, 'index' | 'waitMs'> {
+export interface ScanOptions extends Omit<ReadOptions, 'index' | 'waitMs'>, PastOptions {
   /**
    * Read in pages of this size, which bounds the agents' memory too. Each page shows the store at its own time. A
-   * Proconsul extension.
+   * Proconsul extension, which cannot be combined with `at`.
    */
   pageSize?: number
 }
@@ -80,8 +81,16 @@ export function makeKVPages(caller: Caller): KVPages {
   }
 
   async function* oneResponse(prefix: string, options: ScanOptions): AsyncGenerator<KVPair[]> {
-    const response = await caller.send('GET', kvPath(prefix), options, { recurse: true }, undefined, true)
-    if (response.status !== 404) yield* decodePairChunks(expectOk(response).chunks ?? [response.body])
+    const response = await caller.send(
+      'GET',
+      kvPath(prefix),
+      options,
+      { recurse: true, at: pointText(options.at) },
+      undefined,
+      true,
+    )
+    if (expectKeys(caller, response, options).status === 200)
+      yield* decodePairChunks(response.chunks ?? [response.body])
   }
 
   return {
@@ -102,6 +111,8 @@ export function makeKVPages(caller: Caller): KVPages {
     },
     async *scan(prefix, options = {}) {
       const { pageSize } = options
+      if (pageSize !== undefined && options.at !== undefined)
+        throw new RangeError('a past state cannot be read in pages')
       const batches = pageSize === undefined ? oneResponse(prefix, options) : pages(prefix, { ...options, pageSize })
       for await (const batch of batches) for (const pair of batch) yield pair
     },

@@ -1,6 +1,5 @@
 /** The KV API. Keys are strings and must not begin with a slash. Values are bytes. */
 import {
-  ApiError,
   bodyText,
   type Caller,
   decodeJson,
@@ -13,6 +12,8 @@ import {
   type RequestOptions,
 } from './client.ts'
 import { expectFeature, requireFeature } from './features.ts'
+import { type ChangesOptions, followChanges, type KVChange } from './kv-changes.ts'
+import { expectKeys, type KVHistory, makeKVHistory, type PastOptions, pointText } from './kv-history.ts'
 import { type KVPages, kvPath, makeKVPages } from './kv-pages.ts'
 import { decodePairs, type KVPair } from './kv-pairs.ts'
 
@@ -46,25 +47,31 @@ export interface DeleteOptions extends RequestOptions {
   recurse?: boolean
 }
 
-export interface KV extends KVPages {
+export interface KV extends KVPages, KVHistory {
   /** The value is null if the key does not exist. */
-  get(key: string, options?: ReadOptions): Promise<Reply<KVPair | null>>
+  get(key: string, options?: ReadOptions & PastOptions): Promise<Reply<KVPair | null>>
   /** All entries with the prefix, sorted by key. */
-  list(prefix: string, options?: ReadOptions): Promise<Reply<KVPair[]>>
+  list(prefix: string, options?: ReadOptions & PastOptions): Promise<Reply<KVPair[]>>
   /** The keys with the prefix. With `separator`, keys are cut after the first separator that follows the prefix. */
-  keys(prefix: string, options?: ReadOptions & { separator?: string }): Promise<Reply<string[]>>
+  keys(prefix: string, options?: ReadOptions & PastOptions & { separator?: string }): Promise<Reply<string[]>>
   /** @returns false if a condition (cas, acquire, release) failed */
   put(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<boolean>
   /** Like `put`, and also returns the write's fencing token. */
   putFenced(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<FencedWrite>
   /** @returns false if the CAS check failed; true also if the key did not exist */
   delete(key: string, options?: DeleteOptions): Promise<boolean>
+  /**
+   * Yields every change under the prefix, in order, until the signal aborts or the consumer stops. Reconnects without
+   * missing or repeating one. A Proconsul extension, which needs a retention rule for the prefix.
+   * @throws HistoryGoneError if a change would be missed, and ApiError if the token is revoked
+   */
+  changes(prefix: string, options?: ChangesOptions): AsyncIterable<KVChange>
 }
 
 export function makeKV(caller: Caller): KV {
-  const read = async (key: string, options?: ReadOptions, parameters?: Parameters) => {
-    const response = await caller.send('GET', kvPath(key), options, parameters)
-    if (response.status !== 200 && response.status !== 404) throw new ApiError(response.status, bodyText(response))
+  const read = async (key: string, options?: ReadOptions & PastOptions, parameters?: Parameters) => {
+    const response = await caller.send('GET', kvPath(key), options, { ...parameters, at: pointText(options?.at) })
+    expectKeys(caller, response, options)
     return { found: response.status === 200, response, meta: queryMeta(response) }
   }
   const write = async (key: string, value: string | Uint8Array<ArrayBuffer>, options: PutOptions, fenced: boolean) => {
@@ -84,6 +91,8 @@ export function makeKV(caller: Caller): KV {
   }
   return {
     ...makeKVPages(caller),
+    ...makeKVHistory(caller),
+    changes: (prefix, options) => followChanges(caller, prefix, options),
     async get(key, options) {
       const { found, response, meta } = await read(key, options)
       return { value: (found ? decodePairs(bodyText(response))[0] : undefined) ?? null, meta }

@@ -172,13 +172,24 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'keyring.use': ({ keyring }) => keyring.use('k'),
   'keyring.remove': ({ keyring }) => keyring.remove('k'),
 
-  'kv.get': ({ kv }) => kv.get('k'),
+  'kv.get': ({ kv }) => kv.get('k', { at: 1 }),
   'kv.list': ({ kv }) => kv.list('k'),
   'kv.keys': ({ kv }) => kv.keys('k', { separator: '/' }),
   'kv.page': ({ kv }) => kv.page('k', { pageSize: 1, after: 'a' }),
   'kv.keysPage': ({ kv }) => kv.keysPage('k', { pageSize: 1, separator: '/' }),
   'kv.count': ({ kv }) => kv.count('k', { separator: '/' }),
   'kv.scan': ({ kv }) => kv.scan('k')[Symbol.asyncIterator]().next(),
+  'kv.history': ({ kv }) => kv.history('k', { limit: 1, before: 9 }),
+  'kv.restore': ({ kv }) => kv.restore('k', { at: new Date(0), recurse: true, dryRun: true }),
+  'kv.purge': ({ kv }) => kv.purge('k', { recurse: true }),
+  'kv.retention.list': ({ kv }) => kv.retention.list(),
+  'kv.retention.set': ({ kv }) => kv.retention.set('k', { versions: 2, ageMs: 1, bytes: 1 }),
+  'kv.retention.delete': ({ kv }) => kv.retention.delete('k'),
+  'kv.changes': ({ kv }) => {
+    const retried = new AbortController()
+    const changes = kv.changes('k', { after: 1, signal: retried.signal, onRetry: () => retried.abort() })
+    return changes[Symbol.asyncIterator]().next()
+  },
   'kv.put': ({ kv }) => kv.put('k', 'v', { flags: 1n, cas: 1, acquire: 's', release: 's' }),
   'kv.putFenced': ({ kv }) => kv.putFenced('k', 'v', { cas: 1, expireAfter: '1s' }),
   'kv.delete': ({ kv }) => kv.delete('k', { recurse: true, cas: 1 }),
@@ -282,7 +293,7 @@ suite('the client and the routes', () => {
     const requests = await recordRequests(CALLS)
     const covered = new Set(requests.map(({ method, pattern }) => `${method} ${pattern}`))
     assert.deepEqual(
-      DESCRIBED.filter((each) => !covered.has(each) && !each.includes('/v1/kv-')),
+      DESCRIBED.filter((each) => !covered.has(each)),
       [],
     )
     const undescribed = [...covered].filter((each) => !DESCRIBED.includes(each))

@@ -11,6 +11,7 @@ export type BundleName =
   | 'commands'
   | 'large'
   | 'acl'
+  | 'kv'
   | 'signer'
   | 'regexps'
   | 'envoy'

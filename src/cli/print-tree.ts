@@ -28,11 +28,11 @@ export async function printTree(
   io: Io,
   kv: KV,
   prefix: string,
-  options: { stale?: boolean; pageSize?: number },
+  options: { stale?: boolean; pageSize?: number; at?: string },
   format: Format,
 ): Promise<number> {
   // Stale pages may come from servers at different points of the log.
-  const tryPages = options.pageSize === undefined && !options.stale
+  const tryPages = options.pageSize === undefined && options.at === undefined && !options.stale
   const spooled = tryPages ? await spoolPages(io, kv, prefix, format).catch(() => undefined) : undefined
   if (spooled === undefined) return writeAll(kv.scan(prefix, options), format, io.outBytes)
   try {

@@ -44,6 +44,8 @@ const join = () => import('./commands/join.ts')
 const keygen = () => import('./commands/keygen.ts')
 const keyring = () => import('./commands/keyring.ts')
 const kv = () => import('./commands/kv.ts')
+const kvHistory = async (): Promise<Module> => (await import('./kv-commands.ts')).history()
+const kvRestore = async (): Promise<Module> => (await import('./kv-commands.ts')).restore()
 const kvTransfer = () => import('./commands/kv-transfer.ts')
 const leave = () => import('./commands/leave.ts')
 const lock = () => import('./commands/lock.ts')
@@ -166,10 +168,15 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   keyring: { synopsis: 'Manages gossip layer encryption keys', module: keyring },
   kv: { synopsis: 'Interact with the key-value store', module: kv },
   'kv delete': { synopsis: 'Delete a key, or all keys with a prefix', module: kv },
+  'kv diff': { synopsis: 'Show how keys have changed', module: kvHistory },
   'kv export': { synopsis: 'Print the keys with a prefix as JSON', module: kvTransfer },
   'kv get': { synopsis: 'Read a key, or list keys', module: kv },
+  'kv history': { synopsis: 'List the versions of a key', module: kvHistory },
   'kv import': { synopsis: 'Write the keys of a JSON export', module: kvTransfer },
+  'kv purge': { synopsis: 'Remove the earlier versions of keys', module: kvRestore },
   'kv put': { synopsis: 'Write a key', module: kv },
+  'kv restore': { synopsis: 'Put keys back as they were', module: kvRestore },
+  'kv retention': { synopsis: 'Show or set how much history is kept', module: kvRestore },
   leave: { synopsis: 'Gracefully leaves the Consul cluster and shuts down', module: leave },
   lock: { synopsis: 'Execute a command holding a lock', module: lock },
   login: { synopsis: 'Login to Consul using an auth method', module: login },

@@ -109,6 +109,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   /** The entry point of the bundles. */
   'cli/built.ts': ['cli', 'cli/large.ts', 'host'],
   'cli/acl-commands.ts': ['cli/commands'],
+  'cli/kv-commands.ts': ['cli/commands'],
   'cli/large.ts': ['cli/commands', 'agent'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }

@@ -4,6 +4,7 @@ import { tokenReadMethods } from '../../core/methods/acl-token.ts'
 import { connectDisabledMethods } from '../../core/methods/connect-ca.ts'
 import { methods as allMethods } from '../../core/methods/index.ts'
 import { keyListPolicyMethods } from '../../core/methods/kv.ts'
+import { kvChangesMethods } from '../../core/methods/kv-changes.ts'
 import { treeHistoryMethods } from '../../core/methods/kv-history.ts'
 import { kvPageMethods } from '../../core/methods/kv-page.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
@@ -21,5 +22,6 @@ export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): Me
     ...(config.acl.keyListPolicy && keyListPolicyMethods),
     ...(config.acl.keyListPolicy && treeHistoryMethods(true)),
     ...(config.acl.keyListPolicy && kvPageMethods(true)),
+    ...kvChangesMethods({ needsList: config.acl.keyListPolicy, retainsByDefault: config.dev }),
   }
 }

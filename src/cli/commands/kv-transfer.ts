@@ -11,6 +11,7 @@ import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { parseJsonInput, type Reviver } from '../json-input.ts'
+import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 import { oneKey } from './kv.ts'
 
@@ -19,12 +20,12 @@ const exportTree = command({
   about: `Prints all keys with the given prefix, with their flags and values, as JSON. "consul kv import" reads this format, so a tree can be copied between clusters. An expiring key has "expires_at".
 
     $ consul kv export vault`,
-  flags: [...ALL_HTTP_FLAGS, PAGE_SIZE_FLAG],
+  flags: [...ALL_HTTP_FLAGS, AT_FLAG, PAGE_SIZE_FLAG],
   async run(io, flags, args) {
     const prefix = oneKey(io, args)
     if (prefix === undefined) return 1
-    const options = { stale: flags.stale, pageSize: flags['page-size'] || undefined }
     const print = async ({ kv }: Consul) => {
+      const options = { stale: flags.stale, at: parsePoint(flags.at), pageSize: flags['page-size'] || undefined }
       const format = (pair: KVPair, at: number) => Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(pair))
       // After an error the list stays open, so that no import accepts a part of it.
       io.out((await printTree(io, kv, prefix, options, format)) === 0 ? '[]' : '\n]')

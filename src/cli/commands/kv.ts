@@ -9,6 +9,7 @@ import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
+import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 
 const kv = group(
@@ -31,6 +32,11 @@ Delete it:
 
     $ consul kv delete redis/config/connections
 
+See who changed it, and put it back:
+
+    $ consul kv history redis/config/connections
+    $ consul kv restore -at=10m redis/config/connections
+
 Each subcommand has its own help.`,
 )
 
@@ -50,6 +56,7 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     $ consul kv get -keys foo`,
   flags: [
     ...ALL_HTTP_FLAGS,
+    AT_FLAG,
     { name: 'base64', kind: 'bool', help: 'Print values in base64.' },
     { name: 'detailed', kind: 'bool', help: 'Print indexes, flags and session together with the value.' },
     { name: 'keys', kind: 'bool', help: 'List the keys with the given prefix, without their values.' },
@@ -73,24 +80,27 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     if (pageSize !== undefined && !flags.recurse && !flags.keys) {
       return fail(io, 'Error! -page-size requires -recurse or -keys')
     }
+    if (pageSize !== undefined && flags.at !== undefined)
+      return fail(io, 'Error! Cannot specify both -at and -page-size')
     const { stale, detailed, base64 } = flags
     async function print({ kv }: Consul, key: string): Promise<number> {
+      const at = parsePoint(flags.at)
       if (flags.keys) {
         const separator = flags.recurse ? '' : (flags.separator ?? '/')
-        for await (const keys of keyPages(kv, key, { stale, separator, pageSize })) {
+        for await (const keys of keyPages(kv, key, { stale, at, separator, pageSize })) {
           for (const each of keys) io.out(each)
         }
         return 0
       }
       if (flags.recurse) {
-        await printTree(io, kv, key, { stale, pageSize }, (pair, at) =>
+        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) =>
           detailed
-            ? valueLine(`${at === 0 ? '' : '\n'}${details(pair)}`, pair, base64)
+            ? valueLine(`${position === 0 ? '' : '\n'}${details(pair)}`, pair, base64)
             : valueLine(`${pair.Key}:`, pair, base64),
         )
         return 0
       }
-      const { value: pair } = await kv.get(key, { stale })
+      const { value: pair } = await kv.get(key, { stale, at })
       if (pair === null) return fail(io, `Error! No key exists at: ${key}`)
       io.outBytes(valueLine(detailed ? details(pair) : '', pair, base64))
       return 0
@@ -253,7 +263,7 @@ export function oneKey(io: Io, args: string[]): string | undefined {
   return undefined
 }
 
-export function fail(io: Io, message: string): number {
+function fail(io: Io, message: string): number {
   io.err(message)
   return 1
 }
@@ -261,7 +271,7 @@ export function fail(io: Io, message: string): number {
 async function* keyPages(
   kv: KV,
   prefix: string,
-  { pageSize, ...options }: { stale?: boolean; separator: string; pageSize?: number },
+  { pageSize, ...options }: { stale?: boolean; at?: string; separator: string; pageSize?: number },
 ): AsyncGenerator<string[]> {
   if (pageSize === undefined) return yield (await kv.keys(prefix, options)).value
   let after: string | undefined

@@ -54,10 +54,22 @@ export function readableKeys(authorizer: Authorizer, prefix: string): ReadableKe
   const allows = (key: string) => plain.allowed('key', 'read', textFromByteKey(key))
   if (!(plain.rules instanceof Permissions)) return { allows, nextAllowed: (key) => `${key}\0` }
   const boundaries = boundariesOf(plain.rules)
+  if (!anyDecisionIs(false, authorizer, prefix)) return undefined
+  return { allows, nextAllowed: (key) => boundaries[firstAbove(boundaries, key)] }
+}
+
+/** Whether the rules grant read access to any key with the prefix, existing or not. */
+export function readsAnyKey(authorizer: Authorizer, prefix: string): boolean {
+  return authorizer.all || anyDecisionIs(true, untracked(authorizer), prefix)
+}
+
+function anyDecisionIs(wanted: boolean, authorizer: Authorizer, prefix: string): boolean {
+  if (authorizer.allowed('key', 'read', prefix) === wanted) return true
+  const { rules } = untracked(authorizer)
+  const boundaries = rules instanceof Permissions ? boundariesOf(rules) : []
   const start = byteKey(prefix)
-  let readable = authorizer.allowed('key', 'read', prefix)
-  for (let at = firstAbove(boundaries, start); readable && boundaries[at]?.startsWith(start); at++) {
-    readable = authorizer.allowed('key', 'read', textFromByteKey(boundaries[at]!))
+  for (let at = firstAbove(boundaries, start); boundaries[at]?.startsWith(start); at++) {
+    if (authorizer.allowed('key', 'read', textFromByteKey(boundaries[at]!)) === wanted) return true
   }
-  return readable ? undefined : { allows, nextAllowed: (key) => boundaries[firstAbove(boundaries, key)] }
+  return false
 }

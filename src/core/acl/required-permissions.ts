@@ -77,7 +77,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'KVS.ListKeys': filters('key:read'),
   'KVS.History': requires('key:read'),
   'KVS.GetAt': { ...requires('key:read'), ...filters('key:read') },
-  'KVS.Changes': filters('key:read'),
+  'KVS.Changes': { ...requires('key:read'), ...filters('key:read') },
   'KVS.Restore': requires('key:write'),
   'KVS.Purge': requires('key:write'),
   'KVS.RetentionList': OPERATOR_READ,

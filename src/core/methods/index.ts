@@ -13,6 +13,7 @@ import { healthMethods } from './health.ts'
 import { intentionMethods } from './intention.ts'
 import { internalMethods } from './internal.ts'
 import { kvMethods } from './kv.ts'
+import { kvChangesMethods } from './kv-changes.ts'
 import { kvHistoryMethods } from './kv-history.ts'
 import { kvPageMethods } from './kv-page.ts'
 import { operatorMethods } from './operator.ts'
@@ -31,6 +32,7 @@ export const methods: MethodTable = {
   ...kvMethods,
   ...kvHistoryMethods,
   ...kvPageMethods(false),
+  ...kvChangesMethods(),
   ...catalogMethods,
   ...healthMethods,
   ...sessionMethods,

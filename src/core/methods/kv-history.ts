@@ -23,23 +23,15 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { kvKey } from '../store/engine/tables.ts'
 import { bytesEqual } from '../store/kv/kv.ts'
-import { changesAfter } from '../store/kv-history/changes.ts'
-import {
-  changedSince,
-  entriesAt,
-  historyIndex,
-  keyVersions,
-  retentionStatus,
-  type Visible,
-} from '../store/kv-history/reads.ts'
+import { changedSince, entriesAt, historyIndex, keyVersions, retentionStatus } from '../store/kv-history/reads.ts'
 import { refused, requirePermission } from './errors.ts'
+import { readable } from './kv.ts'
 import { type Env, type MethodTable, sliced } from './table.ts'
 
-const CHANGES_MAX = 10_000
 const ALL = Number.POSITIVE_INFINITY
 
 /** @param listPolicy whether listing requires `key:list` (acl.enable_key_list_policy) */
-export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.GetAt' | 'KVS.Changes'> {
+export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.GetAt'> {
   return {
     'KVS.GetAt': sliced<'KVS.GetAt'>(function* (txn, args, authorizer) {
       const { Key, Recurse } = args
@@ -50,19 +42,6 @@ export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.
       if (entries.length === 0) return { Index, Entries: null, Keys: null, Gone: gone }
       if (!args.KeysOnly) return { Index, Entries: entries, Keys: null, Gone: null }
       return { Index, Entries: null, Keys: yield* keysOf(entries, Key, args.Separator), Gone: null }
-    }),
-
-    'KVS.Changes': sliced<'KVS.Changes'>(function* (txn, { Key, After, AfterKey, Now, Limit }, authorizer) {
-      if (listPolicy) requirePermission(authorizer, 'key', 'list', Key)
-      // Only for the watch set.
-      txn.prefix('kvs', kvKey(Key))
-      historyIndex(txn)
-      const after = Now ? { index: txn.history().applied, key: '' } : { index: After, key: AfterKey }
-      const limit = Math.min(Limit > 0 ? Limit : CHANGES_MAX, CHANGES_MAX)
-      const batch = yield* changesAfter(txn, Key, after, limit, readable(authorizer))
-      // A query that blocks on `After` returns exactly if there is something to report.
-      const isNews = batch.Changes !== null || batch.Gone !== null
-      return { ...batch, Index: isNews ? Math.max(after.index + 1, batch.Through, 2) : after.index }
     }),
   }
 }
@@ -144,10 +123,6 @@ function validRule(rule: RetentionRule): RetentionRule {
   if (error !== undefined) throw refused(`Invalid retention: ${error}`)
   const { Prefix, Versions, AgeMs, Bytes } = rule
   return { Prefix, Versions, AgeMs, Bytes: Bytes || RETENTION_BYTES_DEFAULT }
-}
-
-function readable(authorizer: Authorizer): Visible {
-  return authorizer.all ? undefined : (key) => authorizer.allowed('key', 'read', key)
 }
 
 /**

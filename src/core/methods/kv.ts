@@ -85,6 +85,6 @@ function resultOfPut(op: KVOp, { Errors }: TxnResponse): Result {
   throw refused(APPLY_FAILED + What)
 }
 
-function readable(authorizer: Authorizer): ((key: string) => boolean) | undefined {
+export function readable(authorizer: Authorizer): ((key: string) => boolean) | undefined {
   return authorizer.all ? undefined : (key) => authorizer.allowed('key', 'read', key)
 }

@@ -28,6 +28,7 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/agent/connect/ca/leaf/': 'each agent has its own CA',
   'GET /v1/connect/ca/roots': 'each agent has its own CA',
   'GET /v1/snapshot': 'the archives differ; covered by restoring each in the other agent',
+  'GET /v1/kv-changes/': "is Proconsul's own",
   'PUT /v1/kv-restore/': "is Proconsul's own",
   'DELETE /v1/kv-history/': "is Proconsul's own",
   'GET /v1/kv-retention': "is Proconsul's own",

@@ -80,14 +80,14 @@ export async function eventStream(exchange: Exchange, handler: Handler): Promise
 
 const PAUSE_MS = 1000
 /** Reconnection delay sent to the client when the first read fails. */
-const RETRY_MS = 2000
+export const RETRY_MS = 2000
 
 const TRANSIENT_ERRORS: ReadonlySet<ErrorCode> = new Set([
   ...(['no-leader', 'not-leader', 'leadership-lost', 'no-servers', 'datacenter-unreachable'] as const),
   ...(['not-ready-for-consistent-reads', 'shutting-down', 'rate-limited', 'retry-elsewhere', 'retry-later'] as const),
 ])
 
-function isTransient(error: unknown): boolean {
+export function isTransient(error: unknown): boolean {
   return error instanceof ConsulError && TRANSIENT_ERRORS.has(error.code)
 }
 
@@ -95,7 +95,7 @@ function failureEvent(error: unknown): string {
   return `event: failure\n${dataLines(failureOf(error).text)}\n\n`
 }
 
-const EVENT_HEADERS = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
+export const EVENT_HEADERS = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
 
 /** @param sentChars length of the event just sent, or 0 */
 async function follow(

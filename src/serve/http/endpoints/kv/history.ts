@@ -124,7 +124,7 @@ export function goneResponse({ Reason, OldestIndex, OldestTime }: HistoryGone): 
   return confirm(response)
 }
 
-const timeOrNull = (ms: WallMs): string => (ms > 0 ? timeJson(timeOf(ms)) : 'null')
+export const timeOrNull = (ms: WallMs): string => (ms > 0 ? timeJson(timeOf(ms)) : 'null')
 
 export function versionJson(version: KeyVersion, depth: Depth): string {
   const origin = `"Deleted":${version.Deleted},"Time":${timeOrNull(version.Time)},"AccessorID":${jsonText(version.AccessorID)}`

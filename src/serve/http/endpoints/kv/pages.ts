@@ -20,10 +20,6 @@ export function isPaged(params: Params): boolean {
 export function readPage(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params, rest } = exchange
-  for (const flag of ['at', 'history']) {
-    if (params.has(flag))
-      throw badRequest(`Conflicting flags: ${flag} cannot be combined with page-size, after or count`)
-  }
   const KeysOnly = params.has('keys')
   const Separator = KeysOnly ? params.get(params.has('separator') ? 'separator' : 'seperator') : ''
   const range = { ...options, Prefix: rest, After: params.get('after'), Separator }

@@ -3,6 +3,7 @@
 import { KV_VALUE_BODY, OBJECT_BODY, SMALL_BODY, TXN_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, filteredBy, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, QUERY_HEADERS } from '../common.ts'
+import { kvChanges } from './changes.ts'
 import { changeRetention, listRetention, purgeHistory, restoreKeys } from './history.ts'
 import { kv } from './kv.ts'
 import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
@@ -54,6 +55,22 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
         permission: viaRpc('KVS.Apply'),
         parameters: ['dc', 'recurse', 'cas'],
         response: 'Boolean',
+      },
+    },
+  },
+  {
+    path: '/v1/kv-changes/{prefix}',
+    handler: kvChanges,
+    literalPath: true,
+    streaming: true,
+    methods: {
+      GET: {
+        summary: 'Follow the single changes of the keys with a prefix, as server-sent events',
+        permission: viaRpc('KVS.Changes'),
+        parameters: ['dc', 'stale', 'consistent', 'after'],
+        response: 'text',
+        headers: ['Feature'],
+        statuses: { 410: GONE },
       },
     },
   },

@@ -1,0 +1,124 @@
+/** Follows the change feed of a prefix, across lost connections and leader changes. A Proconsul extension. */
+import type { Index, Millis } from '../base/units.ts'
+import { ApiDecodeError, ApiError, type Caller, escapePath, type RequestOptions } from './client.ts'
+import { UnsupportedFeatureError } from './features.ts'
+import { expectHistory, HistoryGoneError, type KVVersion } from './kv-history.ts'
+import { decodePairs } from './kv-pairs.ts'
+import { type ServerEvent, serverEvents } from './server-events.ts'
+
+export interface KVChange extends KVVersion {
+  /** Pass it as `after` to resume with the next change. */
+  id: string
+}
+
+export interface ChangesOptions extends RequestOptions {
+  /** An index, or the `id` of a change. By default, the feed starts when the iteration does. */
+  after?: Index | string
+  /** Allow any server to respond. Changes may then arrive later, but none is missed. */
+  stale?: boolean
+  /** Called when a connection has opened, and when the feed has advanced without a change under the prefix. */
+  onPosition?(id: string): void
+  /** Called before each attempt to reconnect. */
+  onRetry?(error: unknown, delayMs: Millis): void
+}
+
+const RETRY_MS_MIN: Millis = 100
+const RETRY_MS_MAX: Millis = 5000
+/** The agent sends an event at least every 5 s, unless it waits for a leader. */
+const SILENCE_MS_MAX: Millis = 60_000
+
+export async function* followChanges(
+  caller: Caller,
+  prefix: string,
+  options: ChangesOptions = {},
+): AsyncGenerator<KVChange, void, undefined> {
+  const { signal } = options
+  let after = options.after?.toString()
+  /** Without a position, a retry would silently start later than the caller expects. */
+  const canResume = () => after !== undefined
+  for (let backoffMs = RETRY_MS_MIN; !signal?.aborted; backoffMs = Math.min(2 * backoffMs, RETRY_MS_MAX)) {
+    const events = connection(caller, prefix, options, after)
+    let failure: unknown = new Error('the agent closed the change feed')
+    try {
+      for await (const { type, id, data } of events) {
+        if (signal?.aborted) return
+        if (type === 'gone' || type === 'failure') throw errorOf(type, data)
+        if (id === undefined) continue
+        after = id
+        backoffMs = RETRY_MS_MIN
+        if (type === 'position') options.onPosition?.(id)
+        else if (type === 'message') yield { ...decodePairs<KVVersion>(`[${data}]`)[0]!, id }
+      }
+    } catch (error) {
+      failure = error
+    }
+    if (signal?.aborted) return
+    if (!canResume() || !isTransient(failure)) throw failure
+    // The jitter spreads the reconnects of an agent's clients.
+    const delayMs = Math.round(backoffMs * (0.5 + Math.random() / 2))
+    options.onRetry?.(failure, delayMs)
+    await pause(delayMs, signal)
+  }
+}
+
+/** The events of one request, which is aborted if the agent falls silent. */
+async function* connection(
+  caller: Caller,
+  prefix: string,
+  { signal: callerSignal, ...options }: ChangesOptions,
+  after: string | undefined,
+): AsyncGenerator<ServerEvent> {
+  const controller = new AbortController()
+  const abort = () => controller.abort()
+  callerSignal?.addEventListener('abort', abort)
+  let timer = setTimeout(abort, SILENCE_MS_MAX)
+  async function* watched(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    for await (const chunk of chunks) {
+      // The time that the consumer takes is not silence.
+      clearTimeout(timer)
+      yield chunk
+      timer = setTimeout(abort, SILENCE_MS_MAX)
+    }
+  }
+  try {
+    const request = { ...options, signal: controller.signal }
+    const response = await caller.send(
+      'GET',
+      `/v1/kv-changes/${escapePath(prefix)}`,
+      request,
+      { after },
+      undefined,
+      true,
+    )
+    if (response.status === 404) throw new UnsupportedFeatureError('kv-history', false)
+    yield* serverEvents(watched(expectHistory(caller, response).chunks ?? [response.body]))
+  } finally {
+    clearTimeout(timer)
+    callerSignal?.removeEventListener('abort', abort)
+  }
+}
+
+function errorOf(type: 'gone' | 'failure', data: string): ApiError {
+  const body: { Status: number; Reason: string; OldestIndex: Index; OldestTime: string | null } = JSON.parse(data)
+  return type === 'gone'
+    ? new HistoryGoneError(body.Reason, body.OldestIndex, body.OldestTime)
+    : new ApiError(body.Status, body.Reason)
+}
+
+function isTransient(error: unknown): boolean {
+  if (error instanceof ApiError) return error.status >= 500 || error.status === 429
+  return !(error instanceof UnsupportedFeatureError || error instanceof ApiDecodeError)
+}
+
+function pause(ms: Millis, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const done = () => {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', done)
+      resolve()
+    }
+    const timer = setTimeout(done, ms)
+    signal?.addEventListener('abort', done)
+    if (signal?.aborted) done()
+  })
+}

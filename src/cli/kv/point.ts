@@ -1,0 +1,37 @@
+/** The flags that name a point in the history of the KV store. */
+import { parseGoDuration } from '../../base/go-duration.ts'
+import { quoteGo } from '../../base/go-quote.ts'
+import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import { namedFlag } from '../flag-kinds.ts'
+
+export function pointFlag<const Name extends string>(name: Name, help: string) {
+  return namedFlag(
+    name,
+    'point',
+    `${help} A point is an index, an RFC 3339 time, or a duration before now, such as 10m.`,
+  )
+}
+
+export const AT_FLAG = pointFlag('at', 'Read the keys as they were at this point of their history.')
+
+const DAY_MS: Millis = 86_400_000
+
+/** Parses a Go duration, or a number of days such as `7d`. */
+export function parseAge(text: string): Millis | undefined {
+  if (/^\d{1,5}d$/.test(text)) return Number.parseInt(text, 10) * DAY_MS
+  const nanos = parseGoDuration(text)
+  return nanos === undefined || nanos < 0 ? undefined : nanos / NANOS_PER_MS
+}
+
+/**
+ * @returns the value of the API's `at`, or undefined without the flag
+ * @throws Error for an invalid point
+ */
+export function parsePoint(text: string | undefined): string | undefined {
+  if (text === undefined || /^\d+$|^\d{4}-\d\d-\d\dT/i.test(text)) return text
+  const ageMs = parseAge(text)
+  if (ageMs !== undefined) return new Date(Date.now() - ageMs).toISOString()
+  throw new Error(
+    `invalid point ${quoteGo(text)}: expected an index, a time such as 2026-01-31T12:00:00Z, or a duration such as 10m`,
+  )
+}
