@@ -137,11 +137,16 @@ suite('every command', () => {
     assert.equal(out, '')
     const listed = [
       'Subcommands:',
-      '    delete    Delete a key, or all keys with a prefix',
-      '    export    Print the keys with a prefix as JSON',
-      '    get       Read a key, or list keys',
-      '    import    Write the keys of a JSON export',
-      '    put       Write a key',
+      '    delete       Delete a key, or all keys with a prefix',
+      '    diff         Show how keys have changed',
+      '    export       Print the keys with a prefix as JSON',
+      '    get          Read a key, or list keys',
+      '    history      List the versions of a key',
+      '    import       Write the keys of a JSON export',
+      '    purge        Remove the earlier versions of keys',
+      '    put          Write a key',
+      '    restore      Put keys back as they were',
+      '    retention    Show or set how much history is kept',
       '',
     ]
     assert.ok(err.endsWith(`\n\n${listed.join('\n')}`))

@@ -105,6 +105,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli/commands/login.ts',
     'cli/large.ts',
     'cli/acl-commands.ts',
+    'cli/kv-commands.ts',
   ],
   /** The entry point of the bundles. */
   'cli/built.ts': ['cli', 'cli/large.ts', 'host'],

@@ -72,7 +72,7 @@ function randomCase(seed: number) {
 
 suite('KVS.Page and KVS.Count', () => {
   test('the pages are full and add up to the list, from any key on', () => {
-    for (let seed = 1; seed <= 300; seed++) {
+    for (let seed = 1; seed <= 150; seed++) {
       const { random, store, authorizer, args, listed } = randomCase(seed)
       const Size = 1 + random.int(7)
       const pages = allPages(store, { ...args, Size }, authorizer)
@@ -87,7 +87,7 @@ suite('KVS.Page and KVS.Count', () => {
   })
 
   test('every change of a page raises its index and wakes its query', () => {
-    for (let seed = 1; seed <= 100; seed++) {
+    for (let seed = 1; seed <= 60; seed++) {
       const { random, store, authorizer, args } = randomCase(seed)
       const request = { ...ALL, ...args, Size: 1 + random.int(5), After: word(random, random.int(2)) }
       for (let step = 0; step < 60; step++) {

@@ -22,6 +22,7 @@ const NONE = '5e0ff3d2-0000-4111-8222-333344445555'
 const DENIAL_ONLY: Record<string, string> = {
   'GET /v1/agent/monitor': 'the response never ends',
   'GET /v1/agent/metrics/stream': 'the response never ends',
+  'GET /v1/kv-changes/': 'the response never ends',
   'GET /debug/pprof/profile': 'takes 30 seconds',
   'PUT /v1/agent/leave': 'stops the agent',
 }

@@ -70,7 +70,7 @@ interface OtherStatus extends Pick<Operation, 'response' | 'headers'> {
 }
 
 /** A JSON schema by name (`[]`: an array of it, `?`: nullable), or a media type other than JSON. */
-export type Content = SchemaName | `${SchemaName}${'[]' | '?' | '[]?'}` | 'binary' | 'text' | 'gzip' | 'html'
+export type Content = SchemaName | `${SchemaName}${'[]' | '?' | '[]?'}` | 'binary' | 'text' | 'gzip' | 'html' | 'events'
 
 /**
  * The ACL permissions that an operation checks. The handler or its RPC methods enforce them, because they depend on the

@@ -66,7 +66,7 @@ suite('OpenAPI document', () => {
       )
       assert.equal(one.body.length, body === undefined ? 0 : 1, path)
       const types = one.responses[200]!
-      assert.equal(types.includes('text/event-stream'), blocking === true, path)
+      assert.equal(types.includes('text/event-stream'), blocking === true || response === 'events', path)
       assert.equal(types.length > 0, response !== undefined, path)
       assert.deepEqual(one.responses.default, ['text/plain'], path)
     }

@@ -108,6 +108,7 @@ const MEDIA: Partial<Record<Content, string>> = {
   text: 'text/plain',
   gzip: 'application/x-gzip',
   html: 'text/html',
+  events: 'text/event-stream',
 }
 
 /** Each non-JSON content has its own media type; several JSON schemas become `anyOf`. */

@@ -68,7 +68,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
         summary: 'Follow the single changes of the keys with a prefix, as server-sent events',
         permission: viaRpc('KVS.Changes'),
         parameters: ['dc', 'stale', 'consistent', 'after'],
-        response: 'text',
+        response: 'events',
         headers: ['Feature'],
         statuses: { 410: GONE },
       },

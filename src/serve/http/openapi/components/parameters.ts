@@ -24,7 +24,7 @@ export const PARAMETERS = {
     'Block until the content hash differs from this value (X-Consul-ContentHash of the previous response)',
   ),
   after: parameter(
-    'Resume after the event with this ID, like Last-Event-ID; for a list of keys, start after this key or X-Consul-Next-After',
+    'Resume after the event with this ID, like Last-Event-ID, or in the change feed after this index; for a list of keys, start after this key or X-Consul-Next-After',
   ),
   url: parameter('Path and query of a read under /v1/; repeat for each read'),
   wait: parameter('Maximum duration of a blocking query', goDuration),
