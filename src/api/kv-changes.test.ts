@@ -54,7 +54,9 @@ suite('following the change feed', () => {
       const chunks: Uint8Array[] = []
       for (let at = 0; at < bytes.length; at += chunks.at(-1)!.length)
         chunks.push(bytes.subarray(at, at + random.int(9)))
-      assert.deepEqual(await Array.fromAsync(serverEvents(chunks)), [
+      const events = []
+      for await (const event of serverEvents(chunks)) events.push(event)
+      assert.deepEqual(events, [
         { type: 'a', id: '1', data: 'é\n😀' },
         { type: 'message', id: undefined, data: '{"id: 2"}' },
       ])

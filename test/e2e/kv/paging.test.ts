@@ -40,7 +40,8 @@ suite('paging', { timeout: 300_000 }, () => {
     }
     for (const key of ['odd/\udcfe', 'odd/\udcff']) await consul.kv.put(key, key.slice(0, 3))
     for (const stale of [false, true]) {
-      const pairs = await Array.fromAsync(consul.kv.scan('odd/', { pageSize: 1, stale }))
+      const pairs = []
+      for await (const pair of consul.kv.scan('odd/', { pageSize: 1, stale })) pairs.push(pair)
       assert.deepEqual(pairs, (await consul.kv.list('odd/')).value)
     }
   })

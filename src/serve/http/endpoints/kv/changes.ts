@@ -42,7 +42,7 @@ export async function kvChanges(exchange: Exchange): Promise<HttpResponse> {
   try {
     const first = await firstBatch(read, start)
     if (first.Gone !== null) return goneResponse(first.Gone)
-    body = events(exchange, read, start ?? first, first)
+    body = encoded(events(exchange, read, start ?? first, first))
   } catch (error) {
     // A browser would not reconnect after an error status.
     if (!isTransient(error)) throw error
@@ -83,6 +83,10 @@ function startOf({ request, params }: Exchange): Position | undefined {
 function idOf({ Through, ThroughKey }: Position): string {
   if (ThroughKey === '') return String(Through)
   return `${Through}:${Buffer.from(bytesFromText(ThroughKey)).toString('base64url')}`
+}
+
+async function* encoded(texts: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
+  for await (const text of texts) yield Buffer.from(text)
 }
 
 async function* events(
