@@ -8,8 +8,8 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { freePorts } from '../scripts/free-ports.ts'
 import { makeHistoryCluster } from '../test/support/kv-history.ts'
-import { CACHE, median, wrk } from './load.ts'
-import { startTarget } from './targets.ts'
+import { CACHE, median, requireTool, wrk } from './load.ts'
+import { cpuMs, startTarget } from './targets.ts'
 import { start } from './watched-agent.ts'
 
 const KEYS = Number(process.env.BENCH_KEYS ?? 100_000)
@@ -25,13 +25,21 @@ async function request(method: string, url: string, body: string | null = null):
   return response
 }
 
+interface Puts {
+  rate: number
+  /** Of the whole server, per put. */
+  cpuMicros: number
+}
+
 /** @param script must give each put a new value, or it would make no version */
-async function putRate(command: string, isOn: boolean, seconds: string, script: string): Promise<number> {
+async function putRate(command: string, isOn: boolean, seconds: string, script: string): Promise<Puts> {
   const target = await startTarget('proconsul', command, 'durable')
   try {
     if (isOn) await request('PUT', `${target.http}/v1/kv-retention/?versions=100`)
     await wrk(target, '1', '/v1/kv/bench/put', 32, script)
-    return await wrk(target, seconds, '/v1/kv/bench/put', 32, script)
+    const before = cpuMs(target.pid)
+    const rate = await wrk(target, seconds, '/v1/kv/bench/put', 32, script)
+    return { rate, cpuMicros: (1000 * (cpuMs(target.pid) - before)) / (rate * Number(seconds)) }
   } finally {
     await target.stop()
   }
@@ -99,28 +107,33 @@ async function measureTree(): Promise<void> {
 }
 
 const PUT_SCRIPT = `local n = 0
+local padding = string.rep("x", 90)
 request = function()
   n = n + 1
-  return wrk.format("PUT", "/v1/kv/bench/put/" .. (n % 1000), nil, string.format("%0100d", n + os.time()))
+  return wrk.format("PUT", "/v1/kv/bench/put/" .. (n % 1000), nil, padding .. string.format("%010d", n))
 end
 `
 
 export async function benchKvHistory(command: string, options: { pairs: string; seconds: string }): Promise<void> {
+  requireTool('wrk')
   const script = join(CACHE, 'put-new.lua')
   writeFileSync(script, PUT_SCRIPT)
-  const pairs: { off: number; on: number }[] = []
+  const pairs: { off: Puts; on: Puts }[] = []
   for (let pair = 0; pair < Number(options.pairs); pair++) {
-    const rates = { off: 0, on: 0 }
+    const rates = {} as (typeof pairs)[0]
     for (const mode of pair % 2 === 0 ? (['off', 'on'] as const) : (['on', 'off'] as const)) {
       rates[mode] = await putRate(command, mode === 'on', options.seconds, script)
     }
     pairs.push(rates)
   }
   console.log('\nkv-history')
-  if (pairs.length > 0) {
-    const [off, on] = (['off', 'on'] as const).map((mode) => median(pairs.map((pair) => pair[mode])).toFixed(0))
-    const ratio = median(pairs.map(({ off, on }) => on / off)).toFixed(2)
-    show('durable puts per second, 32 connections: off, on, ratio', `${off}, ${on}, ${ratio}`, 'at least 0.85')
+  for (const [field, what, target] of [
+    ['rate', 'durable puts per second, 32 connections', 'at least 0.85'],
+    ['cpuMicros', 'CPU time per put in µs', ''],
+  ] as const) {
+    const [off, on] = (['off', 'on'] as const).map((mode) => median(pairs.map((pair) => pair[mode][field])).toFixed(0))
+    const ratio = median(pairs.map(({ off, on }) => on[field] / off[field])).toFixed(2)
+    show(`${what}: off, on, ratio`, `${off}, ${on}, ${ratio}`, target)
   }
   for (const versions of [10, 1]) {
     const bytes = `${bytesPerVersion(versions).toFixed(0)} bytes`

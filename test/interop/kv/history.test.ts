@@ -203,16 +203,21 @@ for (const [kind, skip] of [
     const refused = await ours.request('GET', '/v1/kv/big/a?history')
     assert.match(refused.body, /KV versions cannot be used yet: server "older" runs/)
     await ours.agent.printed(/stored data uses KV versions/)
-    await cluster.until('a write succeeds', async () => {
+    const term = async () =>
+      (await ours.must<{ Stats: { raft: { term: string } } }>('GET', '/v1/agent/self')).Stats.raft.term
+    let attempts = 0
+    await cluster.until('it has led a write', async () => {
+      const before = await term()
       await lead('older')
-      return older.must('PUT', '/v1/kv/big/a', 'unstamped')
+      await older.must('PUT', '/v1/kv/big/e', String(++attempts))
+      return (await term()) === before
     })
+    const { ID } = (await servers()).older!
 
     await older.agent.printed(/snapshot complete/)
     await older.agent.kill()
     // The previous release's snapshot has no history. Consul's directory cannot be opened, so its log is sent again.
     const home = kind === 'ours' ? 'older-ours' : 'replaced'
-    const { ID } = JSON.parse((await ours.request('GET', '/v1/operator/raft/configuration?stale')).body).Servers[1]
     const settings = { ...PATIENT_GOSSIP, node_id: ID }
     const upgraded = await cluster.start({
       ...{ kind: 'ours', name: 'older', server: true, expect: 0 },
@@ -228,13 +233,11 @@ for (const [kind, skip] of [
     })
     await cluster.until(
       'history can be used',
-      async () => (await ours.request('GET', '/v1/kv/big/a?history')).status === 200,
+      async () => (await ours.request('GET', '/v1/kv/big/a?history&stale')).status === 200,
     )
-    const [unstamped, restored] = (await ours.must<Version[]>('GET', '/v1/kv/big/a?history&stale')) as [
-      Version,
-      Version,
-    ]
-    assert.deepEqual([unstamped.Value, unstamped.Time, restored.Time !== null], [base64('unstamped'), null, true])
+    const [unstamped] = await ours.must<[Version]>('GET', '/v1/kv/big/e?history&stale')
+    const [restored] = await ours.must<[Version]>('GET', '/v1/kv/big/a?history&stale')
+    assert.deepEqual([unstamped.Value, unstamped.Time, restored.Time !== null], [base64(String(attempts)), null, true])
     const past = `/v1/kv/big/?recurse&stale&at=${restored.ModifyIndex}`
     const [expected, found] = [await ours.request('GET', past), await upgraded.request('GET', past)]
     assert.equal(expected.status, 200)
