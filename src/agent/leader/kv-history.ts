@@ -15,6 +15,7 @@ import type { Duty } from './leadership.ts'
 const CHECK_MS: Millis = 1_000
 
 export interface KvHistoryDutyDeps {
+  config?: { dev: boolean }
   host: Pick<Host, 'now' | 'date' | 'wake'>
   store: Pick<Store, 'history'>
   replica: Pick<Replica, 'propose'>
@@ -28,7 +29,7 @@ export interface KvHistoryDuty extends Duty {
   serverChanged(): void
 }
 
-export function kvHistoryDuty({ host, store, replica, hasHistoryPeer, log }: KvHistoryDutyDeps): KvHistoryDuty {
+export function kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }: KvHistoryDutyDeps): KvHistoryDuty {
   /** Identifies the current leadership; undefined while following. */
   let leadership: object | undefined
   let cancel: Cancel | undefined
@@ -49,7 +50,9 @@ export function kvHistoryDuty({ host, store, replica, hasHistoryPeer, log }: KvH
       const Rules = retention.rules.map(({ limits }) => limits)
       return { Op: 'rules', Rules, RulesIndex: retention.rulesIndex, LoadedIndex: history.applied }
     }
-    return history.isCompactionDue(host.date()) ? { Op: 'compact' } : undefined
+    // Until the next stamp, no time since a snapshot restore can be read. Dev mode's indexes must stay those of Consul.
+    const endsGap = !config?.dev && retention?.gaps.at(-1)?.untilTime === 0
+    return endsGap || history.isCompactionDue(host.date()) ? { Op: 'compact' } : undefined
   }
 
   async function work(own: object): Promise<void> {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { anEntry } from '../../../test/support/cluster.ts'
-import { makeHistoryCluster } from '../../../test/support/kv-history.ts'
+import { makeHistoryCluster, TEXT } from '../../../test/support/kv-history.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -10,6 +10,7 @@ import type { Slices } from '../../core/store/engine/slices.ts'
 import { History } from '../../core/store/kv-history/history.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
+import { DEV_RETENTION } from '../../model/kv-history.ts'
 import { historyBlocks, loadHistoryBlock } from '../../wire/archive/kv-history.ts'
 import { encodeState, StateReader } from '../../wire/archive/snapshot.ts'
 import { MsgpackError, Reader } from '../../wire/msgpack/msgpack.ts'
@@ -127,6 +128,19 @@ test('only a cluster with retention stamps its commands, from the proposal of th
   assert.deepEqual(plain, encodeCommand(put))
   assert.deepEqual(stamped!.subarray(0, plain!.length), plain)
   assert.deepEqual((decodeCommand(stamped!) as Command).stamp, { time: clock.now, accessor: 'ann' })
+})
+
+test('dev mode turns retention on without a command of its own, and only once', async () => {
+  const { store, apply, call, clock, versions } = makeHistoryCluster()
+  const propose = async (command: Command) => void apply(decodeCommand(encodeCommand(command)) as Command)
+  const replica = withStamps({ propose } as unknown as Replica, { host: { date: () => clock.now }, store, dev: true })
+  const put = (value: string) =>
+    replica.propose({ type: 'KVS', body: { Op: 'set', DirEnt: anEntry({ Key: 'a', Value: TEXT(value) }) } }, 'ann')
+  for (const value of ['1', '2']) await put(value)
+  assert.deepEqual([store.applied, versions('a')], [2, ['2 by ann', '1 by ann']])
+  call('KVS.RetentionApply', { Op: 'delete', Rule: DEV_RETENTION })
+  await put('3')
+  assert.deepEqual(versions('a'), ['3'])
 })
 
 test('damaged blocks and restores are refused or applied, and crash nothing', () => {

@@ -150,6 +150,8 @@ suite('through a client agent', { timeout }, () => {
     assert.equal(status, 410)
     const [entry] = await server.must<Version[]>('GET', `/v1/kv/app/a?at=${headers['x-consul-oldest-index']}`)
     assert.equal(entry!.Value, base64('good'))
+    const now = () => server.request('GET', `/v1/kv/app/a?raw&at=${new Date().toISOString()}`)
+    await cluster.until('the present can be read by time', async () => (await now()).body === 'good')
   })
 })
 
