@@ -111,6 +111,7 @@ suite('what is exported', () => {
     write(register(instance('n2', 'api', null)), deregister('n1', { ServiceID: 'web' }))
     assert.deepEqual(await summary(), [
       ['api', ['n2/api unchecked']],
+      ['web', []],
       ['api-sidecar-proxy', []],
       [LIST, ['api']],
     ])

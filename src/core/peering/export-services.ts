@@ -350,12 +350,14 @@ export class ServiceExports {
     const configured = this.#selection.named.get(key) ?? this.#store.read((txn) => chainNameOf(txn, name))
     const spellings = new Set(configured === undefined ? [] : [configured])
     for (const { service } of instances) spellings.add(service.Service)
+    const before = this.#sent.get(key)
     if (spellings.size === 0) {
       this.#unlist(key)
-      return undefined
+      // The list may be held back, and the peer should stop using the last instance now.
+      const isInUse = before?.instances.length && this.#subscribed.has('service')
+      return isInUse ? { type: 'service', Name: before.names[0]!, Nodes: [] } : undefined
     }
     const names = [...spellings]
-    const before = this.#sent.get(key)
     const isRenamed = !deepEqual(before?.names, names)
     if (!isRenamed && before !== undefined && sameInstances(before.instances, instances)) return undefined
     const Nodes: CheckServiceNode[] = []
