@@ -32,11 +32,11 @@ import {
   serviceNodes,
   services,
 } from '../store/catalog/catalog-reads.ts'
+import { overwriteOps } from '../store/catalog/overwrite.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import type { Slices } from '../store/engine/slices.ts'
 import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
-import { overwriteOps } from './catalog-overwrite.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
 import { refused, requirePermission } from './errors.ts'
 import { wantedTags } from './health.ts'

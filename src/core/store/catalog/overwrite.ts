@@ -2,14 +2,14 @@
  * Makes a registration take effect that changes only a `Locality` or a `SocketPath`.
  *
  * Consul's servers ignore those fields when they compare rows, and all servers must apply an entry identically
- * (store/catalog/same.ts). So such a registration is logged as a transaction that first writes the row with a difference
+ * (same.ts). So such a registration is logged as a transaction that first writes the row with a difference
  * that they do notice. Readers see only the final row.
  */
-import type { RegisterRequest } from '../../model/catalog.ts'
-import type { TxnOp } from '../../model/txn.ts'
-import { deepEqual, nodeOf } from '../store/catalog/same.ts'
-import type { ReadTxn } from '../store/engine/rows.ts'
-import { nodeKey, serviceKey } from '../store/engine/tables.ts'
+import type { RegisterRequest } from '../../../model/catalog.ts'
+import type { TxnOp } from '../../../model/txn.ts'
+import type { ReadTxn } from '../engine/rows.ts'
+import { nodeKey, serviceKey } from '../engine/tables.ts'
+import { deepEqual, nodeOf } from './same.ts'
 
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
