@@ -104,6 +104,27 @@ suite('importing services', () => {
     assert.deepEqual([proposed().length, instances()[0]?.Service.Port], [2, 49])
   })
 
+  test('a change of only a socket path or a locality is stored', async () => {
+    const { open, instances, proposed } = importingCluster()
+    const { send } = open()
+    const web = (Zone: string, SocketPath: string) =>
+      service('web', instance({ Node: 'n1', Locality: { Region: 'r', Zone } }, { Service: 'web', SocketPath }))
+    for (const [zone, path] of [
+      ['a', '/a'],
+      ['b', '/a'],
+      ['b', '/b'],
+    ] as const) {
+      await send(web(zone, path))
+      assert.deepEqual(
+        instances().map(({ Node, Service }) => [Node.Locality?.Zone, Service.SocketPath]),
+        [[zone, path]],
+      )
+    }
+    proposed()
+    await send(web('b', '/b'))
+    assert.deepEqual(proposed(), [])
+  })
+
   test('named ports are stored only if every server keeps them', async () => {
     const Ports = [{ Name: 'http', Port: 81, Default: true }]
     for (const keeps of [true, false]) {

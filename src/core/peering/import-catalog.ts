@@ -1,6 +1,6 @@
 /**
- * Plans the commands that bring a peer's imported catalog in line with a resource. They are Consul's own `Register` and
- * `Deregister`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier ones are
+ * Plans the commands that bring a peer's imported catalog in line with a resource. They are Consul's own `Register`,
+ * `Deregister` and `Txn`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier ones are
  * still in flight. A service's resource changes only that service's instances, and the nodes that they are on.
  */
 import type { Node, NodeService, RegisterRequest, ServiceRow } from '../../model/catalog.ts'
@@ -8,7 +8,8 @@ import type { HealthCheck } from '../../model/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
 import { instanceOf } from '../store/catalog/health-reads.ts'
-import { sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
+import { overwriteOps } from '../store/catalog/overwrite.ts'
+import { deepEqual, sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { collectRows, SliceCounter } from '../store/engine/slices.ts'
 import { fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
@@ -50,6 +51,8 @@ interface Leftover {
   kind: 'node' | 'virtual-ip'
   name: string
 }
+
+type Registration = Proposal & { command: { type: 'Register' } }
 
 const leftoverKey = (kind: Leftover['kind'], name: string) => `${kind}\0${fold(name)}`
 
@@ -192,7 +195,12 @@ export class CatalogImport {
     const knownNode = pending === undefined ? stored.node : pending
     const isRenamed = stored.row !== undefined && fold(stored.row.Service.Service) !== fold(service.Service)
     const before = isRenamed ? undefined : stored.row?.Service
+    const hasIgnoredChange =
+      (knownNode != null && !deepEqual(knownNode.Locality, node.Locality)) ||
+      (before !== undefined &&
+        (before.SocketPath !== service.SocketPath || !deepEqual(before.Locality, service.Locality)))
     const isSame =
+      !hasIgnoredChange &&
       before !== undefined &&
       knownNode != null &&
       sameNode(importedNode(this.#peer, knownNode), node) &&
@@ -216,8 +224,16 @@ export class CatalogImport {
       check === undefined || (own !== undefined && sameCheck(own, { ...check, ServiceTags: own.ServiceTags }))
     if (isSame && hasCheck) return undefined
     if (node.ID !== '' && knownNode?.ID !== node.ID) yield* this.#claimNodeId(node)
-    yield registration(node, service, check)
+    const proposal = registration(node, service, check)
+    yield hasIgnoredChange ? yield* this.#overwriting(proposal) : proposal
     return undefined
+  }
+
+  /** Rewrites a registration so that it takes effect on the fields that the store's comparison ignores. */
+  *#overwriting(proposal: Registration): Plan<Proposal> {
+    yield* this.#inFlight.settled()
+    const Ops = this.#read((txn) => overwriteOps(txn, proposal.command.body))
+    return Ops === undefined ? proposal : { ...proposal, command: { type: 'Txn', body: { Ops } } }
   }
 
   /**
@@ -318,13 +334,13 @@ function sizeOf(node: Node | null | undefined, service: NodeService | undefined)
   return (node ? nodeBytes(node) : 0) + (service ? serviceBytes(service) : 0)
 }
 
-function registration(node: Node, service?: NodeService, check?: HealthCheck): Proposal {
+function registration(node: Node, service?: NodeService, check?: HealthCheck): Registration {
   const { ID, Node, Address, Datacenter, TaggedAddresses, Meta: NodeMeta, Locality } = node
   const body: RegisterRequest = {
     ...{ Datacenter, ID, Node, Address, TaggedAddresses, NodeMeta, PeerName: node.PeerName! },
     ...(Locality && { Locality }),
     Service: service ?? null,
-    Check: check ?? null,
+    Checks: check ? [check] : null,
   }
   return {
     command: { type: 'Register', body },

@@ -204,7 +204,7 @@ export class Imports {
     const applied = (result: Result) => {
       this.#inFlight.remove(proposal)
       this.#catalog.applied(proposal)
-      this.#finish(job, result.kind === 'failed' ? result.message : undefined)
+      this.#finish(job, errorOf(result))
     }
     this.#effects.push({ kind: 'propose', proposal, applied })
   }
@@ -215,4 +215,9 @@ export class Imports {
     if (job.pending > 0 || job.reply === undefined) return
     this.#effects.push({ kind: 'reply', reply: job.reply, error: job.error })
   }
+}
+
+function errorOf(result: Result): string | undefined {
+  if (result.kind === 'txn') return result.response.Errors?.[0]?.What
+  return result.kind === 'failed' ? result.message : undefined
 }

@@ -39,8 +39,11 @@ export function sidecarOf(name: string, fields: DeepPartial<NodeService> = {}): 
 }
 
 export function register({ Node: node, Service, Checks }: CheckServiceNode): Command {
-  const { ID, Node, Address, Datacenter, TaggedAddresses, Meta: NodeMeta } = node
-  return { type: 'Register', body: { ID, Node, Address, Datacenter, TaggedAddresses, NodeMeta, Service, Checks } }
+  const { ID, Node, Address, Datacenter, TaggedAddresses, Meta: NodeMeta, Locality } = node
+  return {
+    type: 'Register',
+    body: { ID, Node, Address, Datacenter, TaggedAddresses, NodeMeta, Service, Checks, ...(Locality && { Locality }) },
+  }
 }
 
 export function setCheck(Check: HealthCheck): Command {

@@ -13,19 +13,19 @@ function entries<K extends ConfigKind>(txn: ReadTxn, kind: K): EntryOf<K>[] {
   return [...txn.prefix('config-entries', '')].filter(({ Kind }) => Kind === kind) as EntryOf<K>[]
 }
 
-function nodeLine({ Node, ID, Address, Meta }: Node): string {
-  return `node ${Node} id=${ID} address=${Address} meta=${JSON.stringify(Meta ?? {})}`
+function nodeLine({ Node, ID, Address, Meta, Locality }: Node): string {
+  return `node ${Node} id=${ID} address=${Address} zone=${Locality?.Zone} meta=${JSON.stringify(Meta ?? {})}`
 }
 
 function instanceLine(
   node: string,
-  { ID, Service, Kind, Port, Tags }: Line,
+  { ID, Service, Kind, Port, SocketPath = '', Tags }: Line,
   statuses: readonly string[],
   mesh = '',
 ): string {
-  return `instance ${node}/${ID} of ${Service} kind=${Kind} port=${Port} tags=${Tags ?? []} status=${statuses} ${mesh}`
+  return `instance ${node}/${ID} of ${Service} kind=${Kind} port=${Port}${SocketPath} tags=${Tags ?? []} status=${statuses} ${mesh}`
 }
-type Line = Pick<NodeService, 'ID' | 'Service' | 'Kind' | 'Port' | 'Tags'>
+type Line = Pick<NodeService, 'ID' | 'Service' | 'Kind' | 'Port' | 'SocketPath' | 'Tags'>
 
 /** The names that the `exported-services` entry has for the peer, including `*`. */
 export function grantedNames(txn: ReadTxn, peer: string): string[] {

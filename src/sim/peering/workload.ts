@@ -38,6 +38,7 @@ export function randomWrite(random: Random, store: Store, peer: string, roots: r
       ID,
       Address: `10.0.${chance(0.9) ? 0 : 1}.${n}`,
       Meta: chance(0.95) ? null : { rack: 'a' },
+      ...(chance(0.1) && { Locality: { Region: 'r', Zone: 'z' } }),
     }
   }
   const registration = (service: Parameters<typeof instance>[1]) =>
@@ -53,6 +54,7 @@ export function randomWrite(random: Random, store: Store, peer: string, roots: r
 
   const makers: [weight: number, make: () => Command][] = [
     [8, () => registration({ Service, ID: id(Service), Port: 80 + random.int(2), Tags: chance(0.3) ? ['v2'] : null })],
+    [1, () => registration({ Service, ID: id(Service), SocketPath: pick(['/a', '/b']) })],
     [1, () => registration({ Service, ID: id(Service), Connect: { Native: true } })],
     [2, () => registration(sidecarOf(Name, { ID: id(`${Name}-proxy`) }))],
     [

@@ -11,7 +11,7 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { nodeKey, serviceKey } from '../engine/tables.ts'
 import { deepEqual, nodeOf } from './same.ts'
 
-const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+export const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 /**
  * @param body a validated and authorized registration, with `Check` merged into `Checks`

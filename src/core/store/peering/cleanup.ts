@@ -6,11 +6,12 @@ import { type Peering, TERMINATED } from '../../../model/peering.ts'
 import { NO_SERVICE } from '../../../model/service.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import { hasCaseMismatchedCheck } from '../catalog/catalog.ts'
+import { NO_OP } from '../catalog/overwrite.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { fold, nodePrefix, serviceNamePrefix } from '../engine/tables.ts'
 import { keepsVirtualIp } from '../mesh/virtual-ip.ts'
 import { catalogOf } from './imported.ts'
-import { NO_OP, releaseVirtualIps } from './release-virtual-ip.ts'
+import { releaseVirtualIps } from './release-virtual-ip.ts'
 
 /** Nodes and instances deleted per command: about 2 ms of applying. */
 export const CLEANUP_ROWS = 128

@@ -8,11 +8,10 @@ import { zeroOf } from '../../../model/fields.ts'
 import { node } from '../../../model/node.ts'
 import { NO_SERVICE } from '../../../model/service.ts'
 import type { TxnOp } from '../../../model/txn.ts'
+import { NO_OP } from '../catalog/overwrite.ts'
 
 /** The node of that instance. It exists only inside the transaction, and a peer cannot export a node of this name. */
 export const RELEASE_NODE = 'consul:release-virtual-ip'
-
-export const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 /** It has no effect on a service for which `keepsVirtualIp` holds. */
 export function releaseVirtualIps(PeerName: string, services: readonly string[]): Command {
