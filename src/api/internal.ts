@@ -22,6 +22,8 @@ import type { Intention } from './intention.ts'
 export interface UiNode {
   ID: string
   Node: string
+  /** The cluster peer that it was imported from. */
+  PeerName?: string
   Address: string
   TaggedAddresses: Record<string, string> | null
   Meta: Record<string, string> | null
@@ -33,6 +35,8 @@ export interface UiNode {
 export interface UiService {
   Kind?: string
   Name: string
+  /** The cluster peer that it was imported from. */
+  PeerName?: string
   Tags: string[] | null
   /** Node names, one per instance. */
   Nodes: string[]

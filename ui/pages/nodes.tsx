@@ -41,14 +41,21 @@ export default function Nodes({ route }: { route: Route }) {
               <p class="quiet" aria-live="polite">
                 {found.length === 0 ? texts.common.noMatch : texts.common.count(found.length, nodes.length)}
               </p>
-              <Rows items={found} height={ROW_PX} keyOf={({ Node }) => Node} label={texts.nodes.title}>
+              <Rows
+                items={found}
+                height={ROW_PX}
+                keyOf={({ Node, PeerName = '' }) => `${PeerName}/${Node}`}
+                label={texts.nodes.title}
+              >
                 {(node) => {
-                  const server = servers.get(node.Node)
+                  // An imported node may have the name of a local one.
+                  const server = node.PeerName ? undefined : servers.get(node.Node)
                   return (
-                    <a class="row" href={linkTo(route.datacenter, ['nodes', node.Node])}>
+                    <a class="row" href={node.PeerName ? undefined : linkTo(route.datacenter, ['nodes', node.Node])}>
                       <HealthOf counts={countsOf(node.Checks)} />
                       <span class="title">{node.Node}</span>
                       <code>{node.Address}</code>
+                      {node.PeerName ? <span class="tag">{texts.common.fromPeer(node.PeerName)}</span> : null}
                       {server === undefined ? null : (
                         <span class="tag">{server.Leader ? texts.nodes.leader : texts.nodes.server}</span>
                       )}

@@ -40,7 +40,12 @@ export function Services({ route }: { route: Route }) {
               <p class="quiet" aria-live="polite">
                 {found.length === 0 ? texts.common.noMatch : texts.common.count(found.length, services.length)}
               </p>
-              <Rows items={found} height={ROW_PX} keyOf={({ Name }) => Name} label={texts.services.title}>
+              <Rows
+                items={found}
+                height={ROW_PX}
+                keyOf={({ Name, PeerName = '' }) => `${PeerName}/${Name}`}
+                label={texts.services.title}
+              >
                 {(service) => <ServiceRow service={service} datacenter={route.datacenter} />}
               </Rows>
             </>
@@ -53,11 +58,14 @@ export function Services({ route }: { route: Route }) {
 
 function ServiceRow({ service, datacenter }: { service: UiService; datacenter: string }) {
   const texts = useTexts()
+  // The service page would show the local service of the same name.
+  const href = service.PeerName ? undefined : linkTo(datacenter, ['services', service.Name])
   return (
-    <a class="row" href={linkTo(datacenter, ['services', service.Name])}>
+    <a class="row" href={href}>
       <HealthOf counts={countsOf(service)} />
       <span class="title">{service.Name}</span>
       <span class="quiet">{texts.services.instances(service.InstanceCount)}</span>
+      {service.PeerName ? <span class="tag">{texts.common.fromPeer(service.PeerName)}</span> : null}
       {service.Kind ? <span class="tag">{service.Kind}</span> : null}
       <span class="tags">
         {(service.Tags ?? []).map((tag) => (

@@ -29,6 +29,7 @@ export const en = {
   common: {
     loading: 'Loading…',
     search: 'Search',
+    fromPeer: (name: string) => `from peer ${name}`,
     filter: 'Filter',
     all: 'All',
     none: 'None',

@@ -30,6 +30,7 @@ export const zhCN: Texts = {
   common: {
     loading: '正在加载…',
     search: '搜索',
+    fromPeer: (name: string) => `来自对等集群 ${name}`,
     filter: '筛选',
     all: '全部',
     none: '无',

@@ -2,10 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
+import { makeUntil } from '../../support/until.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 
-suite('services page', { skip, timeout: 120_000 }, () => {
+suite('services page', { skip, timeout: 240_000 }, () => {
   const { open, errors } = browsing()
   let agent: AgentProcess
   let root = ''
@@ -56,5 +57,32 @@ suite('services page', { skip, timeout: 120_000 }, () => {
       await page.getByText(text).first().waitFor()
     }
     await checkAccessible(page)
+  })
+
+  test('an import is marked with its peer, and does not link to the local page of the same name', async (t) => {
+    const east = await startAgentProcess(['-dev', '-node=x', '-datacenter=east'], { grpc: true })
+    t.after(() => east.kill())
+    await east.http('PUT', '/v1/agent/service/register', '{"Name":"web"}')
+    const Services = [{ Name: 'web', Consumers: [{ Peer: 'west' }] }]
+    await makeUntil(60_000)('the clusters are peered', async () => {
+      const entry = await east.http(
+        'PUT',
+        '/v1/config',
+        JSON.stringify({ Kind: 'exported-services', Name: 'default', Services }),
+      )
+      const token = await east.http('POST', '/v1/peering/token', '{"PeerName":"west"}')
+      if (entry.status !== 200 || token.status !== 200) return false
+      const request = JSON.stringify({ PeerName: 'east', ...JSON.parse(token.body) })
+      return (await agent.http('POST', '/v1/peering/establish', request)).status === 200
+    })
+    for (const [list, name] of [
+      ['services', 'web'],
+      ['nodes', 'x'],
+    ] as const) {
+      const page = await open(`${root}ui/dc1/${list}?filter=${name}`)
+      await page.getByText('from peer east').waitFor()
+      const links = page.getByRole('link').filter({ has: page.getByText(name, { exact: true }) })
+      assert.equal(await links.count(), 1)
+    }
   })
 })
