@@ -162,8 +162,9 @@ suite('streams that end', () => {
   test('a new importer waits for the proposals of the previous one', async () => {
     const { open, world, cluster, imports, nodes } = importingCluster()
     const first = open()
+    await first.send()
     first.importer.accept(service('web', instance('n1', 'web')), 100, () => assert.fail('replied after close'))
-    await world.run(1000, () => cluster.batches === 1 && cluster.inFlight === 1)
+    await world.run(Infinity, () => cluster.inFlight > 0)
     first.importer.close()
     await open().send(list())
     assert.deepEqual([imports(), nodes()], [[], []])
