@@ -103,9 +103,10 @@ test('while the CA is down it is used until it expires, and replaced within a mi
 })
 
 test('a follower waits for the server management token, and a new token alone replaces nothing', async () => {
-  const { keeper, ca, pass, storeToken } = setUp(undefined)
+  const { keeper, ca, warnings, pass, storeToken } = setUp(undefined)
   await pass(HOUR_MS)
   assert.equal(await keeper.current(), undefined)
+  assert.deepEqual(warnings, [])
   storeToken('one')
   await pass(0)
   assert.notEqual(await keeper.current(), undefined)

@@ -64,6 +64,7 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
   let issued: Issued | undefined
   let signing: Promise<void> | undefined
   let failures = 0
+  let lacksToken = false
   /** The state changed during `signing`. */
   let isOutdated = false
   let cancelTimer: Cancel = () => {}
@@ -78,10 +79,14 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
 
   function check(): void {
     const wanted = identity()
-    if (signing !== undefined || wanted === undefined) return
+    if (stopped.signal.aborted || signing !== undefined || wanted === undefined) return
     if (isCurrent(wanted)) return schedule(Math.min(CHECK_MS, issued!.renewAt - host.date()))
+    const token = store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value ?? deps.fallbackToken()
+    // The leader stores a token with the first peering, which brings this server back here.
+    lacksToken = token === undefined
+    if (token === undefined) return
     isOutdated = false
-    signing = issue(wanted)
+    signing = issue(wanted, token)
       .catch((error: unknown) => {
         if (stopped.signal.aborted) return
         const message = 'failed to get the certificate for peers, will retry; check the leader and the mesh CA'
@@ -95,10 +100,7 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
       })
   }
 
-  async function issue({ serverName, trustDomain }: PeeringIdentity): Promise<void> {
-    const stored = store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))?.Value
-    const Token = stored ?? deps.fallbackToken()
-    if (Token === undefined) throw new Error('the leader has not stored a server management token')
+  async function issue({ serverName, trustDomain }: PeeringIdentity, Token: string): Promise<void> {
     const id = meshIdText({ kind: 'server', host: trustDomain, datacenter })
     const names = [{ type: 'dns', value: serverName } as const, { type: 'url', value: id } as const]
     const csr = await signer.run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
@@ -133,6 +135,8 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
   check()
   return {
     async current() {
+      // This server may have become the leader, which needs no stored token.
+      if (lacksToken) check()
       if (usable() === undefined) await signing
       return usable()
     },
