@@ -55,9 +55,16 @@ suite('the certificate for peers', () => {
     const stream = session.request(headers).on('error', () => {})
     let status: unknown
     for (const event of ['response', 'trailers']) stream.on(event, (received) => (status ??= received['grpc-status']))
-    await new Promise((done) => stream.on('close', done).resume().end(frame(message)))
+    const response = await new Promise<Buffer | undefined>((done) => {
+      stream
+        .on('close', () => done(undefined))
+        .resume()
+        .end(frame(message))
+      // This stream would never end.
+      if (path === WATCH_ROOTS) stream.on('data', done)
+    })
     session.destroy()
-    return status
+    return response === undefined ? status : 'served'
   }
 
   test('no server requests one before the cluster accepts a peering, and then all do', async () => {
