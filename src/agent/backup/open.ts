@@ -40,7 +40,7 @@ export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(
   let unsubscribe: Cancel | undefined
 
   async function write(Op: 'upsert' | 'delete', Value: string): Promise<void> {
-    // Consul 1.8 would crash on the command. The schedule then lives only in the leader's memory.
+    // An older Consul might crash on the command. The schedule then lives only in the leader's memory.
     if (recentOlderServer(deps.members()) !== undefined) return
     const Entry = { Key: BACKUP_RECORD_KEY, Value, CreateIndex: 0, ModifyIndex: 0 }
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op, Entry } })

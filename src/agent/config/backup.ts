@@ -122,7 +122,7 @@ export function buildServerBackup(
 ): { backup: BackupSettings; service: Settings } | undefined {
   const path = 'proconsul.snapshot_agent'
   const block = settingAt(settings, path) as Settings | undefined
-  if (block === undefined || !hasValue(block)) return undefined
+  if (block === undefined) return undefined
   if (settings.server !== true) {
     warnings.push(`${path} has no effect on a client agent: run "consul snapshot agent" there`)
     return undefined

@@ -4,6 +4,7 @@ import { textLine } from '../../base/log-lines.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { readKeyFile } from '../../host/encryption/key-file.ts'
 import { nodeHost } from '../../host/node.ts'
+import { onSignals } from '../../host/process/platform/signals.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { command, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
@@ -37,9 +38,7 @@ The token needs acl:write. A daemon also needs write access to the lock key, to 
       if (config.backup.keyFile !== '') await readKeyFile(config.backup.keyFile)
       log = openLog(io, config)
       const deps = { config, log, env: io.env, host: nodeHost(log) }
-      return await interruptible((signal) =>
-        config.backup.intervalMs === 0 ? runOnce(deps, signal) : runDaemon(deps, signal).then(() => 0),
-      )
+      return await interruptible((signal) => (config.backup.intervalMs === 0 ? runOnce : runUntilStopped)(deps, signal))
     } catch (error) {
       io.err(`Error running the snapshot agent: ${log?.secrets.redact(messageOf(error)) ?? messageOf(error)}`)
       return 1
@@ -51,6 +50,15 @@ async function runOnce(deps: SnapshotAgentDeps, signal: AbortSignal): Promise<nu
   const { consul, close } = await openConnection(deps, signal)
   const { errors } = await backupsOf(deps, consul, signal)({ prune: true }).finally(close)
   if (errors.length > 0) throw new Error(signal.aborted ? 'interrupted' : errors.join('; '))
+  return 0
+}
+
+async function runUntilStopped(deps: SnapshotAgentDeps, signal: AbortSignal): Promise<number> {
+  // Service managers send it to reload. By default it would end the process, and with it the backups.
+  const stopListening = onSignals(['SIGHUP'], () =>
+    deps.log.warn('Ignoring SIGHUP: restart to change the configuration'),
+  )
+  await runDaemon(deps, signal).finally(stopListening)
   return 0
 }
 

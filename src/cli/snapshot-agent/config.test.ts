@@ -113,7 +113,7 @@ test('a server takes the same block, and gets a service for its check', () => {
   const client = load(agent(block, false))
   assert.deepEqual([client.config.backup, client.config.services], [undefined, []])
   assert.match(client.warnings.join(), /no effect on a client agent/)
-  assert.match(loadError(agent({ snapshot: { retain: 3 } })), /needs local_storage.path or aws_storage.s3_bucket/)
+  assert.match(loadError(agent({ local_storage: { path: '' } })), /needs local_storage.path or aws_storage.s3_bucket/)
   assert.match(loadError(agent({ ...block, snapshot: { interval: '0' } })), /cannot be 0 on a server/)
   assert.match(loadError(agent({ google_storage: { bucket: 'b' } })), /Google Cloud Storage is not supported/)
 })

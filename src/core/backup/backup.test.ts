@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from 'fast-check'
 import { type BackupRecord, parseBackupRecord } from '../../model/backup.ts'
 import { backupName, expiredBackups, nextBackupId } from './names.ts'
-import { adopted, begun, finished } from './schedule.ts'
+import { adopted, begun, finished, latest } from './schedule.ts'
 import { backupHealth, backupStatus } from './status.ts'
 
 const [HOUR, NOW] = [3_600_000, Date.parse('2026-01-01T00:00:00Z')]
@@ -52,6 +52,12 @@ test('the health follows the age of the last good backup, and the failures since
   })
   const { AgeSeconds, NextAttempt } = backupStatus('servers', failed, NOW + HOUR)
   assert.deepEqual([AgeSeconds, NextAttempt], [3_600, '2026-01-01T01:00:10.000Z'])
+})
+
+test('of two records, the one with the newer backup is continued, and else the one with the newer attempt', () => {
+  const [deposed, retried] = [begun(FRESH, NOW + 1), begun(GOOD, NOW + HOUR)]
+  assert.deepEqual([latest(deposed, GOOD), latest(GOOD, deposed)], [GOOD, GOOD])
+  assert.deepEqual([latest(GOOD, retried), latest(retried, GOOD)], [retried, retried])
 })
 
 test('any stored value is either no record, or one that has a status and a next ID', () => {

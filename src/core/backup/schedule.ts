@@ -62,5 +62,8 @@ function retryDelay({ Failures, IntervalMs }: BackupRecord): Millis {
  */
 export function latest(own: BackupRecord | undefined, stored: BackupRecord | undefined): BackupRecord | undefined {
   if (own === undefined || stored === undefined) return own ?? stored
+  // A deposed leader may have begun an attempt without knowing of its successor's backup.
+  const [ownId, storedId] = [own.LastSuccess?.ID ?? '', stored.LastSuccess?.ID ?? '']
+  if (ownId !== storedId) return storedId > ownId ? stored : own
   return stored.LastAttempt > own.LastAttempt ? stored : own
 }

@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http'
+import { createServer as createHttpsServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { anArchive, backupsFor, chunksOf, settingsOf } from '../../../src/agent/backup/take.testing.ts'
 import type { Settings } from '../../../src/agent/config/settings.ts'
@@ -11,6 +15,7 @@ import { silentLog } from '../../../src/base/log.ts'
 import type { S3Settings } from '../../../src/host/backup/destination.ts'
 import { openS3 } from '../../../src/host/backup/s3.ts'
 import { nodeHost } from '../../../src/host/node.ts'
+import { makeTestCa, type Pair, serverNames, writeAll } from '../../support/certificates.ts'
 import { KMS_KEY, type Minio, NO_MINIO, startMinio } from '../../support/minio.ts'
 
 const nameOf = (n: number) => `consul-${10n ** 18n + BigInt(n)}.snap`
@@ -37,8 +42,9 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
     return { bucket, block, take, keys: () => minio.keys(bucket) }
   }
 
-  async function through(t: TestContext, fault: Fault) {
-    const server = createServer((incoming, outgoing) => {
+  async function through(t: TestContext, fault: Fault, tls?: Pair) {
+    const server = tls ? createHttpsServer({ cert: tls.cert, key: tls.key }) : createServer()
+    server.on('request', (incoming: IncomingMessage, outgoing: ServerResponse) => {
       if (fault(incoming, outgoing)) return
       const { method, url, headers } = incoming
       const upstream = request(minio.url + url, { method, headers, agent: false }, (response) => {
@@ -48,7 +54,7 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
     })
     await once(server.listen(0, '127.0.0.1'), 'listening')
     t.after(() => server.close().closeAllConnections())
-    return { s3_endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+    return { s3_endpoint: `${tls ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}` }
   }
   const refuse = (outgoing: ServerResponse, status: number, code: string) =>
     outgoing.writeHead(status).end(`<Error><Code>${code}</Code><Message>no</Message></Error>`)
@@ -80,6 +86,19 @@ suite('backups to S3', { skip: NO_MINIO }, () => {
       const { headers } = await minio.request('HEAD', bucket, 'latest.snap')
       assert.equal(headers.get('x-amz-server-side-encryption'), kind)
     }
+  })
+
+  test('HTTPS needs a certificate that the system trusts', async (t) => {
+    const ca = await makeTestCa()
+    const { take } = await setUp(await through(t, () => false, await ca.issue(serverNames())))
+    assert.match((await take()).errors[0]!, /PutObject failed: .*certificate/)
+    const folder = mkdtempSync(join(tmpdir(), 'proconsul-s3-'))
+    t.after(() => {
+      delete process.env.SSL_CERT_FILE
+      rmSync(folder, { recursive: true })
+    })
+    process.env.SSL_CERT_FILE = writeAll(folder, { ca: ca.cert }).ca
+    assert.deepEqual((await take()).errors, [])
   })
 
   test('a role is assumed with the static credentials', async (t) => {

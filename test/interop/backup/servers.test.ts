@@ -128,15 +128,17 @@ suite('backups of the servers', { skip: NO_MINIO }, () => {
     await reload({ ...block, snapshot: { interval: '1h' } })
     await untilStatus('the new interval', ({ Interval, Status }) => Interval === '1h0m0s' && Status === 'passing')
     await untilChecks('passing', 'passing', 'passing')
+    const newest = (await minio.keys('backups')).at(-1)!
+    writeFileSync(path('restore.snap'), (await minio.request('GET', 'backups', newest)).bytes)
   })
 
-  async function download(): Promise<string[]> {
-    const key = (await minio.keys('backups')).at(-1)!
-    writeFileSync(path('restore.snap'), (await minio.request('GET', 'backups', key)).bytes)
-    return [`-encryption-key-file=${path('backup.key')}`, path('restore.snap')]
-  }
   async function restoreIn(agent: SecuredAgent): Promise<void> {
-    const args = [`-http-addr=127.0.0.1:${agent.ports.http}`, `-token=${MANAGEMENT}`, ...(await download())]
+    const args = [
+      `-http-addr=127.0.0.1:${agent.ports.http}`,
+      `-token=${MANAGEMENT}`,
+      `-encryption-key-file=${path('backup.key')}`,
+      path('restore.snap'),
+    ]
     await until('the restore', async () => (await runCommand(['snapshot', 'restore', ...args])).code === 0)
     await until('the value', async () => (await agent.must('GET', '/v1/kv/colour?raw')) === 'green')
   }

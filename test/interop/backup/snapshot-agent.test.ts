@@ -121,6 +121,8 @@ for (const kind of ['ours', '1.16.4'] as const) {
       writeFileSync(config, `snapshot_agent { datacenter = "dc1", local_storage { path = "${path('daemon')}" } }`)
       const first = daemon(t, `-config-file=${config}`)
       await first.printed(/Saved snapshot/)
+      void first.kill('SIGHUP')
+      await first.printed(/Ignoring SIGHUP/)
       const second = daemon(t, `-config-file=${config}`)
       await second.printed(/Waiting to obtain leadership/)
       await untilChecks(`${ALIVE}: passing`, `${ALIVE}: passing`, `${SAVING}: passing`)
