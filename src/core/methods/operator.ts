@@ -32,12 +32,13 @@ export const operatorMethods = {
     kind: 'read',
     run(txn, _args, authorizer) {
       requirePermission(authorizer, 'operator', 'read', '')
-      const lock = authorizer.allowed('key', 'read', SNAPSHOT_LOCK_KEY) ? kvGet(txn, SNAPSHOT_LOCK_KEY) : undefined
-      const ofAgent = parseBackupRecord(lock?.Entries?.[0]?.Value)
+      const lock = kvGet(txn, SNAPSHOT_LOCK_KEY)
+      const ofAgent = parseBackupRecord(lock.Entries?.[0]?.Value)
+      const isShown = ofAgent !== undefined && authorizer.allowed('key', 'read', SNAPSHOT_LOCK_KEY)
       return {
-        Index: Math.max(systemMetadataIndex(txn), lock?.Index ?? 0),
+        Index: Math.max(systemMetadataIndex(txn), lock.Index),
         Servers: systemMetadata(txn, BACKUP_RECORD_KEY) ?? '',
-        SnapshotAgent: ofAgent === undefined ? '' : JSON.stringify(ofAgent),
+        SnapshotAgent: isShown ? JSON.stringify(ofAgent) : '',
       }
     },
   },
