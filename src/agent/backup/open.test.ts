@@ -23,7 +23,11 @@ async function commandsBeside(t: TestContext, consulVersion: string): Promise<st
     proposed.push(command.type)
     return cluster.apply(command)
   }
-  const member = { name: 'other', status: 'alive', tags: { role: 'consul', port: '8300', vsn: '2', build: `${consulVersion}:` } }
+  const member = {
+    name: 'other',
+    status: 'alive',
+    tags: { role: 'consul', port: '8300', vsn: '2', build: `${consulVersion}:` },
+  }
   const duty = await openServerBackups({
     config: { datacenter: 'dc1', nodeName: 'leader', backup: settingsOf({ local_storage: { path } }) },
     raft: {

@@ -6,8 +6,11 @@ import { after, before, suite, test } from 'node:test'
 import { connect } from '../../../src/client/index.ts'
 import type { BackupStatus } from '../../../src/model/backup.ts'
 import type { HealthCheck } from '../../../src/model/health.ts'
+import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
+import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { backupsIn, tlsSettings, writeKeyFile } from '../../support/backups.ts'
 import { type Minio, NO_MINIO, startMinio } from '../../support/minio.ts'
+import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -116,6 +119,11 @@ suite('backups of the servers', { skip: NO_MINIO }, () => {
     const encryption = { key_file: writeKeyFile(path('backup.key')) }
     await reload({ aws_storage, encryption, snapshot: { interval: '1s', retain: 2 } })
     await untilStatus('a failure', ({ Status, Output }) => Status !== 'passing' && /NoSuchBucket/.test(Output))
+    const url = '/v1/operator/backups?stale'
+    const { status, body: json } = await servers[0]!.request('GET', url)
+    const headers: [string, string][] = [['Content-Type', 'application/json']]
+    const described = makeOpenApiValidator(openApi(ROUTES))
+    assert.equal(described.responseError({ method: 'GET', url, status, headers, body: json }), undefined)
     await untilMetric(/^consul_backup_failures\{source="servers"\} [1-9]/m)
     const { body } = await servers[0]!.request('GET', '/v1/agent/self')
     assert.ok(

@@ -195,6 +195,7 @@ const NOT_COVERED = [
   ...['PUT /v1/snapshot', 'GET /v1/openapi.json', 'GET /v1/features', 'GET /v1/acl/explain'],
   ...['GET /v1/acl/templated-policies', 'GET /v1/acl/templated-policy/name/{name}'],
   'POST /v1/acl/templated-policy/preview/{name}',
+  'GET /v1/operator/backups',
   ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback'],
 ]
 
