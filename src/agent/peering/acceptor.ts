@@ -75,16 +75,22 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
 
   return (call) => {
     let events: TransportEvents | undefined
+    let isWritable = true
+    let isClosed = false
     /** What has followed `Open`; undefined before it. */
     let early: Uint8Array[] | undefined
     const cancelTimer = host.wake(host.now() + OPEN_MS, () =>
       end(call, { cause: 'lost', message: 'timed out waiting for the stream to be opened' }),
     )
     const transport: Transport = {
-      send: (message) => call.send(message),
+      send(message) {
+        isWritable = call.send(message)
+        return isWritable
+      },
       setPaused: (paused) => call.setPaused(paused),
       finish() {},
-      close: (reason) => end(call, reason),
+      // A peer that reconnects without reading must not pile up the output of its earlier streams.
+      close: (reason) => (isWritable || isClosed ? end(call, reason) : call.cancel()),
     }
 
     function decide(open: PeerOpen, mayPromote: boolean): void {
@@ -137,7 +143,10 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
         else end(call, { cause: 'invalid', message: 'first message when initiating a peering must be: Open' })
       },
       progress: () => events?.progress(),
-      drain: () => events?.drain(),
+      drain() {
+        isWritable = true
+        events?.drain()
+      },
       halfClose() {
         const ended: StreamEnd = { cause: 'lost', message: 'stream ended unexpectedly' }
         if (events === undefined) end(call, ended)
@@ -145,6 +154,7 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
       },
       close(error) {
         cancelTimer()
+        isClosed = true
         unauthenticated.delete(call)
         events?.closed(error === undefined ? LOST : { cause: 'lost', message: error.message })
       },

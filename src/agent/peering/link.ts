@@ -31,6 +31,11 @@ const RECONNECTS: Limit = {
   name: 'peering_reconnects',
   message: "refused peering stream: the peer reconnects too often; check its leader's log",
 }
+const DUPLICATE: Limit = {
+  name: 'peering_duplicate_streams',
+  message:
+    "refused peering stream: the peering has a live one; if this lasts, another cluster runs on a copy of the peer's state",
+}
 const NOT_REPLICATED: Limit = {
   name: 'peering_rejected_resources',
   message: 'a peering resource was not replicated; it is sent again when it changes',
@@ -92,14 +97,25 @@ export class PeerLink {
     this.#secret = secret
     if (isReestablished) {
       this.#stopDialing()
+      if (this.#stream !== undefined) {
+        this.#status.fail(
+          this.#deps.host.date(),
+          'the peering was established again, and its new stream is not open yet',
+        )
+        this.#deps.onChange(peering.ID)
+      }
       this.#replace({ cause: 'denied', message: 'invalid peering stream secret: the peering was established again' })
       if (dials(peering)) this.#startDialing()
     }
     this.#watchAddresses()
   }
 
-  /** Takes an authenticated dialer's stream. It replaces the current one, whose sender may be a deposed leader. */
+  /** Takes an authenticated dialer's stream. It replaces a silent one, whose sender may be a deposed leader. */
   accept(transport: Transport, address: string): TransportEvents | StreamEnd {
+    if (this.#stream?.isLive()) {
+      this.#deps.reportLimit(DUPLICATE, { ...this.#fields, client: address })
+      return { cause: 'lost', message: 'there is an active stream for the given PeerID already' }
+    }
     if (this.#accepts.take(this.#deps.host.now())) return this.#run(transport, address)
     this.#deps.reportLimit(RECONNECTS, { ...this.#fields, client: address })
     return { cause: 'limit', message: 'too many streams were opened for this peering, try again later' }
@@ -158,7 +174,7 @@ export class PeerLink {
     this.#unwatchAddresses = store.watch(watchSet, () => host.soon(() => this.#watchAddresses()))
   }
 
-  /** Ends the stream without reporting a failure, since another is about to follow. */
+  /** Ends the stream without logging a failure, since another is about to follow. */
   #replace(end: StreamEnd): void {
     const stream = this.#stream
     this.#stream = undefined

@@ -39,6 +39,8 @@ export interface TransportEvents {
 export interface PeerStream extends TransportEvents {
   /** Resolves when it has ended. */
   readonly ended: Promise<void>
+  /** See `PeerSession.isLive`. */
+  isLive(): boolean
   imported(): readonly string[]
   exported(): readonly string[]
   /** Tells the peer that the peering was deleted, and then ends. */
@@ -243,6 +245,7 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
       driven.send({ kind: 'writable', writable: true })
       scheduleExport()
     },
+    isLive: () => session.isLive(host.now()),
     imported: () => importer.imported(),
     exported: () => exporter.exported(),
     terminate: () => driven.sendNow({ kind: 'deleted' }),

@@ -100,6 +100,7 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
     }
     const stream = server.open({
       ...{ path: '', metadata: {}, token: 'secret', remoteAddress: '127.0.0.1:1' },
+      cancel() {},
       setPaused() {},
       setMessageBytesMax() {},
       send(message) {

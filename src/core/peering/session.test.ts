@@ -152,6 +152,13 @@ suite('a peering session', () => {
     assert.equal(sent(step({ kind: 'writable', writable: true })).length, HELD_ACKS_MAX)
   })
 
+  test('sends a heartbeat that fell due while it was blocked as soon as it can', () => {
+    const { step, stall } = start()
+    step({ kind: 'writable', writable: false })
+    assert.deepEqual([stall(1_000), stall(1_000)], [[], []])
+    assert.deepEqual(sent(step({ kind: 'writable', writable: true })), [heartbeat(1_000)])
+  })
+
   test('gives up a frozen Proconsul after 6 s and a frozen Consul after 20 s', () => {
     const silence = (seconds: number) => `heartbeat timeout: nothing received from the peer for ${seconds}s`
     for (const [interval, expected] of [

@@ -22,6 +22,7 @@ import { peerText, type StreamEnd } from './stream-end.ts'
 export const HEARTBEAT_MS: Millis = 1_000
 /** The interval of a peer that announces none, and the longest that one may announce. */
 const CONSUL_HEARTBEAT_MS: Millis = 15_000
+const LIVE_MS: Millis = 1.5 * HEARTBEAT_MS
 /** How overdue a heartbeat is when a dialer starts to look for another leader, and when the stream is ended. */
 const SUSPECT_MS: Millis = 1_500
 const SILENT_MS: Millis = 5_000
@@ -90,6 +91,7 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
   #writable = true
   #paused = false
   #suspect = false
+  #owesHeartbeat = false
   #nonce = 0
   #unackedBytes = 0
   #peerHeartbeatMs = CONSUL_HEARTBEAT_MS
@@ -122,6 +124,14 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
       this.#unacked.size < UNACKED_MAX &&
       this.#unackedBytes < UNACKED_BYTES_MAX
     )
+  }
+
+  /**
+   * Whether the peer has just been heard. A new stream replaces this one only otherwise: a deposed leader falls silent,
+   * but two clusters with the same secret, one restored from the other's snapshot, would overwrite each other's exports.
+   */
+  isLive(now: Instant): boolean {
+    return this.#phase === 'open' && now - this.#heardAt < LIVE_MS
   }
 
   step(now: Instant, input: SessionInput | Tick): void {
@@ -191,6 +201,7 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
 
   #heartbeat(now: Instant): void {
     this.#dueAt = now + HEARTBEAT_MS
+    this.#owesHeartbeat = !this.#writable
     if (this.#writable) this.#send({ type: 'heartbeat', IntervalMs: HEARTBEAT_MS })
   }
 
@@ -207,7 +218,10 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
   #onWritable(now: Instant, writable: boolean): void {
     this.#writable = writable
     this.#blockedSince = writable ? undefined : (this.#blockedSince ?? now)
-    if (writable) for (const message of this.#heldAcks.splice(0)) this.#send(message)
+    if (!writable) return
+    // A busy stream may be blocked whenever a heartbeat is due, and Consul accepts no other sign of life.
+    if (this.#owesHeartbeat) this.#heartbeat(now)
+    for (const message of this.#heldAcks.splice(0)) this.#send(message)
   }
 
   #onMessage(now: Instant, message: PeerMessage): void {

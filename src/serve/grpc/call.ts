@@ -19,6 +19,8 @@ export interface ServerCall {
   send(message: Uint8Array | readonly Uint8Array[], metadata?: Record<string, string>): boolean
   /** Ends the call, with the status OK unless there is an error. Later calls of `send` and `end` are ignored. */
   end(error?: GrpcError): void
+  /** Resets the stream, and discards what the client has not read. A status would wait behind that. */
+  cancel(): void
   /** Applies backpressure. What the flow control window allows still arrives. */
   setPaused(paused: boolean): void
   /** Changes the method's `messageBytesMax` for this call, for example once the client is authenticated. */

@@ -165,6 +165,12 @@ export class StreamCall implements FramedCall, StreamHandler {
     this.#owner.scheduleFlush()
   }
 
+  cancel(): void {
+    if (!this.#ended) this.#release(GRPC.cancelled)
+    this.#owner.session.reset(this.#stream, ERROR.cancel)
+    this.#owner.scheduleFlush()
+  }
+
   setPaused(paused: boolean): void {
     if (this.#ended) return
     this.#owner.session.setPaused(this.#stream, paused)
@@ -177,7 +183,7 @@ export class StreamCall implements FramedCall, StreamHandler {
 
   /** Called periodically. Ends the call if the client has stalled. */
   sweep(now: Instant): void {
-    const { server, session, remoteAddress: client } = this.#owner
+    const { server, remoteAddress: client } = this.#owner
     const { stallMs } = server.limits
     const { queuedBytes } = this.#stream
     const bytes = this.#writtenBytes - queuedBytes
@@ -187,11 +193,8 @@ export class StreamCall implements FramedCall, StreamHandler {
     if (!isUnread && now - (this.#requestDueSince ?? now) < stallMs) return
     server.reportLimit(GRPC_LIMITS.stall, { client, method: this.path })
     if (!isUnread) return this.end(REQUEST_TIMEOUT)
-    // A status would wait behind the unread data.
     this.#error ??= UNREAD
-    if (!this.#ended) this.#release(GRPC.cancelled)
-    session.reset(this.#stream, ERROR.cancel)
-    this.#owner.scheduleFlush()
+    this.cancel()
   }
 
   onData(data: Buffer): void {

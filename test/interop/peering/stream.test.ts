@@ -7,7 +7,7 @@ import { after, before, suite, test } from 'node:test'
 import type { Peering } from '../../../src/api/peering.ts'
 import { RESOURCE_URLS } from '../../../src/model/peer-stream.ts'
 import { GRPC } from '../../../src/wire/grpc/frames.ts'
-import { type ScriptedDialer, scriptedDialer } from '../../support/peer-dialer.ts'
+import { type ScriptedDialer, type ScriptedStream, scriptedDialer } from '../../support/peer-dialer.ts'
 import { type PeerCluster, peeringLab } from '../../support/peering.ts'
 import { MANAGEMENT, PATIENT_GOSSIP } from '../../support/secured.ts'
 import { registerBulk, untilBulkImported } from './bulk.ts'
@@ -100,9 +100,16 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     skipsOpen.send({ type: 'terminated' })
     assert.equal((await skipsOpen.ended).status, GRPC.invalidArgument)
 
-    const open = async () => {
-      const stream = dialer.stream(secret)
-      await stream.received(({ type }) => type === 'request')
+    /** Retries while the previous stream counts as live. */
+    async function open(): Promise<ScriptedStream> {
+      let stream!: ScriptedStream
+      await lab.until('a stream is accepted', () => {
+        stream = dialer.stream(secret)
+        return Promise.race([
+          stream.received(({ type }) => type === 'request').then(() => true),
+          stream.ended.then(() => false),
+        ])
+      })
       return stream
     }
     const [first, second] = [await open(), await open()]
