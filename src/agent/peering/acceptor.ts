@@ -76,7 +76,6 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
   return (call) => {
     let events: TransportEvents | undefined
     let isWritable = true
-    let isClosed = false
     /** What has followed `Open`; undefined before it. */
     let early: Uint8Array[] | undefined
     const cancelTimer = host.wake(host.now() + OPEN_MS, () =>
@@ -90,7 +89,7 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
       setPaused: (paused) => call.setPaused(paused),
       finish() {},
       // A peer that reconnects without reading must not pile up the output of its earlier streams.
-      close: (reason) => (isWritable || isClosed ? end(call, reason) : call.cancel()),
+      close: (reason) => (isWritable ? end(call, reason) : call.cancel()),
     }
 
     function decide(open: PeerOpen, mayPromote: boolean): void {
@@ -154,7 +153,6 @@ export function makeAcceptor(deps: AcceptorDeps): (call: ServerCall) => CallList
       },
       close(error) {
         cancelTimer()
-        isClosed = true
         unauthenticated.delete(call)
         events?.closed(error === undefined ? LOST : { cause: 'lost', message: error.message })
       },

@@ -7,7 +7,7 @@ import { PEERING_STATES } from '../../model/peering.ts'
 import { PeerCluster } from '../../sim/peering/cluster.ts'
 import { peeringRow, uuidOf, writePeering } from '../../sim/peering/commands.ts'
 import { World } from '../../sim/world.ts'
-import { loadConfig } from '../config/load.ts'
+import { loadConfig } from '../config/build.ts'
 import { PeerLink } from './link.ts'
 
 const PEERING = peeringRow('west', uuidOf(1))

@@ -13,7 +13,7 @@ import {
   encodeResource,
 } from './peer-stream.ts'
 import { recordedMessages } from './recorded.testing.ts'
-import { subscribeEvent } from './subscribe.ts'
+import { peerInstance, subscribeEvent } from './subscribe.ts'
 
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const repeated = (field: string, count: number) => Buffer.from(field.repeat(count), 'hex')
@@ -22,12 +22,18 @@ function finish<T>(steps: Generator<void, T>): T {
   for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
 }
 
+const RECORDED = recordedMessages('server').flatMap(
+  (bytes) => decode(subscribeEvent, bytes).ServiceHealth?.CheckServiceNode ?? [],
+)
+const NO_DEFINITION = decode(peerInstance, Buffer.from('1a00', 'hex')).Checks[0]!.Definition
+
 const RESOURCES: PeerResource[] = [
   {
     ...{ type: 'service', Name: 'web' },
-    Nodes: recordedMessages('server').flatMap(
-      (bytes) => decode(subscribeEvent, bytes).ServiceHealth?.CheckServiceNode ?? [],
-    ),
+    Nodes: RECORDED.map((each) => ({
+      ...each,
+      Checks: each.Checks.map((check) => ({ ...check, Definition: NO_DEFINITION })),
+    })),
   },
   { type: 'service', Name: 'empty', Nodes: [] },
   { type: 'service-list', Services: ['web', 'db'] },
@@ -94,14 +100,13 @@ suite('peering stream messages', () => {
     assert.equal(decodeLeaderHint(encodeLeaderHint({ Code: 9, Message: 'follower' }, '10.0.0.1:8503')), '10.0.0.1:8503')
   })
 
-  test('have no Proxy in an ordinary instance', () => {
+  test('have no Proxy in an ordinary instance, and no Definition in a check', () => {
     const fields = (number: number) => message<{ items: Uint8Array }>({ items: bytes(number) })
     const field = (from: Uint8Array, number: number) => decode(fields(number), from).items
-    const [service] = RESOURCES
-    assert.ok(service?.type === 'service')
-    for (const each of service.Nodes) {
-      const proxy = field(field(field(encodeResource({ ...service, Nodes: [each] }).Value, 1), 2), 11)
-      assert.equal(proxy.length > 0, each.Service.Kind === 'connect-proxy')
+    for (const each of RECORDED) {
+      const instance = field(encodeResource({ type: 'service', Name: 'web', Nodes: [each] }).Value, 1)
+      assert.equal(field(field(instance, 2), 11).length > 0, each.Service.Kind === 'connect-proxy')
+      assert.equal(field(field(instance, 3), 10).length, 0)
     }
   })
 

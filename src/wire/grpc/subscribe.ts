@@ -198,48 +198,50 @@ const definition = fullMessage<HealthCheckDefinition>({
   TCPUseTLS: bool(25),
 })
 
-const check = fullMessage<HealthCheck, keyof RaftIndex>(
-  {
-    Node: text(1),
-    CheckID: text(2),
-    Name: text(3),
-    Status: text(4),
-    Notes: text(5),
-    Output: text(6),
-    ServiceID: text(7),
-    ServiceName: text(8),
-    ServiceTags: texts(9),
-    Definition: present(10, definition),
-    Type: text(12),
-    ExposedPort: int(14),
-    Interval: text(15),
-    Timeout: text(16),
-    PeerName: text(17),
-  },
-  [
-    [11, raftIndex],
-    [13, nothing],
-  ],
-)
+const checkWith = (Definition: Field<HealthCheckDefinition>) =>
+  fullMessage<HealthCheck, keyof RaftIndex>(
+    {
+      Node: text(1),
+      CheckID: text(2),
+      Name: text(3),
+      Status: text(4),
+      Notes: text(5),
+      Output: text(6),
+      ServiceID: text(7),
+      ServiceName: text(8),
+      ServiceTags: texts(9),
+      Definition,
+      Type: text(12),
+      ExposedPort: int(14),
+      Interval: text(15),
+      Timeout: text(16),
+      PeerName: text(17),
+    },
+    [
+      [11, raftIndex],
+      [13, nothing],
+    ],
+  )
 
-const instanceWith = (proxyField: Field<ConnectProxyConfig>) =>
+const instanceWith = (proxyField: Field<ConnectProxyConfig>, definitionField: Field<HealthCheckDefinition>) =>
   message<CheckServiceNode>({
     Node: present(1, node),
     Service: present(2, serviceWith(proxyField)),
-    Checks: messages(3, check),
+    Checks: messages(3, checkWith(definitionField)),
   })
 
-const alwaysProxy = present(11, proxy)
-const instance = instanceWith(alwaysProxy)
+const fullProxy = present(11, proxy)
+const fullDefinition = present(10, definition)
+const instance = instanceWith(fullProxy, fullDefinition)
 
 /**
- * An instance for a peer, which has `Proxy` only if it is a proxy. Consul's importer takes an empty one for a change, and
- * would rewrite every instance each time that it gets the service.
+ * An instance for a peer has `Proxy` only if it is a proxy, and its check has no `Definition`. Consul's importer takes
+ * empty ones for a change, and would rewrite every instance each time that it gets the service.
  */
-export const peerInstance = instanceWith({
-  ...alwaysProxy,
-  write: (w, value) => (value?.DestinationServiceName ? alwaysProxy.write(w, value) : undefined),
-})
+export const peerInstance = instanceWith(
+  { ...fullProxy, write: (w, value) => (value?.DestinationServiceName ? fullProxy.write(w, value) : undefined) },
+  { ...fullDefinition, write() {} },
+)
 
 const update = message<ServiceHealthUpdate>({ Op: uint(1), CheckServiceNode: present(2, instance) })
 
