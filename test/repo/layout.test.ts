@@ -48,6 +48,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'wire/dns': ['base', 'core/dns'],
   wire: ['base', 'model', 'wire/msgpack'],
   'wire/structs': ['base', 'model', 'wire', 'wire/msgpack'],
+  'wire/grpc/peer-stream.ts': ['base', 'model', 'wire', 'wire/structs'],
   'wire/rpc': ['base', 'model', 'wire', 'wire/msgpack', 'wire/structs'],
   'wire/gossip': ['base', 'model', 'core/gossip', 'core/dns', 'wire', 'wire/msgpack', 'wire/structs'],
   'wire/raft': ['base', 'model', 'core/raft', 'wire', 'wire/msgpack', 'wire/structs'],

@@ -5,7 +5,11 @@ import { createServer, type ServerHttp2Stream } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { suite, type TestContext, test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
+import { seededRandom } from '../../base/random.ts'
+import type { Conn } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
+import { PeerCluster } from '../../sim/peering/cluster.ts'
+import { World } from '../../sim/world.ts'
 import { frame, GRPC, GRPC_HEADERS, messageHeader } from '../../wire/grpc/frames.ts'
 import { encodePeerMessage } from '../../wire/grpc/peer-stream.ts'
 import { runDialer } from './dialer.ts'
@@ -65,6 +69,32 @@ suite('a dialer', () => {
       stream.end(Buffer.concat([HEARTBEAT, HEARTBEAT]))
     })
     assert.equal(outcome, '2 received, peer:8503 ended the stream: bye')
+  })
+
+  test('completes the handshake of an attempt that it no longer needs, and then closes it in order', async (t) => {
+    const world = new World()
+    const host = { ...new PeerCluster(world).host, random: seededRandom(1) }
+    const pending: { signal: AbortSignal; resolve(conn: Conn): void }[] = []
+    const dialer = runDialer({
+      ...{ host, open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null }, onFailing() {} },
+      connect: (_, signal) => new Promise((resolve) => pending.push({ signal, resolve })),
+      onAccepted: () => assert.fail('nothing has connected'),
+    })
+    t.after(dialer.stop)
+    dialer.setAddresses(['peer:8503'])
+    await world.run(10_100)
+    const calls: string[] = []
+    const conn: Partial<Conn> = {
+      open() {},
+      deadline() {},
+      end: () => void calls.push('end'),
+      destroy: () => void calls.push('destroy'),
+    }
+    pending[0]!.resolve(conn as Conn)
+    await world.run(10_200)
+    assert.deepEqual([pending[0]!.signal.aborted, calls], [false, ['end']])
+    dialer.stop()
+    assert.ok(pending.slice(1).every(({ signal }) => signal.aborted))
   })
 
   test('refuses an oversized message by its prefix', async (t) => {

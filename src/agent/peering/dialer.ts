@@ -14,7 +14,7 @@ import { decodeLeaderHint, encodePeerMessage } from '../../wire/grpc/peer-stream
 import { STREAM_RESOURCES_PATH } from '../../wire/rpc/grpc-methods.ts'
 import type { Transport, TransportEvents } from './stream.ts'
 
-const LINGER_MS: Millis = 2_000
+const LINGER_MS: Millis = 1_000
 const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
 const ESTABLISH_AGAIN = 'delete the peering here, or establish it with a new token'
 
@@ -37,12 +37,14 @@ export interface Dialer {
 
 interface Attempt {
   address: string
-  controller: AbortController
   conn?: Conn
+  isOpen?: true
 }
 
 export function runDialer({ host, open, connect, onAccepted, onFailing }: DialerDeps): Dialer {
   const attempts = new Map<number, Attempt>()
+  const connecting = new Set<AbortController>()
+  let isStopped = false
   const driven = drive(new DialPolicy(host.now(), host.random), host, perform)
 
   function perform(effect: DialEffect): void {
@@ -61,22 +63,35 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
   }
 
   async function start(id: number, address: string): Promise<void> {
-    const attempt: Attempt = { address, controller: new AbortController() }
+    const attempt: Attempt = { address }
+    const controller = new AbortController()
     attempts.set(id, attempt)
+    connecting.add(controller)
     try {
-      attempt.conn = await connect(address, attempt.controller.signal)
+      attempt.conn = await connect(address, controller.signal)
     } catch (error) {
       return fail(id, { kind: 'error', message: peerText(messageOf(error)) })
+    } finally {
+      connecting.delete(controller)
     }
     if (attempts.has(id)) driven.send({ kind: 'connected', attempt: id })
-    else attempt.conn.destroy()
+    else discard(attempt.conn)
   }
 
+  /** A handshake in progress is completed first: the peer would log an aborted one as an error. */
   function cancel(id: number): void {
     const attempt = attempts.get(id)
     attempts.delete(id)
-    attempt?.controller.abort()
-    attempt?.conn?.destroy()
+    if (attempt?.isOpen) attempt.conn?.destroy()
+    else if (attempt?.conn !== undefined) discard(attempt.conn)
+  }
+
+  /** Closes an unused connection after the end of its handshake has been sent. */
+  function discard(conn: Conn): void {
+    if (isStopped) return conn.destroy()
+    conn.open({ data() {}, end: () => conn.destroy(), close() {} })
+    conn.end()
+    conn.deadline(host.now() + LINGER_MS)
   }
 
   function fail(id: number, failure: DialFailure): void {
@@ -88,6 +103,7 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
     const attempt = attempts.get(id)
     if (attempt?.conn === undefined) return
     const { conn, address } = attempt
+    attempt.isOpen = true
     const reader = new MessageReader(PEER_MESSAGE_BYTES_MAX)
     let events: TransportEvents | undefined
     let isBroken = false
@@ -142,6 +158,8 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
     streamEnded: () => driven.send({ kind: 'ended' }),
     stop() {
       driven.stop()
+      isStopped = true
+      for (const controller of connecting) controller.abort()
       for (const id of attempts.keys()) cancel(id)
     },
   }

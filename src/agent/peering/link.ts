@@ -6,6 +6,7 @@ import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { TokenBucket } from '../../base/token-bucket.ts'
+import type { Millis } from '../../base/units.ts'
 import { dialAddresses } from '../../core/peering/addresses.ts'
 import { LinkStatus } from '../../core/peering/link-status.ts'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
@@ -21,6 +22,8 @@ import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
 import { type PeerStream, runStream, type Transport, type TransportEvents } from './stream.ts'
 
+/** Generous, since a slow address delays no other; below the attempt's timeout, whose message says less. */
+const CONNECT_MS: Millis = 9_000
 /** Each new stream costs a full export. */
 const STREAMS_PER_SECOND = 2
 const STREAMS_BURST = 20
@@ -153,7 +156,7 @@ export class PeerLink {
     this.#dialer = runDialer({
       host,
       open: { PeerID, StreamSecretID: this.#secret, Remote },
-      connect: (address, signal) => connectToPeer(host, this.#peering, address, { signal }),
+      connect: (address, signal) => connectToPeer(host, this.#peering, address, { signal, timeoutMs: CONNECT_MS }),
       onAccepted: (transport, address) => this.#run(transport, address),
       onFailing: (message) => this.#fail(message),
     })
