@@ -20,8 +20,8 @@ function setUp() {
     () => {},
     () => 'error',
   )
-  const host = { ...nodeHost(log), ...cluster.host, date: () => world.now }
-  const { config } = loadConfig({ args: ['-dev'], hostname: 'host' })
+  const host = { ...nodeHost(log), ...cluster.host }
+  const { config } = loadConfig({ args: ['-dev'], hostname: 'host', interfaces: [] })
   const { store, replica } = cluster
   cluster.write(writePeering(PEERING))
   const link = new PeerLink(
