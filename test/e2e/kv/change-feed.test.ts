@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { type ChangesOptions, connect, fetchTransport, type KVChange, type Transport } from '../../../src/api/index.ts'
 import { serverEvents } from '../../../src/api/server-events.ts'
-import { startTestAgent } from '../../support/checked-agent.ts'
+import { startTestAgent } from '../../../src/testing.ts'
 import { type KvCluster, startKvCluster } from '../../support/kv-cluster.ts'
 import { MANAGEMENT } from '../../support/secured.ts'
 
@@ -48,15 +48,16 @@ suite('the change feed', { timeout: 300_000 }, () => {
     for (const [at, { id }] of changes.slice(0, -1).entries()) {
       assert.deepEqual(await take(kv.changes('f/a/', { after: id }), 6 - at), changes.slice(at + 1))
     }
-    // As a browser reconnects: with its first URL.
+    // As a browser reconnects: with its first URL. Here to another agent, where a worker thread relays the stream.
     const headers = { 'X-Consul-Token': MANAGEMENT, 'Last-Event-ID': changes[4]!.id }
-    const response = await fetch(`${cluster.address}/v1/kv-changes/f/a/?index=${changes[0]!.ModifyIndex}`, { headers })
+    const response = await fetch(
+      `http://127.0.0.1:${cluster.server.ports.http}/v1/kv-changes/f/a/?index=${changes[0]!.ModifyIndex}`,
+      { headers },
+    )
     assert.equal(response.headers.get('content-type'), 'text/event-stream')
-    for await (const { type, id } of serverEvents(response.body!)) {
-      if (type === 'position') continue
-      assert.equal(id, changes[5]!.id)
-      break
-    }
+    const ids: (string | undefined)[] = []
+    for await (const { id } of serverEvents(response.body!)) if (ids.push(id) === 2) break
+    assert.deepEqual(ids, [changes[4]!.id, changes[5]!.id])
   })
 
   test('the client reconnects in the middle of a large tree deletion', async () => {
