@@ -10,8 +10,8 @@ export type KvCluster = Awaited<ReturnType<typeof startKvCluster>>
 
 const TXN_OPS_MAX = 64
 
-export async function startKvCluster() {
-  const server = await startWorkerServer({ min: 1, max: 1 }, PATIENT_GOSSIP)
+export async function startKvCluster({ workers = 1 } = {}) {
+  const server = await startWorkerServer({ min: workers, max: workers }, PATIENT_GOSSIP)
   const { Member } = JSON.parse((await server.main('GET', '/v1/agent/self')).body)
   const client = await startAgent({
     log: () => {},

@@ -12,7 +12,7 @@ suite('the commands for the KV history', { timeout: 300_000 }, () => {
   const follow = ({ err }: { err: string }) => cli(/consul kv (.*)\n$/.exec(err)![1]!)
 
   before(async () => {
-    cluster = await startKvCluster()
+    cluster = await startKvCluster({ workers: 0 })
     assert.match((await cli('retention')).err, /^No history is kept/)
     assert.equal((await cli('retention -versions=10 -age=7d -bytes=1MiB app/')).code, 0)
   })
