@@ -108,8 +108,11 @@ async function peersOf(exchange: Exchange, source: Source, target: string): Prom
   const args = { Datacenter: backend.self.datacenter, Token: token(exchange) }
   const context = contextOf(exchange)
   // Without a CA, the servers are asked for the peers in any case.
-  const roots = await backend.cached('ConnectCA.Roots', args, context).catch(() => undefined)
-  if (roots?.reply.TrustDomain === domain) return undefined
+  const roots = await (exchange.context.useCache
+    ? backend.cached('ConnectCA.Roots', args, context).then(({ reply }) => reply)
+    : backend.call('ConnectCA.Roots', args, context)
+  ).catch(() => undefined)
+  if (roots?.TrustDomain === domain) return undefined
   const bundles = async (Kind: string) => {
     const { Bundles } = await backend.call(
       'Peering.TrustBundleListByService',
