@@ -89,7 +89,7 @@ export interface CatalogQueries {
   exportedServices: Query<None, readonly { service: string; peers: readonly string[] }[]>
   /** Whether any service is exported, even one that the token may not read. */
   hasExports: Query<None, boolean>
-  /** The mesh services that peers export to this cluster, sorted. */
+  /** The mesh services that peers export to this cluster, sorted, and some that they no longer do. */
   importedServices: Query<None, readonly PeeredService[]>
   /** The peer's mesh gateways, as the proxies of its service. */
   importedInstances: Query<PeeredService, Instances>

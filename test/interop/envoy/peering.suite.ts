@@ -23,17 +23,17 @@ export interface PeeredKinds {
 }
 
 const XFCC = 'x-forwarded-client-cert'
-const EXPORTS = ['api', 'db', 'alias', 'legacy']
+const EXPORTS = ['api', 'db', 'alias', 'legacy', 'rpc']
 const PEERING_READ = 'peering = "read"'
 
 /** The failures while a test waits for a route would otherwise eject the peer's gateway for 30 s. */
-const NO_EJECTION = { Config: { passive_health_check: { enforcing_consecutive_5xx: 0 } } }
+const NO_EJECTION = { passive_health_check: { enforcing_consecutive_5xx: 0 } }
 
 const imported = (DestinationName: string, Mode: string) => ({
   DestinationName,
   DestinationPeer: 'east',
   MeshGateway: { Mode },
-  ...NO_EJECTION,
+  Config: NO_EJECTION,
 })
 const intentions = (Name: string, ...Sources: object[]) => ({ Kind: 'service-intentions', Name, Sources })
 const fromWest = (Name: string, Action = 'allow') => ({ Name, Peer: 'west', Action })
@@ -98,6 +98,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     await east.config(
       throughGateways,
       ...['api', 'admin'].map((Name) => ({ Kind: 'service-defaults', Name, Protocol: 'http' })),
+      { Kind: 'service-defaults', Name: 'rpc', Protocol: 'http2' },
       { Kind: 'service-resolver', Name: 'alias', Redirect: { Service: 'db' } },
       exportsOf(EXPORTS),
       intentions('api', fromWest('web'), { Name: 'batch', Action: 'allow' }),
@@ -109,19 +110,20 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
       imported('db', 'local'),
       imported('alias', 'remote'),
       imported('legacy', 'remote'),
+      imported('rpc', 'local'),
     ]
     ;[eastGateway, westGateway, api, db, web, batch] = await Promise.all([
       east.gateway('mesh', { rules: PEERING_READ }),
       west.gateway('mesh', { rules: PEERING_READ }),
       east.service('api', { envoyArgs: ['--drain-strategy', 'immediate'] }),
       east.service('db', { app: 'tcp', version: 'oldest' }),
+      west.register('web', { upstreams: [...upstreams, 'backend'] }).then(startSidecar),
       west
-        .register('web', { upstreams: [...upstreams, { DestinationName: 'backend', ...NO_EJECTION }] })
+        .register('batch', { agent: west.servers[0], upstreams: [imported('api', 'local'), imported('db', 'remote')] })
         .then(startSidecar),
-      west.register('batch', { upstreams: [imported('api', 'local'), imported('db', 'remote')] }).then(startSidecar),
     ])
     await Promise.all([
-      eastGateway.envoy.endpoints(/^server\.dc1\.peering\./, 1),
+      eastGateway.envoy.endpoints(/^server\.dc1\.peering\./, east.servers.length),
       westGateway.envoy.listening(westGateway.port),
     ])
     const { PeeringToken } = await east.servers[0]!.must<{ PeeringToken: string }>('POST', '/v1/peering/token', {
@@ -133,7 +135,11 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     async function startSidecar(registered: Omit<Service, 'envoy'>): Promise<Service> {
       return {
         ...registered,
-        envoy: await west.envoy({ token: registered.token, args: [`-sidecar-for=${registered.id}`] }),
+        envoy: await west.envoy({
+          agent: registered.agent,
+          token: registered.token,
+          args: [`-sidecar-for=${registered.id}`],
+        }),
       }
     }
   })
@@ -148,7 +154,8 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
       `spiffe://${eastDomain}/gateway/mesh/dc/dc1`,
     ])
     await west.reachesTcp(web.upstream('db'), 'db')
-    await west.reachesTcp(web.upstream('alias'), 'db')
+    // Consul's gateways serve only exports that have instances of their own.
+    if (isOurs(kinds.east)) await west.reachesTcp(web.upstream('alias'), 'db')
     assert.ok(
       (await westGateway.envoy.stat(/^cluster\.db\.default\.default\.west\.external\..*\.upstream_cx_total$/)) > 0,
     )
@@ -189,19 +196,25 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     assert.deepEqual([await status(batch, '/other'), await status(batch, '/admin')], [403, 403])
   })
 
-  test('a peer reaches a service behind a terminating gateway', async () => {
-    const { port: Port } = await east.app('legacy', 'tcp')
-    await east.client.must('PUT', '/v1/catalog/register', {
-      Node: 'outside',
-      Address: '127.0.0.1',
-      Service: { Service: 'legacy', Port },
+  test('a peer reaches services behind a terminating gateway', async () => {
+    const protocols = { legacy: 'tcp', rpc: 'http2' } as const
+    for (const [Service, protocol] of Object.entries(protocols)) {
+      const { port: Port } = await east.app(Service, protocol)
+      await east.client.must('PUT', '/v1/catalog/register', {
+        Node: 'outside',
+        Address: '127.0.0.1',
+        Service: { Service, Port },
+      })
+      await east.config(intentions(Service, fromWest('web')))
+    }
+    const Services = Object.keys(protocols).map((Name) => ({ Name }))
+    await east.config({ Kind: 'terminating-gateway', Name: 'terminating-gateway', Services })
+    await east.gateway('terminating', {
+      rules: Services.map(({ Name }) => `service "${Name}" { policy = "write" }`).join('\n'),
     })
-    await east.config(
-      { Kind: 'terminating-gateway', Name: 'terminating-gateway', Services: [{ Name: 'legacy' }] },
-      intentions('legacy', fromWest('web')),
-    )
-    await east.gateway('terminating', { rules: 'service "legacy" { policy = "write" }' })
-    await west.reachesTcp(web.upstream('legacy'), 'legacy')
+    await west.reaches(web.upstream('rpc'), 'rpc')
+    // Consul's terminating gateways do not know the SNI of a peer's TCP connections.
+    if (isOurs(kinds.east)) await west.reachesTcp(web.upstream('legacy'), 'legacy')
   })
 
   test('a resolver fails over to the peer, and back', async () => {
@@ -249,6 +262,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     const traffic = [west.traffic(web.upstream('api')), west.traffic(web.upstream('db'), { protocol: 'tcp' })]
     const more = () => Promise.all(traffic.map((each) => each.more()))
     await more()
+    const gatewaySerials = await serials(eastGateway.envoy)
     westCa = await makeTestCa('West')
     const eastKey = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({
       type: 'sec1',
@@ -278,6 +292,12 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
         .at(-3)!
       for (const { envoy } of others)
         await envoy.until("the peer's new root", async () => (await envoy.admin('/config_dump')).includes(lastLine))
+      await more()
+    }
+    if (process.env.PROCONSUL_LONG_TESTS) {
+      const isRenewed = async () =>
+        (await serials(eastGateway.envoy)).some((serial) => !gatewaySerials.includes(serial))
+      await east.until("the gateway's new certificate", isRenewed)
       await more()
     }
     for (const each of traffic) assert.deepEqual((await each.stop()).failures, [])
@@ -345,6 +365,29 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
       })
     })
   }
+
+  if (isOurs(kinds.east) && isOurs(kinds.west))
+    test('restarted agents keep the traffic', async () => {
+      const traffic = [west.traffic(web.upstream('api')), west.traffic(web.upstream('db'), { protocol: 'tcp' })]
+      const proxies = [web, westGateway, eastGateway, api, db]
+      const updates = () =>
+        Promise.all(proxies.map(({ envoy }) => envoy.stat(/^listener_manager\.listener_(modified|removed)$/)))
+      const before = await updates()
+      await Promise.all([west.client.restart(), east.client.restart()])
+      const marker = {
+        Kind: 'proxy-defaults',
+        Name: 'global',
+        Config: { local_connect_timeout_ms: 4321, connect_timeout_ms: 4321 },
+      }
+      await Promise.all([west.config(marker), east.config(marker)])
+      for (const { envoy } of proxies)
+        await envoy.until('configuration from the restarted agent', async () =>
+          (await envoy.admin('/config_dump')).includes('"4.321s"'),
+        )
+      for (const each of traffic) await each.more()
+      for (const each of traffic) assert.deepEqual((await each.stop()).failures, [])
+      assert.deepEqual(await updates(), before)
+    })
 
   test('a withdrawn export is unreachable, and the others stay', async () => {
     await east.config(exportsOf(['api']))

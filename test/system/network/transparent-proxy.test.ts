@@ -144,6 +144,39 @@ describe('transparent proxy', { skip }, () => {
   test('an application reaches a service at its virtual IP, through both sidecars', () =>
     responds(`http://${virtualIp}/`, 'api called by web'))
 
+  test("an application reaches a peer's service at its virtual IP", async (context) => {
+    const east = await startMesh()
+    context.after(() => east.stop())
+    await east.config(
+      { Kind: 'service-defaults', Name: 'api', Protocol: 'http' },
+      { Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Peer: 'west', Action: 'allow' }] },
+      { Kind: 'exported-services', Name: 'default', Services: [{ Name: 'api', Consumers: [{ Peer: 'west' }] }] },
+    )
+    const port = await freePort()
+    const [gateway] = await Promise.all([
+      east.gateway('mesh', { port, args: [`-address=${host}:${port}`] }),
+      east.service('api', { id: 'api-east' }),
+    ])
+    const { PeeringToken } = await east.client.must<{ PeeringToken: string }>('POST', '/v1/peering/token', {
+      PeerName: 'west',
+    })
+    await mesh.client.must('POST', '/v1/peering/establish', { PeerName: 'east', PeeringToken })
+    // Failed requests would eject the peer's gateway for 30 s.
+    await gateway.envoy.endpoints('api', 2)
+    await gateway.envoy.listening(port)
+    await webEnvoy.until("a response from the peer's service", async () => {
+      const address = (await pods.run(web, ['dig', '+short', `@${host}`, 'api.virtual.east.consul'])).stdout.trim()
+      if (!/^240\.[\d.]+$/.test(address) || !(await webEnvoy.admin('/config_dump')).includes(`"${address}"`))
+        return false
+      return (await pods.curl(web, `http://${address}/`)).startsWith('{"name":"api-east"')
+    })
+    await mesh.client.must('DELETE', '/v1/peering/east')
+    await webEnvoy.until(
+      'the removal of the import',
+      async () => ![...(await webEnvoy.clusters()).keys()].some((name) => name.includes('.external')),
+    )
+  })
+
   test("the application's own port is closed to clients outside the mesh", async () => {
     await assert.rejects(http(APP_PORT, { host: api }), /socket hang up|ECONNRESET|Parse Error/)
     assert.equal(await pods.curl(api, `http://127.0.0.1:${APP_PORT}/`), 'api called by outside')

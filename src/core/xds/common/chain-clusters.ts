@@ -148,16 +148,13 @@ function targetCluster(
   }
 }
 
-/**
- * Completes the cluster of an imported service. The health of a peer's gateways says nothing about the instances behind
- * them, so passive health checks may eject them all unless a limit is set.
- */
+/** Completes the cluster of an imported service. */
 export function peerCluster(base: Cluster & { name: string }, { fields, endpoints, bundle }: PeerRoute): ChainCluster {
   const { name } = base
   const cluster: Cluster = {
-    ...{ ...base, ...fields },
+    ...base,
+    ...fields,
     ...(fields.load_assignment && { load_assignment: { ...fields.load_assignment, cluster_name: name } }),
-    outlier_detection: { max_ejection_percent: 100, ...base.outlier_detection },
   }
   return { cluster, endpoints: endpoints && { name, ...endpoints }, bundle }
 }

@@ -99,6 +99,16 @@ export function importedEndpoints(
   return { ...source, connect: true, filter: '', onlyPassing: false, gatewayMode }
 }
 
+/** The imports that have instances. A virtual IP, by which servers list them, can outlive its service and peering. */
+export function currentImports(reader: CatalogReader): PeeredService[] {
+  const listed = reader.read('importedServices', {})
+  return reader.each(listed, (service) => (reader.derive(hasInstances, service) ? [service] : [])).flat()
+}
+
+function hasInstances(reader: CatalogReader, service: PeeredService): boolean {
+  return reader.read('importedInstances', service).length > 0
+}
+
 /** Reads a discovery chain, and names its targets in peers, whose trust domains the compiler does not know. */
 export function readChain(reader: CatalogReader, request: ChainRequest): CompiledDiscoveryChain | null {
   const chain = reader.read('chain', request)

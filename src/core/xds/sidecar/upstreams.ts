@@ -25,7 +25,7 @@ import { parseCluster, parseListener } from '../common/overrides.ts'
 import { collectorSocketPath } from '../common/telemetry-collector.ts'
 import { upstreamTls } from '../common/tls.ts'
 import { durationMs, isIp } from '../common/values.ts'
-import { peerRoute, readChain } from '../peering/imports.ts'
+import { currentImports, peerRoute, readChain } from '../peering/imports.ts'
 import type { ProxyConfig, ProxyUpstream } from '../proxy.ts'
 import { type CatalogReader, type ChainRequest, derivation } from '../reader.ts'
 import type { SharedSettings, Sidecar } from './context.ts'
@@ -94,7 +94,7 @@ export function listUpstreams(sidecar: Sidecar): UpstreamSpec[] {
   const allowed = reader.read('intentionUpstreams', { source: DestinationServiceName, destinations: false })
   for (const { service, peer } of [
     ...allowed.map((service) => ({ service, peer: '' })),
-    ...reader.read('importedServices', {}),
+    ...reader.derive(currentImports, {}),
   ]) {
     const names = { DestinationType: '', DestinationName: service, DestinationPeer: peer, Datacenter: '' }
     const id = upstreamId(names)
@@ -218,7 +218,8 @@ function peerTraffic(reader: CatalogReader, destination: Destination): Traffic {
     name: route.name,
     connect_timeout: durationMs(settings.connectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...circuitBreakers(settings.limits),
-    outlier_detection: outlierDetection(settings.passiveHealthCheck),
+    // The health of the peer's gateways says nothing about the instances behind them, so all may be ejected.
+    outlier_detection: { max_ejection_percent: 100, ...outlierDetection(settings.passiveHealthCheck) },
     ...protocolOptions(route.protocol),
   }
   const statPrefix = `upstream_peered.${service}.default.${peer}`

@@ -159,8 +159,7 @@ clusters:
   - name: failover-target~1~v1.db.default.dc1.internal.TD
     alt_stat_name: failover-target~1~v1.db.default.dc1.internal.TD
     connect_timeout: 5s
-    outlier_detection:
-      max_ejection_percent: 100
+    outlier_detection: {}
     type: EDS
     eds_cluster_config:
       eds_config:
