@@ -1,6 +1,7 @@
 /** Mesh traffic from the cluster `west` to the services that `east` exports, through real Envoys. */
 import assert from 'node:assert/strict'
 import { generateKeyPairSync } from 'node:crypto'
+import { once } from 'node:events'
 import { after, before, test } from 'node:test'
 import { connect } from 'node:tls'
 import { makeTestCa, type Pair, type TestCa } from '../../support/certificates.ts'
@@ -161,12 +162,20 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     )
   })
 
-  test("the servers' stream passes both gateways", async () => {
-    const eastServers = new RegExp(
-      `^cluster\\.server\\.dc1\\.peering\\.${await trustDomainOf(east)}\\.upstream_cx_active$`,
-    )
-    for (const { envoy } of [westGateway, eastGateway])
-      await envoy.until('a connection to the servers of east', async () => (await envoy.stat(eastServers)) > 0)
+  test("the servers' stream enters through the acceptor's gateway, and the dialer's gateway leads there", async () => {
+    const servername = `server.dc1.peering.${await trustDomainOf(east)}`
+    const active = new RegExp(`^cluster\\.${servername}\\.upstream_cx_active$`)
+    await eastGateway.envoy.until('the stream', async () => (await eastGateway.envoy.stat(active)) > 0)
+    // The stream itself bypasses the dialer's gateway if that had no route yet.
+    await westGateway.envoy.until('a route to the servers of east', async () => {
+      const socket = connect({ host: '127.0.0.1', port: westGateway.port, servername, rejectUnauthorized: false })
+      try {
+        await once(socket, 'secureConnect')
+        return socket.getPeerX509Certificate()?.checkHost(servername) === servername
+      } finally {
+        socket.destroy()
+      }
+    })
   })
 
   test("a peer's service does not get the intentions of the local service with its name", async () => {
