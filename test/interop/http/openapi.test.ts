@@ -196,6 +196,13 @@ const NOT_COVERED = [
   ...['GET /v1/acl/templated-policies', 'GET /v1/acl/templated-policy/name/{name}'],
   'POST /v1/acl/templated-policy/preview/{name}',
   'GET /v1/operator/backups',
+  ...[
+    'GET /v1/exported-services',
+    'GET /v1/kv-changes/{prefix}',
+    'PUT /v1/kv-restore/{key}',
+    'DELETE /v1/kv-history/{key}',
+  ],
+  ...['GET /v1/kv-retention', 'PUT /v1/kv-retention/{prefix}', 'DELETE /v1/kv-retention/{prefix}'],
   ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback'],
 ]
 
