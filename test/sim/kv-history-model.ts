@@ -164,6 +164,23 @@ export class Model {
     }
   }
 
+  /** No index shows other keys than the cluster had then, also if a snapshot was restored since. */
+  checkEveryIndex(txn: ReadTxn, Key: string): void {
+    for (const [At, real] of this.at) {
+      if (At > txn.history().applied) continue
+      const { Entries, Gone } = read(txn, 'KVS.GetAt', {
+        Key,
+        Recurse: true,
+        At,
+        ByTime: false,
+        KeysOnly: false,
+        Separator: '',
+      })
+      if (Gone === null)
+        assert.deepEqual((Entries ?? []).map(show), under(real, Key, true).map(show), `${Key} at ${At}`)
+    }
+  }
+
   /** The feed lists every change after an index, in batches, or is gone. */
   checkChanges(txn: ReadTxn, Key: string, random: Random): void {
     const timeline = this.timeline(txn)

@@ -71,10 +71,10 @@ class HistoryWorkload implements Workload {
   finish(): void {
     const { store } = this.cluster.leader()!.running!
     store.read((txn) => {
+      this.model.checkEveryIndex(txn, 'h/all/a/')
       for (let round = 0; round < 30; round++) this.checkReads(txn)
       for (const { limits, bytes } of txn.history().retention?.rules ?? []) assert(bytes <= limits.Bytes)
       const young = txn.history().retention?.rules.find(({ limits }) => limits.Prefix === 'h/young/')
-      // A clock that ran ahead has made the versions younger, by at most 1 s.
       assert.equal(young?.records ?? 0, 0, 'old versions were not compacted')
     })
   }

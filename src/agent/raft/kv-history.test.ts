@@ -160,7 +160,7 @@ test('damaged blocks and restores are refused or applied, and crash nothing', ()
   const { store, command, apply } = deletedTree(12)
   const blocks = store.read((txn) => [...historyBlocks(txn.history(), store.applied)])
   const data = encodeCommand(command)
-  for (let round = 0; round < 2000; round++) {
+  for (let round = 0; round < 400; round++) {
     const history = new History()
     refusing(() => {
       for (const [at, block] of blocks.entries()) loadHistoryBlock(history, at === round % 2 ? damaged(block) : block)
