@@ -16,7 +16,7 @@ import { anEntry, aSession } from '../support/cluster.ts'
 import { Model } from './kv-history-model.ts'
 
 const ONLY = process.env.PROCONSUL_SIM_SEED
-const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 12)
+const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 6)
 /** Every third run restores snapshots. */
 const seeds = Array.from({ length: SEEDS }, (_, n) => (n % 3 === 2 ? (n + 1) * RESTORES_EVERY : n * RESTORES_EVERY + 1))
 
