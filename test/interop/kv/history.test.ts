@@ -3,6 +3,9 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
+import { ROUTES } from '../../../src/serve/http/routes.ts'
+import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
 import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'
 import { MANAGEMENT, missing, PATIENT_GOSSIP, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
@@ -122,6 +125,30 @@ suite('through a client agent', { timeout }, () => {
     const first = (await versionsOf(client, 'app//odd')).at(-1)!.ModifyIndex
     assert.equal((await client.must<{ Updated: number }>('PUT', `/v1/kv-restore/app//odd?at=${first}`)).Updated, 1)
     assert.deepEqual(await client.must('DELETE', '/v1/kv-history/app//odd'), { Purged: 2 })
+  })
+
+  test('responds as the OpenAPI description says', async () => {
+    const described = makeOpenApiValidator(openApi(ROUTES))
+    const index = await indexOf(client, 'app/a')
+    for (const [method, url, expected] of [
+      ['GET', '/v1/kv/app/a?history', 200],
+      ['GET', `/v1/kv/app/a?at=${index}`, 200],
+      ['GET', '/v1/kv/app/?recurse&at=1', 410],
+      ['PUT', `/v1/kv-restore/app/?recurse&dry-run&at=${await indexOf(client, 'app//odd')}`, 200],
+      ['PUT', '/v1/kv-restore/app/?recurse&at=1', 410],
+      ['DELETE', '/v1/kv-history/app/none', 200],
+      ['PUT', '/v1/kv-retention/other/?bytes=1000', 200],
+      ['GET', '/v1/kv-retention', 200],
+      ['DELETE', '/v1/kv-retention/other/', 200],
+    ] as const) {
+      const { status, headers, body } = await client.request(method, url)
+      const pairs = Object.entries(headers).map(([name, value]): [string, string] => [name, String(value)])
+      assert.deepEqual(
+        [status, described.responseError({ method, url, status, headers: pairs, body })],
+        [expected, undefined],
+        url,
+      )
+    }
   })
 
   test('refuses bad requests', async () => {

@@ -68,7 +68,15 @@ const WITHOUT_ROWS = [
     (path) => `GET /v1/operator/${path}`,
   ),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']
-    .concat('status/leader', 'status/peers', 'peerings', 'exported-services', 'openapi.json', 'features')
+    .concat(
+      'status/leader',
+      'status/peers',
+      'peerings',
+      'exported-services',
+      'openapi.json',
+      'features',
+      'kv-retention',
+    )
     .map((path) => `GET /v1/${path}`),
   ...['federation-states', 'federation-states/mesh-gateways', 'ui/catalog-overview', 'ui/exported-services']
     .concat('ui/metrics-proxy/')
