@@ -1,5 +1,4 @@
 /** A scripted dialer on Node's HTTP/2 client, for the stream's handling of bad input. */
-import { once } from 'node:events'
 import { type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
 import type { PeerMessage } from '../../src/model/peer-stream.ts'
 import type { PeeringToken } from '../../src/model/peering.ts'
@@ -11,7 +10,7 @@ import { GRPC_METHODS, STREAM_RESOURCES_PATH } from '../../src/wire/rpc/grpc-met
 export interface ScriptedStream {
   http2: ClientHttp2Stream
   send(message: PeerMessage): void
-  /** Resolves with the first message, received or still to come, that matches. */
+  /** Resolves with the first message, received or still to come, that matches. Rejects if the stream ends first. */
   received(matches: (message: PeerMessage) => boolean): Promise<PeerMessage>
   /** The status and its message, and the leader's address if the status names one. */
   ended: Promise<{ status: number; message: string; leader: string }>
@@ -48,12 +47,28 @@ export function scriptedDialer(encodedToken: string, port: number): ScriptedDial
       const unframe = makeUnframe(16 << 20)
       const messages: PeerMessage[] = []
       const send = (message: PeerMessage) => void http2.write(frame(encodePeerMessage(message)))
-      http2.on('data', (chunk: Buffer) => messages.push(...unframe(chunk).map(decodePeerMessage)))
+      const waiters: (() => void)[] = []
+      let isEnded = false
+      const wake = () => {
+        for (const waiter of waiters.splice(0)) waiter()
+      }
+      const onEnd = () => {
+        isEnded = true
+        wake()
+      }
+      http2.on('end', onEnd).on('close', onEnd)
+      http2.on('data', (chunk: Buffer) => {
+        messages.push(...unframe(chunk).map(decodePeerMessage))
+        wake()
+      })
       if (StreamSecretID !== undefined) send({ type: 'open', PeerID: token.PeerID, StreamSecretID, Remote: null })
       return {
         ...{ http2, send },
         async received(matches) {
-          while (!messages.some(matches)) await once(http2, 'data')
+          while (!messages.some(matches)) {
+            if (isEnded) throw new Error('the stream has ended')
+            await new Promise<void>((done) => waiters.push(done))
+          }
           return messages.find(matches)!
         },
         ended: new Promise((resolve) => {
@@ -66,6 +81,7 @@ export function scriptedDialer(encodedToken: string, port: number): ScriptedDial
             })
           }
           http2.on('response', onHeaders).on('trailers', onHeaders)
+          http2.on('close', () => resolve({ status: -1, message: 'closed without a status', leader: '' }))
         }),
       }
     },

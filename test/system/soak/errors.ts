@@ -16,7 +16,7 @@ export const ELECTION_ERRORS = [
 export const OUTAGE_ERRORS = [
   ...ELECTION_ERRORS,
   /connection refused|connection reset|broken pipe|\bEOF\b|i\/o timeout|ECONNREFUSED|ECONNRESET|EPIPE/i,
-  /stream reset|session shutdown|the server has failed|rpc error getting client|connection (was )?closed/,
+  /stream reset|the server closed the stream|session shutdown|the server has failed|rpc error getting client|connection (was )?closed/,
   /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
   /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
   /TLS handshake failed.*timed out/,
