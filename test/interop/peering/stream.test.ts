@@ -209,7 +209,7 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
 
   test('carries more than its windows hold in both directions at once', async () => {
     await Promise.all([east.export(west, ['web']), west.export(east, ['web'])])
-    await Promise.all([east, west].map(registerBulk))
+    await withinOneTerm(async () => void (await Promise.all([east, west].map(registerBulk))))
     await Promise.all([east.export(west, ['*']), west.export(east, ['*'])])
     await untilBulkImported(lab, east, west)
     await untilBulkImported(lab, west, east)
@@ -224,10 +224,12 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
     await lab.untilState(west, east, 'FAILING', /the peer no longer knows this peering/)
     await lab.untilImported(west, east, 'web', instances)
 
-    await lab.peer(east, west)
-    await assertReplicates()
-    await remove(west, 'east')
-    await lab.untilState(east, west, 'TERMINATED')
+    await withinOneTerm(async () => {
+      await lab.peer(east, west)
+      await assertReplicates()
+      await remove(west, 'east')
+      await lab.untilState(east, west, 'TERMINATED')
+    })
     await lab.untilImported(east, west, 'web', [])
   })
 })
