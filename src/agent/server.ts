@@ -6,6 +6,7 @@
 import { close, stop } from '../base/disposables.ts'
 import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
+import { serverOf } from '../core/leader/autopilot.ts'
 import type { Server } from '../core/raft/messages.ts'
 import { withListenError } from '../host/net/listen-error.ts'
 import type { SecureConn } from '../host/tls/secure-conn.ts'
@@ -88,7 +89,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const streams = peeringStreams({
     ...{ config, host, ...raft, serialize: dispatch.serialize, log: host.log.named('peering') },
     keepsPorts: () => calls.features.refusal({ feature: 'service-ports' }) === undefined,
-    nameOf: (id) => pools.lanMembers().find(({ tags }) => tags.id === id)?.name ?? '',
+    nameOf: (address) =>
+      pools.lanMembers().find((each) => serverOf(each, config.datacenter)?.address === address)?.name ?? '',
   })
   deps.grpc.add(streams.methods)
   if (federation !== undefined) disposables.adopt(federation.watchGateways(dispatch, internalToken), stop)

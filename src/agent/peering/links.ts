@@ -28,8 +28,8 @@ export interface LinksDeps
   extends Pick<LinkDeps, 'config' | 'host' | 'store' | 'keepsPorts'>,
     Pick<AcceptorDeps, 'serialize'> {
   replica: Pick<Replica, 'propose' | 'barrier' | 'role'>
-  /** The node name of a server, by its Raft ID. */
-  nameOf(id: string): string
+  /** The node name of a server, by its Raft address: a new follower may not know its leader's ID. */
+  nameOf(address: string): string
   log: Log
 }
 
@@ -126,7 +126,7 @@ export function openLinks(deps: LinksDeps): Links {
   function leaderAddress(): string {
     const { leader } = replica.role()
     if (leader === null) return ''
-    const name = nameOf(leader.id)
+    const name = nameOf(leader.address)
     return store.read(serverAddresses).find(({ node }) => node === name)?.address ?? leader.address
   }
 

@@ -101,12 +101,13 @@ suite('a peering between Proconsul clusters', { timeout: 600_000 }, () => {
       }
       const dialer = dial()
       const secret = await dialer.exchange()
-      const follower = east.servers.find((server) => server !== leader)!
-      assert.deepEqual(await dial(follower.ports.grpcTls).stream(secret).ended, {
-        status: GRPC.failedPrecondition,
-        message: 'cannot establish a peering stream on a follower node',
-        leader: `127.0.0.1:${leader.ports.grpcTls}`,
-      })
+      for (const follower of east.servers.filter((server) => server !== leader)) {
+        assert.deepEqual(await dial(follower.ports.grpcTls).stream(secret).ended, {
+          status: GRPC.failedPrecondition,
+          message: 'cannot establish a peering stream on a follower node',
+          leader: `127.0.0.1:${leader.ports.grpcTls}`,
+        })
+      }
       assert.equal((await dialer.stream(dialer.token.EstablishmentSecret).ended).status, GRPC.permissionDenied)
       assert.match((await dialer.stream('x'.repeat(5_000)).ended).message, /longer than the 4096 allowed/)
       const skipsOpen = dialer.stream()
