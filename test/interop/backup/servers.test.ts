@@ -120,8 +120,8 @@ suite('backups of the servers', { skip: NO_MINIO }, () => {
     await reload({ aws_storage, encryption, snapshot: { interval: '1s', retain: 2 } })
     await untilStatus('a failure', ({ Status, Output }) => Status !== 'passing' && /NoSuchBucket/.test(Output))
     const url = '/v1/operator/backups?stale'
-    const { status, body: json } = await servers[0]!.request('GET', url)
-    const headers: [string, string][] = [['Content-Type', 'application/json']]
+    const { status, headers: sent, body: json } = await servers[0]!.request('GET', url)
+    const headers = Object.entries(sent).map(([name, value]): [string, string] => [name, String(value)])
     const described = makeOpenApiValidator(openApi(ROUTES))
     assert.equal(described.responseError({ method: 'GET', url, status, headers, body: json }), undefined)
     await untilMetric(/^consul_backup_failures\{source="servers"\} [1-9]/m)
