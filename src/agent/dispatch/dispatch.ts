@@ -62,7 +62,7 @@ export interface DispatchDeps {
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
   /** Absent where all servers run this version. */
-  features?: Pick<FeatureGate, 'check'>
+  features?: Pick<FeatureGate, 'check' | 'refusal'>
   env: Env
   log: Log
 }
@@ -273,6 +273,9 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
       const options = args as QueryOptions
       if (!(leader.ready || freshness.canServeStale(args)) || freshness.needsQuorum(options)) return undefined
       if (remoteDatacenter(args) !== undefined) return undefined
+      const use = requestUse(method, args)
+      // `call` reports the refusal.
+      if (use !== undefined && deps.features?.refusal(use) !== undefined) return undefined
       return reads.peek(method, definition, args)
     },
 

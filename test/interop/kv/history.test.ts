@@ -229,8 +229,12 @@ for (const [kind, skip] of [
       assert.deepEqual(await all(older), await all(ours))
       return true
     })
-    const refused = await ours.request('GET', '/v1/kv/big/a?history')
-    assert.match(refused.body, /KV versions cannot be used yet: server "older" runs/)
+    for (const [method, path] of [
+      ['GET', '/v1/kv/big/a?history&stale'],
+      ['PUT', '/v1/kv-restore/big/a?at=1'],
+    ] as const) {
+      assert.match((await ours.request(method, path)).body, /KV versions cannot be used yet: server "older" runs/)
+    }
     await ours.agent.printed(/stored data uses KV versions/)
     const term = async () =>
       (await ours.must<{ Stats: { raft: { term: string } } }>('GET', '/v1/agent/self')).Stats.raft.term
