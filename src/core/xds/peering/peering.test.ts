@@ -73,7 +73,7 @@ test('upstreams in a peer: explicit, through the local gateway, by hostname and 
     upstream('api', 9000),
     upstream('down', 9001, 'local'),
     upstream('named', 9002),
-    { DestinationName: 'db', LocalBindPort: 9003 },
+    { DestinationName: 'store', LocalBindPort: 9003 },
   ]
   const { listeners, ...generated } = await generate({
     entries: [
@@ -82,8 +82,8 @@ test('upstreams in a peer: explicit, through the local gateway, by hostname and 
         Name: 'db',
         Subsets,
         DefaultSubset: 'v1',
-        Failover: { '*': { Targets: [{ Peer: 'east' }] } },
       },
+      { Kind: 'service-resolver', Name: 'store', Failover: { '*': { Targets: [{ Service: 'db', Peer: 'east' }] } } },
     ],
     services: [GATEWAY, sidecar('web', { Upstreams })],
     proxy: 'web-proxy',

@@ -82,8 +82,8 @@ clusters:
               sds_config:
                 ads: {}
                 resource_api_version: V3
-  - name: failover-target~0~v1.db.default.dc1.internal.TD
-    alt_stat_name: failover-target~0~v1.db.default.dc1.internal.TD
+  - name: failover-target~0~store.default.dc1.internal.TD
+    alt_stat_name: failover-target~0~store.default.dc1.internal.TD
     connect_timeout: 5s
     type: EDS
     eds_cluster_config:
@@ -97,7 +97,7 @@ clusters:
       name: tls
       typed_config:
         "@type": envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
-        sni: v1.db.default.dc1.internal.TD
+        sni: store.default.dc1.internal.TD
         common_tls_context:
           tls_certificate_sds_secret_configs:
             - name: leaf
@@ -109,7 +109,7 @@ clusters:
               match_typed_subject_alt_names:
                 - san_type: URI
                   matcher:
-                    exact: spiffe://TD/ns/default/dc/dc1/svc/db
+                    exact: spiffe://TD/ns/default/dc/dc1/svc/store
             validation_context_sds_secret_config:
               name: roots
               sds_config:
@@ -156,8 +156,8 @@ clusters:
               sds_config:
                 ads: {}
                 resource_api_version: V3
-  - name: failover-target~1~v1.db.default.dc1.internal.TD
-    alt_stat_name: failover-target~1~v1.db.default.dc1.internal.TD
+  - name: failover-target~1~store.default.dc1.internal.TD
+    alt_stat_name: failover-target~1~store.default.dc1.internal.TD
     connect_timeout: 5s
     outlier_detection: {}
     type: EDS
@@ -189,8 +189,8 @@ clusters:
               sds_config:
                 ads: {}
                 resource_api_version: V3
-  - name: v1.db.default.dc1.internal.TD
-    alt_stat_name: v1.db.default.dc1.internal.TD
+  - name: store.default.dc1.internal.TD
+    alt_stat_name: store.default.dc1.internal.TD
     connect_timeout: 5s
     lb_policy: CLUSTER_PROVIDED
     cluster_type:
@@ -198,8 +198,8 @@ clusters:
       typed_config:
         "@type": envoy.extensions.clusters.aggregate.v3.ClusterConfig
         clusters:
-          - failover-target~0~v1.db.default.dc1.internal.TD
-          - failover-target~1~v1.db.default.dc1.internal.TD
+          - failover-target~0~store.default.dc1.internal.TD
+          - failover-target~1~store.default.dc1.internal.TD
 routes:
   - name: api?peer=east
     virtual_hosts:
@@ -233,10 +233,10 @@ endpoints:
                   port_value: 8443
             health_status: UNHEALTHY
             load_balancing_weight: 1
-  - cluster_name: failover-target~0~v1.db.default.dc1.internal.TD
+  - cluster_name: failover-target~0~store.default.dc1.internal.TD
     endpoints:
       - lb_endpoints: []
-  - cluster_name: failover-target~1~v1.db.default.dc1.internal.TD
+  - cluster_name: failover-target~1~store.default.dc1.internal.TD
     endpoints:
       - lb_endpoints:
           - endpoint:
