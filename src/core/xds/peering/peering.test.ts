@@ -83,7 +83,11 @@ test('upstreams in a peer: explicit, through the local gateway, by hostname and 
         Subsets,
         DefaultSubset: 'v1',
       },
-      { Kind: 'service-resolver', Name: 'store', Failover: { '*': { Targets: [{ Service: 'db', Peer: 'east' }] } } },
+      {
+        Kind: 'service-resolver',
+        Name: 'store',
+        Failover: { '*': { Targets: [{ Service: 'db' }, { Service: 'db', Peer: 'east' }] } },
+      },
     ],
     services: [GATEWAY, sidecar('web', { Upstreams })],
     proxy: 'web-proxy',

@@ -159,6 +159,39 @@ clusters:
   - name: failover-target~1~store.default.dc1.internal.TD
     alt_stat_name: failover-target~1~store.default.dc1.internal.TD
     connect_timeout: 5s
+    type: EDS
+    eds_cluster_config:
+      eds_config:
+        ads: {}
+        resource_api_version: V3
+    common_lb_config:
+      healthy_panic_threshold: {}
+    outlier_detection: {}
+    transport_socket:
+      name: tls
+      typed_config:
+        "@type": envoy.extensions.transport_sockets.tls.v3.UpstreamTlsContext
+        sni: v1.db.default.dc1.internal.TD
+        common_tls_context:
+          tls_certificate_sds_secret_configs:
+            - name: leaf
+              sds_config:
+                ads: {}
+                resource_api_version: V3
+          combined_validation_context:
+            default_validation_context:
+              match_typed_subject_alt_names:
+                - san_type: URI
+                  matcher:
+                    exact: spiffe://TD/ns/default/dc/dc1/svc/db
+            validation_context_sds_secret_config:
+              name: roots
+              sds_config:
+                ads: {}
+                resource_api_version: V3
+  - name: failover-target~2~store.default.dc1.internal.TD
+    alt_stat_name: failover-target~2~store.default.dc1.internal.TD
+    connect_timeout: 5s
     outlier_detection: {}
     type: EDS
     eds_cluster_config:
@@ -200,6 +233,7 @@ clusters:
         clusters:
           - failover-target~0~store.default.dc1.internal.TD
           - failover-target~1~store.default.dc1.internal.TD
+          - failover-target~2~store.default.dc1.internal.TD
 routes:
   - name: api?peer=east
     virtual_hosts:
@@ -237,6 +271,9 @@ endpoints:
     endpoints:
       - lb_endpoints: []
   - cluster_name: failover-target~1~store.default.dc1.internal.TD
+    endpoints:
+      - lb_endpoints: []
+  - cluster_name: failover-target~2~store.default.dc1.internal.TD
     endpoints:
       - lb_endpoints:
           - endpoint:
