@@ -20,6 +20,8 @@ export const OUTAGE_ERRORS = [
   /raft: failed to (appendEntries|heartbeat|install|send snapshot|make requestVote)|memberlist: Push\/Pull with/,
   /http2: (client conn|server sent GOAWAY|no cached connection)|use of closed network connection/,
   /TLS handshake failed.*timed out/,
+  // Autopilot removes a server that is slow to return, and with it the server's node.
+  /^wrong DNS statuses: server-\d\.node\.consul NXDOMAIN$/,
   // Exit codes of curl: connect, HTTP/2 framing, partial response, TLS handshake, empty reply, send, receive, HTTP/2 stream.
   /curl: \((7|16|18|35|52|55|56|92)\)/,
 ]

@@ -20,16 +20,24 @@ export const workload: Workload = {
     }
 
     async function step(sequence: number): Promise<void> {
-      const output = await clients.dig(pick(datacenter.clients, sequence), sequence % 5 === 0 ? 'udp' : 'tcp', [
+      const questions: [string, string][] = [
         ['absent.service.consul', 'A'],
         ['scripted.service.consul', 'SRV'],
         ['consul.service.consul', 'A'],
         ...datacenter.agents.flatMap(({ name }) =>
           NODE_TYPES.map((type): [string, string] => [`${name}.node.consul`, type]),
         ),
-      ])
-      const statuses = [...output.matchAll(/status: (\w+)/g)].map(([, status]) => status).join(' ')
-      assert.ok(/^NXDOMAIN( NOERROR)+$/.test(statuses), `DNS statuses: ${statuses}`)
+      ]
+      const output = await clients.dig(
+        pick(datacenter.clients, sequence),
+        sequence % 5 === 0 ? 'udp' : 'tcp',
+        questions,
+      )
+      const statuses = [...output.matchAll(/status: (\w+)/g)].map(([, status]) => status)
+      const wrong = questions.flatMap(([name], n) =>
+        statuses[n] === (n === 0 ? 'NXDOMAIN' : 'NOERROR') ? [] : [`${name} ${statuses[n]}`],
+      )
+      assert.ok(wrong.length === 0, `wrong DNS statuses: ${[...new Set(wrong)].join(', ')}`)
       assert.ok(
         datacenter.agents.every(({ host }) => output.includes(`\t${host}\n`)) && /SRV\s1 1 8080 client-/.test(output),
         output,
