@@ -69,6 +69,7 @@ export type WriteScope = 'kv' | 'data' | 'acl'
 /** Catalog writes can change keys too: a failed check invalidates sessions, which releases their locks. */
 export const WRITE_SCOPES: Partial<Record<Method, WriteScope>> = {
   'KVS.Apply': 'kv',
+  'KVS.Restore': 'data',
   'Txn.Apply': 'data',
   'Session.Apply': 'data',
   'Catalog.Register': 'data',

@@ -238,6 +238,13 @@ suite('views', () => {
     assert.deepEqual(served(), ['b'])
   })
 
+  test('a KV restore holds back the keys', async () => {
+    const world = setup()
+    await world.warm('a/1')
+    await world.views.caller.call('KVS.Restore', { Key: 'a/', At: 1, ByTime: false, Recurse: true, DryRun: false })
+    assert.equal(world.peek('a/1'), undefined)
+  })
+
   test('a blocking query that returns without a higher index ends its view', async () => {
     const world = setup()
     await world.warm()
