@@ -10,6 +10,7 @@ import { allowAll } from '../../core/acl/authorizer.ts'
 import { NO_CONNECT, NO_PROXY } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { bodyBytesMax, makeHttpHandler } from './index.ts'
+import { ROUTES } from './routes.ts'
 
 const META = { KnownLeader: true, LastContact: 0, Index: 7 }
 
@@ -401,6 +402,25 @@ suite('errors', () => {
     }
     assert.equal((await api.request('OPTIONS', '/v1/kv/other')).status, 200)
     assert.equal((await api.request('POST', '/v1/kv/other')).status, 405)
+  })
+
+  test('blocking a key also blocks its history, feed and retention', async () => {
+    const paths = ROUTES.filter(({ pattern }) => /^\/v1\/kv-.*\/$/.test(pattern))
+    assert.equal(paths.length, 4)
+    const isBlocked = async (prefix: string, method: string, url: string) => {
+      const api = makeTestHttpApi({ blockEndpoints: [prefix] })
+      return (await api.request(method, `${url}?at=0&versions=2`)).status === 403
+    }
+    for (const { pattern, methods } of paths) {
+      for (const method of methods) {
+        for (const prefix of ['/v1/kv/', '/v1/kv/secret/', pattern]) {
+          assert.ok(await isBlocked(prefix, method, `${pattern}%73ecret/a`), `${method} ${pattern} with ${prefix}`)
+        }
+        assert.ok(!(await isBlocked('/v1/kv/secret/', method, `${pattern}other`)), `${method} ${pattern}`)
+      }
+    }
+    assert.ok(await isBlocked('/v1/kv/secret/', 'DELETE', '/v1//kv-history/secret/a'))
+    assert.ok(await isBlocked('/v1/kv/', 'GET', '/v1/kv-retention'))
   })
 
   test('unprintable paths are accepted if the filter is disabled', async () => {

@@ -246,7 +246,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   function perform(exchange: Exchange, route: Route): HttpResponse | Promise<HttpResponse> {
     const { methods, handler } = route
     const { method } = exchange
-    if (blocked.length > 0 && blocked.some((prefix) => exchange.path.startsWith(prefix))) {
+    if (blocked.length > 0 && isBlocked(blocked, exchange, route)) {
       throw new HttpError(403, 'Endpoint is blocked by agent configuration')
     }
     if (methods.length > 0 && !methods.includes(method)) {
@@ -324,6 +324,11 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     timer(route, request.method).add(tookMs)
     if (log.on('debug')) logRequest(log, request, formatGoDuration(Math.round(tookMs * NANOS_PER_MS)))
   }
+}
+
+function isBlocked(prefixes: readonly string[], { path, rest }: Exchange, { endpoint }: Route): boolean {
+  const related = endpoint.blockedWith === undefined ? path : endpoint.blockedWith + rest
+  return prefixes.some((prefix) => path.startsWith(prefix) || related.startsWith(prefix))
 }
 
 function isShort(body: HttpResponse['body'] & {}): boolean {

@@ -25,6 +25,11 @@ interface EndpointBase {
    * normalized one.
    */
   literalPath?: true
+  /**
+   * The prefix of another endpoint with the same data. `block_endpoints` also rejects a request if it would reject that
+   * prefix with the same `{name}`, so that a new endpoint opens nothing that an existing configuration blocks.
+   */
+  blockedWith?: `/${string}/`
   /** The response is a stream or an archive, which `/v1/follow` cannot carry. */
   streaming?: true
   /** Operations that the handler distinguishes by a suffix after `{name}`, such as `/execute`. */

@@ -61,6 +61,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-changes/{prefix}',
     handler: kvChanges,
+    blockedWith: '/v1/kv/',
     literalPath: true,
     streaming: true,
     methods: {
@@ -77,6 +78,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-restore/{key}',
     handler: restoreKeys,
+    blockedWith: '/v1/kv/',
     literalPath: true,
     bodyLimit: SMALL_BODY,
     methods: {
@@ -96,6 +98,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-history/{key}',
     handler: purgeHistory,
+    blockedWith: '/v1/kv/',
     literalPath: true,
     methods: {
       DELETE: {
@@ -110,6 +113,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-retention',
     handler: listRetention,
+    blockedWith: '/v1/kv/',
     methods: {
       GET: {
         summary: 'List the retention rules of the KV history, with their usage',
@@ -124,6 +128,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/kv-retention/{prefix}',
     handler: changeRetention,
+    blockedWith: '/v1/kv/',
     literalPath: true,
     bodyLimit: SMALL_BODY,
     methods: {
