@@ -101,6 +101,15 @@ test('a new interval counts from the last backup', async () => {
   assert.deepEqual(world.taken, [0, 20 * MINUTE])
 })
 
+test('a backup that is asked for at once starts the interval anew', async () => {
+  const world = makeWorld()
+  void world.elect()
+  await world.advance(5 * MINUTE)
+  void world.elect({ immediate: true })
+  await world.advance(HOUR)
+  assert.deepEqual(world.taken, [0, 5 * MINUTE, 65 * MINUTE])
+})
+
 test('failures are retried with backoff, across writers, which give up after their limit', async () => {
   const world = makeWorld()
   world.outcome = async () => FAILED

@@ -25,6 +25,8 @@ export interface LoopDeps {
   /** Replicates the record. */
   save(record: BackupRecord): Promise<void>
   take: TakeBackup
+  /** Takes the first backup without waiting until it is due. */
+  immediate?: boolean
   /** Returns after this many consecutive failures; by default, only when the signal aborts. */
   failuresMax?: number
 }
@@ -60,8 +62,11 @@ export async function runSchedule(deps: LoopDeps): Promise<void> {
   }
 
   if (!deepEqual(record, deps.record)) await update(record)
-  for (let failures = 0; failures < failuresMax; ) {
-    await untilDue()
+  const now = host.date()
+  const firstAt = dueAt(record, now)
+  if (!deps.immediate && firstAt > now) log.info('Continuing the schedule', { next: new Date(firstAt).toISOString() })
+  for (let failures = 0, isDue = deps.immediate; failures < failuresMax; isDue = false) {
+    if (!isDue) await untilDue()
     if (!signal.aborted) await update(begun(record, host.date()))
     if (signal.aborted) return
     // A cluster's first backup deletes nothing: it may be the empty replacement of the one that wrote the others.

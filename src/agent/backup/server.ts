@@ -2,6 +2,7 @@
  * The backups of a server that has a `proconsul.snapshot_agent` block: it takes them while it leads, and always keeps
  * its health check current. This is the entry of the `backup` bundle, which open.ts loads.
  */
+import { deepEqual } from '../../base/deep-equal.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { adopted, latest } from '../../core/backup/schedule.ts'
@@ -35,6 +36,9 @@ export interface ServerBackups {
   stop(): Promise<void>
 }
 
+/** The settings that decide whether a backup can be stored, and where. */
+const storageOf = ({ destinations, keyFile, scratchPath }: BackupSettings) => ({ destinations, keyFile, scratchPath })
+
 export function runServerBackups(deps: ServerBackupDeps): ServerBackups {
   const { host, log, nodeName } = deps
   /** Stands in until a leader has written a record. */
@@ -43,6 +47,8 @@ export function runServerBackups(deps: ServerBackupDeps): ServerBackups {
   let term = new AbortController()
   let running = Promise.resolve()
   let isLeading = false
+  /** The settings with which this server has led last, until it stops leading. */
+  let applied: BackupSettings | undefined
   let cancelReport: Cancel = () => {}
 
   const record = () =>
@@ -73,7 +79,11 @@ export function runServerBackups(deps: ServerBackupDeps): ServerBackups {
     // The restore of a snapshot has brought back an older record.
     if (own !== undefined && own !== stored) save(own).catch(() => {})
     const take = openBackups({ ...deps, settings, signal, env: process.env })
-    await runSchedule({ host, log, signal, writer: nodeName, intervalMs: settings.intervalMs, record: own, save, take })
+    // A reload's mistake shows at once instead of an interval later, and its correction does not wait for the backoff.
+    const immediate = applied !== undefined && !deepEqual(storageOf(applied), storageOf(settings))
+    applied = settings
+    const { intervalMs } = settings
+    await runSchedule({ host, log, signal, writer: nodeName, intervalMs, record: own, save, take, immediate })
   }
 
   function set(settings: BackupSettings | undefined, leading: boolean): void {
@@ -81,6 +91,7 @@ export function runServerBackups(deps: ServerBackupDeps): ServerBackups {
     term = new AbortController()
     const { signal } = term
     isLeading = leading && settings !== undefined
+    if (!isLeading) applied = undefined
     placeholder = settings && adopted(placeholder, nodeName, settings.intervalMs, host.date())
     report()
     if (settings === undefined || !leading) return

@@ -7,8 +7,11 @@ import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
+import { silentLog } from '../../base/log.ts'
+import { seededRandom } from '../../base/random.ts'
 import { decryptBackup } from '../../host/backup/envelope.ts'
 import { readKeyFile } from '../../host/encryption/key-file.ts'
+import { nodeHost } from '../../host/node.ts'
 import { anArchive, backupsFor, chunksOf } from './take.testing.ts'
 
 const OLD = 'consul-1000000000000000000.snap'
@@ -44,6 +47,24 @@ test('the retention keeps the newest backups, and everything that is not a backu
   const names: string[] = []
   for (let i = 0; i < 3; i++) names.push(basename((await take()).saved!.Locations[0]!))
   assert.deepEqual(list(path), [...foreign, ...others, ...names.slice(1)].sort())
+})
+
+test('writers that start in the same millisecond neither share a name nor delete the newest backup', async (t) => {
+  const path = folderWith(t, OLD)
+  const writers = [1, 2, 3].map((seed) => {
+    const host = { ...nodeHost(silentLog), date: () => 1_767_225_600_000, random: seededRandom(seed) }
+    return backupsFor(inFolder(path), archive, { host })
+  })
+  const names = (await Promise.all(writers.map((take) => take()))).map(({ saved }) => `consul-${saved?.ID}.snap`)
+  assert.equal(new Set(names).size, 3)
+  assert.equal(list(path).at(-1), names.sort().at(-1))
+})
+
+test('a key in the place of its file is not quoted in the error', async (t) => {
+  const key_file = randomBytes(32).toString('base64')
+  const { errors } = await backupsFor({ ...inFolder(folderWith(t)), encryption: { key_file } }, archive)()
+  assert.match(errors[0]!, /expected the path of a file, not the key itself/)
+  assert.ok(!errors[0]!.includes(key_file))
 })
 
 test('a snapshot that is damaged, cut off or refused deletes nothing and leaves nothing', async (t) => {

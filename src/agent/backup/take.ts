@@ -5,7 +5,7 @@
 import { systemErrorMessage } from '../../base/errno.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Index, Millis } from '../../base/units.ts'
+import { type Index, type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { BACKUP_NAME_PREFIX, backupName, expiredBackups, nextBackupId } from '../../core/backup/names.ts'
 import type { Outcome } from '../../core/backup/schedule.ts'
 import type { AwsDeps } from '../../host/aws/types.ts'
@@ -49,7 +49,7 @@ export function openBackups(deps: BackupDeps): TakeBackup {
 
   return async ({ previousId, prune }) => {
     const [Time, startedAt] = [host.date(), host.now()]
-    const ID = nextBackupId(Time, previousId)
+    const ID = nextBackupId(Time, previousId, host.random.int(NANOS_PER_MS))
     const name = backupName(ID)
     const result = { index: 0, size: 0, stored: false, locations: [] as string[], errors: [] as string[] }
 

@@ -21,7 +21,7 @@ test('IDs are nanoseconds, and rise when the clock is set back', () => {
   assert.equal(nextBackupId(NOW, '9'.repeat(19)), '1767225600000000000')
 })
 
-test('the retention deletes only the oldest backups, and never the one just verified', () => {
+test('the retention deletes only the oldest backups, and only those before the one just verified', () => {
   const name = fc.integer({ min: 0, max: 50 }).map((hours) => backupName(nextBackupId(NOW + hours * HOUR)))
   const property = fc.property(
     fc.array(name),
@@ -30,10 +30,10 @@ test('the retention deletes only the oldest backups, and never the one just veri
     fc.nat(8),
     (own, foreign, verified, retain) => {
       const expired = expiredBackups([...foreign, ...own, verified], retain, verified)
-      const all = new Set([...own, verified])
-      const others = [...all].filter((each) => each !== verified && !expired.includes(each))
-      assert.ok(expired.every((each) => all.has(each) && each !== verified && others.every((other) => each < other)))
-      assert.equal(others.length + 1, retain === 0 ? all.size : Math.min(retain, all.size))
+      const older = [...new Set(own)].filter((each) => each < verified)
+      const retained = older.filter((each) => !expired.includes(each))
+      assert.ok(expired.every((each) => older.includes(each) && retained.every((other) => each < other)))
+      assert.equal(retained.length, retain === 0 ? older.length : Math.min(retain - 1, older.length))
     },
   )
   fc.assert(property, { seed: 35 })
@@ -54,10 +54,25 @@ test('the health follows the age of the last good backup, and the failures since
   assert.deepEqual([AgeSeconds, NextAttempt], [3_600, '2026-01-01T01:00:10.000Z'])
 })
 
+test('a backup that a wrong clock dated in the future does not hide that later ones are missing', () => {
+  const ahead = { ...GOOD, LastSuccess: { ...saved, Time: NOW + 1_000 * HOUR } }
+  const failed = finished(begun(ahead, NOW), { saved: undefined, stored: false, errors: ['disk full'] }, NOW)
+  const { Status, AgeSeconds } = backupStatus('servers', failed, NOW + 3 * HOUR)
+  assert.deepEqual([Status, AgeSeconds], ['critical', 3 * 3_600])
+  const fresh = begun({ ...FRESH, Since: NOW + 1_000 * HOUR }, NOW)
+  assert.equal(backupHealth(fresh, NOW + 3 * HOUR).Status, 'critical')
+})
+
 test('of two records, the one with the newer backup is continued, and else the one with the newer attempt', () => {
   const [deposed, retried] = [begun(FRESH, NOW + 1), begun(GOOD, NOW + HOUR)]
   assert.deepEqual([latest(deposed, GOOD), latest(GOOD, deposed)], [GOOD, GOOD])
   assert.deepEqual([latest(GOOD, retried), latest(retried, GOOD)], [retried, retried])
+})
+
+test("after the restore of another cluster's snapshot, the backup of the replaced state does not count", () => {
+  const lost = adopted(undefined, 'lost', HOUR, NOW - 24 * HOUR)
+  assert.deepEqual([latest(GOOD, lost), latest(GOOD, undefined)], [undefined, undefined])
+  assert.deepEqual([latest(GOOD, FRESH), latest(lost, GOOD), latest(undefined, GOOD)], [GOOD, GOOD, GOOD])
 })
 
 test('any stored value is either no record, or one that has a status and a next ID', () => {

@@ -38,7 +38,14 @@ export function dueAt({ LastAttempt, RetryAt, IntervalMs }: BackupRecord, now: W
 
 /** Records an attempt before it starts, so that a process that keeps crashing in it does not retry without a pause. */
 export function begun(record: BackupRecord, now: WallMs): BackupRecord {
-  return { ...record, LastAttempt: now, RetryAt: now + retryDelay(record) }
+  // Counted from a time in the future, the age would remain 0 however many backups fail.
+  const corrected = (time: WallMs) => (time > now + CLOCK_SKEW_MS ? now : time)
+  const { Since, LastSuccess: saved } = record
+  return {
+    ...record,
+    ...{ Since: corrected(Since), LastSuccess: saved && { ...saved, Time: corrected(saved.Time) } },
+    ...{ LastAttempt: now, RetryAt: now + retryDelay(record) },
+  }
 }
 
 export function finished(record: BackupRecord, { saved, stored, errors }: Outcome, now: WallMs): BackupRecord {
@@ -59,11 +66,12 @@ function retryDelay({ Failures, IntervalMs }: BackupRecord): Millis {
 /**
  * Chooses between the record that this process wrote last and the stored one. The stored one is older after the restore
  * of a snapshot, or if it could not be written.
+ * @returns undefined to start anew, if the snapshot was another cluster's: the own backups lack the restored state
  */
 export function latest(own: BackupRecord | undefined, stored: BackupRecord | undefined): BackupRecord | undefined {
-  if (own === undefined || stored === undefined) return own ?? stored
+  if (own === undefined || stored === undefined) return stored
   // A deposed leader may have begun an attempt without knowing of its successor's backup.
   const [ownId, storedId] = [own.LastSuccess?.ID ?? '', stored.LastSuccess?.ID ?? '']
-  if (ownId !== storedId) return storedId > ownId ? stored : own
-  return stored.LastAttempt > own.LastAttempt ? stored : own
+  if (ownId === storedId ? stored.LastAttempt > own.LastAttempt : storedId > ownId) return stored
+  return own.Since === stored.Since ? own : undefined
 }

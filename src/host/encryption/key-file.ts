@@ -27,6 +27,9 @@ export async function readKeyFile(path: string): Promise<MasterKey[]> {
   try {
     bytes = await readFile(path)
   } catch (error) {
+    if (KEY.test(path.trim())) {
+      throw new DiskError('io', 'encryption key file: expected the path of a file, not the key itself')
+    }
     throw diskError(what, (error as { code?: unknown }).code === 'ENOENT' ? new Error('no such file') : error)
   }
   if (bytes.length > FILE_BYTES_MAX) throw new DiskError('io', `${what}: too large (${bytes.length} bytes)`)
