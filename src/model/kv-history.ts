@@ -98,6 +98,8 @@ export interface KeyChangesRequest extends KeyRequest {
   After: Index
   /** If set, also lists the changes of the index `After` with a greater key. */
   AfterKey: string
+  /** The `Checked` of the previous batch, which spares the server another scan of the backlog. */
+  Checked?: Index
   /** Lists nothing, and returns the position of the present. */
   Now: boolean
   /** The size of a batch; 0 for the default. */
@@ -110,6 +112,8 @@ export interface IndexedKeyChanges extends QueryMeta {
   /** The `After` and `AfterKey` of the next request. */
   Through: Index
   ThroughKey: string
+  /** No change after this batch had been dropped at this index. */
+  Checked: Index
   /** Whether the limit cut the batch short. */
   More: boolean
   Gone: HistoryGone | null

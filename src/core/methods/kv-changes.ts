@@ -18,7 +18,8 @@ export interface ChangesSettings {
 
 export function kvChangesMethods(settings: ChangesSettings = {}): Pick<MethodTable, 'KVS.Changes'> {
   return {
-    'KVS.Changes': sliced<'KVS.Changes'>(function* (txn, { Key, After, AfterKey, Now, Limit }, authorizer) {
+    'KVS.Changes': sliced<'KVS.Changes'>(function* (txn, args, authorizer) {
+      const { Key, After, AfterKey, Checked, Now, Limit } = args
       if (settings.needsList) requirePermission(authorizer, 'key', 'list', Key)
       // A feed that can never have a change must not pass for a quiet one.
       if (!readsAnyKey(authorizer, Key)) requirePermission(authorizer, 'key', 'read', Key)
@@ -26,9 +27,10 @@ export function kvChangesMethods(settings: ChangesSettings = {}): Pick<MethodTab
       txn.prefix('kvs', kvKey(Key))
       historyIndex(txn)
       const { applied, retention } = txn.history()
-      const after = Now ? { index: applied, key: '' } : { index: After, key: AfterKey }
+      const after = Now ? { index: applied, key: '' } : { index: After, key: AfterKey, checked: Checked }
       if (settings.retainsByDefault && retention === undefined && txn.tableIndex('kvs') === 0) {
-        return { Index: after.index, Changes: null, Through: after.index, ThroughKey: '', More: false, Gone: null }
+        const position = { Through: after.index, ThroughKey: '', Checked: 0 }
+        return { Index: after.index, Changes: null, ...position, More: false, Gone: null }
       }
       const limit = Math.min(Limit > 0 ? Limit : CHANGES_MAX, CHANGES_MAX)
       const batch = yield* changesAfter(txn, Key, after, limit, readable(authorizer))

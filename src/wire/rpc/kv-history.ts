@@ -9,7 +9,7 @@ import type {
   KeyHistoryRequest,
 } from '../../model/kv-history.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
-import { bool, int, list, struct, text } from '../schema.ts'
+import { bool, int, list, sparse, struct, text } from '../schema.ts'
 import { dirEntry } from '../structs/kv.ts'
 import {
   historyGone,
@@ -38,10 +38,17 @@ export const KV_HISTORY_CODECS = {
     }),
   },
   'KVS.Changes': {
-    args: struct<KeyChangesRequest>({ ...KEY_READ, After: int, AfterKey: text, Now: bool, Limit: int }),
+    args: struct<KeyChangesRequest>({
+      ...KEY_READ,
+      After: int,
+      AfterKey: text,
+      Checked: sparse(int),
+      Now: bool,
+      Limit: int,
+    }),
     reply: struct<IndexedKeyChanges & Consistency>({
       ...QUERY_META,
-      ...{ Changes: list(keyVersion), Through: int, ThroughKey: text, More: bool, Gone: historyGone },
+      ...{ Changes: list(keyVersion), Through: int, ThroughKey: text, Checked: int, More: bool, Gone: historyGone },
     }),
   },
   'KVS.Restore': { args: keyRestoreRequest, reply: keyRestoreReply },

@@ -8,7 +8,8 @@ import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { kvKey } from '../engine/tables.ts'
 import { Link, NONE } from './packed-records.ts'
 import { gone, goneUntil, type Visible, versionOf } from './reads.ts'
-import { horizonOf, later, rulesFor } from './retention.ts'
+import { type Horizon, horizonOf, later, type Rule, rulesFor } from './retention.ts'
+import type { VersionView } from './version-log.ts'
 
 export type ChangeBatch = Omit<IndexedKeyChanges, keyof QueryMeta>
 
@@ -16,6 +17,8 @@ export type ChangeBatch = Omit<IndexedKeyChanges, keyof QueryMeta>
 export interface FeedPosition {
   index: Index
   key: string
+  /** The `Checked` of the batch that ended here. */
+  checked?: Index | undefined
 }
 
 /** A batch also ends with the change that takes its keys and values past this size. */
@@ -23,7 +26,8 @@ const BATCH_BYTES = 1 << 20
 
 /**
  * Returns `Gone` unless all later changes are recorded, not only those of the batch: nothing but the next record of its
- * key shows that a record was dropped. So a batch costs a scan of all that follows it.
+ * key shows that a record was dropped. So a reader's first batch scans the whole backlog, and each later one the records
+ * that were added since.
  */
 export function* changesAfter(
   txn: ReadTxn,
@@ -36,56 +40,84 @@ export function* changesAfter(
   const { versions, retention, applied } = history
   const { records } = versions
   const prefix = kvKey(Prefix)
-  const unmoved = { Changes: null, Through: after.index, ThroughKey: after.key, More: false, Gone: null }
+  const unmoved = { Changes: null, Through: after.index, ThroughKey: after.key, Checked: 0, More: false, Gone: null }
   const afterKey = kvKey(after.key)
   /** The last index of which the reader has every change. */
   const complete = afterKey === '' ? after.index : after.index - 1
-  let oldest = retention && horizonOf(retention, prefix, true)
-  if (retention === undefined || oldest === undefined) return { ...unmoved, Gone: gone(history, undefined) }
+  const horizon = retention && horizonOf(retention, prefix, true)
+  if (retention === undefined || horizon === undefined) return { ...unmoved, Gone: gone(history, undefined) }
   const restore = retention.gaps.findLast(({ beforeIndex }) => beforeIndex > complete)
   if (restore !== undefined) return { ...unmoved, Gone: goneUntil(restore) }
   if (after.index > applied) return unmoved
-  const slice = new SliceCounter()
-  /** Per rule, the records to list, newest first. */
-  const lists: number[][] = []
-  for (const rule of oldest.index > complete ? [] : rulesFor(retention.rules, prefix, true)) {
-    const list: number[] = []
-    lists.push(list)
-    for (let at = versions.last(rule!.list); at !== NONE && records.index(at) > complete; ) {
-      const address = at
-      at = records.link(address, Link.earlier)
-      if (slice.full()) yield
-      const key = versions.key(address)
-      if (records.index(address) === after.index && key <= afterKey) break
-      if (!versions.sees(address) || !key.startsWith(prefix)) continue
-      if (visible !== undefined && !visible(textFromByteKey(key))) continue
-      const previous = versions.older(address) === NONE ? records.previous(address) : undefined
-      if (previous !== undefined && previous.time > 0) oldest = later(oldest, previous)
-      if (!records.isPurge(address)) list.push(address)
-    }
-  }
+  if (horizon.index > complete) return { ...unmoved, Gone: gone(history, horizon) }
+
+  const rules = rulesFor(retention.rules, prefix, true) as Rule[]
+  const isListed = (key: string) => key.startsWith(prefix) && (visible === undefined || visible(textFromByteKey(key)))
+  // New rules can drop records without adding any.
+  const { checked = 0 } = after
+  const since = checked < retention.rulesIndex ? complete : Math.max(checked, complete)
+  const oldest = later(horizon, yield* lastDropped(versions, rules, complete, since, isListed))
   if (oldest.index > complete) return { ...unmoved, Gone: gone(history, oldest) }
 
+  const isAfter = (address: number) =>
+    records.index(address) > after.index || (records.index(address) > complete && versions.key(address) > afterKey)
+  const heads: number[] = []
+  for (const { list } of rules) {
+    const head = yield* versions.seek(list, isAfter)
+    if (head !== NONE) heads.push(head)
+  }
+  const slice = new SliceCounter()
   const found: KeyVersion[] = []
-  for (let bytes = 0; ; ) {
-    let first: number[] | undefined
-    for (const list of lists) {
-      if (list.length > 0 && (first === undefined || versions.precedes(list.at(-1)!, first.at(-1)!))) first = list
-    }
-    const address = first?.pop()
-    const last = found.at(-1)
-    if (address === undefined) {
-      return { Changes: last === undefined ? null : found, Through: applied, ThroughKey: '', More: false, Gone: null }
-    }
-    if (last !== undefined && (found.length >= limit || bytes >= BATCH_BYTES)) {
-      const ThroughKey = records.index(address) === last.ModifyIndex ? last.Key : ''
-      return { Changes: found, Through: last.ModifyIndex, ThroughKey, More: true, Gone: null }
-    }
+  let bytes = 0
+  for (const address of versions.merge(heads)) {
+    if (slice.full()) yield
+    if (address === NONE || records.isPurge(address)) continue
     const key = versions.key(address)
+    if (!isListed(key)) continue
+    const last = found.at(-1)
+    if (last !== undefined && (found.length >= limit || bytes >= BATCH_BYTES)) {
+      for (const head of heads) versions.bookmark(head)
+      const ThroughKey = records.index(address) === last.ModifyIndex ? last.Key : ''
+      return { Changes: found, Through: last.ModifyIndex, ThroughKey, Checked: applied, More: true, Gone: null }
+    }
     const newer = versions.newer(address)
     const value = newer === NONE ? txn.get('kvs', key) : records.before(newer)
     found.push(versionOf(textFromByteKey(key), records.change(address), value))
     bytes += key.length + (value?.Value?.length ?? 0)
     if (slice.full(value?.Value?.length ?? 0)) yield
   }
+  return { ...unmoved, Changes: found.length === 0 ? null : found, Through: applied, ThroughKey: '', Checked: applied }
+}
+
+/**
+ * The last change above `complete` that `Versions` or a purge has dropped; a lower one if there is none. Both drop
+ * records only when they add one to the same key.
+ * @param since none had been dropped at this index
+ */
+function* lastDropped(
+  versions: VersionView,
+  rules: readonly Rule[],
+  complete: Index,
+  since: Index,
+  isListed: (key: string) => boolean,
+): Slices<Horizon> {
+  const { records } = versions
+  const slice = new SliceCounter()
+  let last: Horizon = { index: 0, time: 0 }
+  for (const { list, limits } of rules) {
+    for (let at = versions.last(list); at !== NONE && records.index(at) > since; at = records.link(at, Link.earlier)) {
+      if (slice.full()) yield
+      if (!versions.sees(at) || !isListed(versions.key(at))) continue
+      let oldest = at
+      let older = versions.older(at)
+      if (older !== NONE && (limits.Versions === 0 || records.index(older) > since)) continue
+      for (; older !== NONE && records.index(older) > complete; older = versions.older(older)) {
+        oldest = older
+        if (slice.full()) yield
+      }
+      const previous = older === NONE ? records.previous(oldest) : undefined
+      if (previous !== undefined && previous.time > 0) last = later(last, previous)
+    }
+  }
+  return last
 }

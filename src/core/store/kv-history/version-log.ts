@@ -7,6 +7,7 @@
  */
 import { OrderedMap } from '../../../base/ordered-map.ts'
 import type { Index } from '../../../base/units.ts'
+import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { type HistoryRecord, Link, NONE, PackedRecords } from './packed-records.ts'
 
 /** A key's slot: its newest record, its oldest record that is not dropped, and the number of those. */
@@ -20,7 +21,11 @@ interface List {
   last: number
   /** The first record that is not dropped. */
   oldest: number
+  /** Where readers of the change feed have recently stopped. It only shortens `seek`, so servers may differ in it. */
+  bookmarks: number[]
 }
+
+const BOOKMARKS_MAX = 32
 
 /** The data that the log shares with its views. */
 class Shared {
@@ -93,13 +98,40 @@ export class VersionView {
     return this.shared.lists[list]?.last ?? NONE
   }
 
+  /** The first record of a list for which `isAfter` holds, as it must for all later ones. This view may not see it. */
+  *seek(list: number, isAfter: (address: number) => boolean): Slices<number> {
+    let at = this.last(list)
+    for (const mark of this.shared.lists[list]?.bookmarks ?? []) if (isAfter(mark) && this.precedes(mark, at)) at = mark
+    const slice = new SliceCounter()
+    let found = NONE
+    for (; at !== NONE && isAfter(at); at = this.records.link(at, Link.earlier)) {
+      found = at
+      if (slice.full()) yield
+    }
+    return found
+  }
+
+  /** Makes a `seek` to a record shortly before this one cheap. */
+  bookmark(address: number): void {
+    const { bookmarks } = this.shared.lists[this.records.list(address)]!
+    if (!bookmarks.includes(address) && bookmarks.push(address) > BOOKMARKS_MAX) bookmarks.shift()
+  }
+
   /** The records of these lists, by index and key. It also yields `NONE` for each that this view does not see. */
-  *inOrder(lists: readonly number[]): Generator<number> {
-    const heads = lists.map((list) => this.first(list)).filter((address) => address !== NONE)
+  inOrder(lists: readonly number[]): Generator<number> {
+    return this.merge(lists.map((list) => this.first(list)).filter((address) => address !== NONE))
+  }
+
+  /**
+   * Like `inOrder`, from one record of each list.
+   * @param heads advances: it has the record that was yielded last, and the next one of each other list
+   */
+  *merge(heads: number[]): Generator<number> {
     while (heads.length > 0) {
       let first = 0
       for (let at = 1; at < heads.length; at++) if (this.precedes(heads[at]!, heads[first]!)) first = at
       const address = heads[first]!
+      if (this.records.index(address) > this.upTo) return
       yield this.sees(address) ? address : NONE
       heads[first] = this.records.link(address, Link.later)
       if (heads[first] === NONE) heads.splice(first, 1)
@@ -159,7 +191,7 @@ export class VersionLog extends VersionView {
     slots[at + NEWEST] = address
     if (slots[at + COUNT]!++ === 0) slots[at + OLDEST] = address
 
-    shared.lists[listNumber] ??= { first: NONE, last: NONE, oldest: NONE }
+    shared.lists[listNumber] ??= { first: NONE, last: NONE, oldest: NONE, bookmarks: [] }
     const list = shared.lists[listNumber]
     records.setLink(address, Link.earlier, list.last)
     records.setLink(address, Link.later, NONE)
@@ -223,6 +255,8 @@ export class VersionLog extends VersionView {
     else records.setLink(earlier, Link.later, later)
     if (later === NONE) list.last = earlier
     else records.setLink(later, Link.earlier, earlier)
+    const mark = list.bookmarks.indexOf(address)
+    if (mark >= 0) list.bookmarks.splice(mark, 1)
 
     const slot = records.link(address, Link.slot)
     const older = records.link(address, Link.older)

@@ -57,7 +57,13 @@ function reader(exchange: Exchange): Read {
   const { Datacenter, Token, AllowStale, RequireConsistent } = readOptions(exchange)
   const common = { Datacenter, Token, AllowStale, RequireConsistent, Key, Limit: BATCH_CHANGES }
   const context = contextOf(exchange)
-  return (args) => backend.call('KVS.Changes', { ...common, After: 0, AfterKey: '', Now: false, ...args }, context)
+  const call: Read = (args) =>
+    backend.call('KVS.Changes', { ...common, After: 0, AfterKey: '', Now: false, ...args }, context)
+  return async (args) => {
+    const batch = await call(args)
+    // A follower may not have applied the rule yet, or may have lost its history to an older server's snapshot.
+    return AllowStale && batch.Gone !== null ? call({ ...args, AllowStale: false }) : batch
+  }
 }
 
 async function firstBatch(read: Read, start: Position | undefined): Promise<IndexedKeyChanges> {
@@ -101,7 +107,7 @@ async function* events(
     yield* changeEvents(batch)
     while (!exchange.disconnected && !exchange.backend.stopping.aborted) {
       const wait = batch.More ? {} : { MinQueryIndex: Math.max(batch.Through, 1), MaxQueryTime: WAIT }
-      batch = await read({ ...argsAfter(batch), ...wait })
+      batch = await read({ ...argsAfter(batch), Checked: batch.Checked, ...wait })
       if (batch.Gone !== null) return yield goneEvent(batch.Gone)
       if (batch.Changes === null) yield positionEvent(batch)
       else yield* changeEvents(batch)
