@@ -81,6 +81,7 @@ The servers' Raft logs and snapshots keep the old values until they are compacte
       io.out(
         `Success! Purged ${counted(count, 'earlier version')} of ${recurse ? 'keys with prefix' : 'key'}: ${showKey(key)}`,
       )
+      if (!recurse && key.endsWith('/')) io.err('The keys under it were not purged: use -recurse for that.')
     }),
 })
 

@@ -50,6 +50,25 @@ suite('expiry through an agent that does not support it', () => {
   })
 })
 
+suite('expiry and purge', () => {
+  const headers = (feature: string) => ({ 'X-Consul-Feature': feature })
+  const agent = cannedAgent({
+    'GET /v1/features': { body: { Features: ['kv-expiry', 'kv-history'] } },
+    'PUT /v1/kv/k?expire-after=48h0m0s': { body: true, headers: headers('kv-expiry') },
+    'DELETE /v1/kv-history/app/': { body: { Purged: 0 }, headers: headers('kv-history') },
+  })
+
+  test('-expire-after takes days, like -age and -at', async () => {
+    const { code, err } = await run(['kv', 'put', '-expire-after=2d', 'k'], { env: (await agent).env })
+    assert.deepEqual([code, err], [0, ''])
+  })
+
+  test('a purge of a folder without -recurse says that its keys were left alone', async () => {
+    const { err } = await run(['kv', 'purge', 'app/'], { env: (await agent).env })
+    assert.match(err, /^The keys under it were not purged: use -recurse/)
+  })
+})
+
 suite('get', () => {
   const agent = cannedAgent({
     'GET /v1/kv/a/b': { body: [TREE[0]] },

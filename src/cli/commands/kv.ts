@@ -3,13 +3,14 @@ import type { Consul } from '../../api/index.ts'
 import type { KV, KVPair } from '../../api/kv.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { NANOS_PER_MS } from '../../base/units.ts'
 import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv-expiry.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
-import { AT_FLAG, parsePoint } from '../kv/point.ts'
+import { AT_FLAG, parseAge, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 
 const kv = group(
@@ -147,8 +148,9 @@ Delete the key after 30 seconds, unless it is written again:
     },
     {
       name: 'expire-after',
-      kind: 'duration',
-      help: 'Delete the key after this time, such as "30s". A put without it clears the expiry.',
+      kind: 'string',
+      valueName: 'duration',
+      help: 'Delete the key after this time, such as "30s" or "7d". A put without it clears the expiry.',
     },
     {
       name: 'flags',
@@ -186,7 +188,10 @@ Delete the key after 30 seconds, unless it is written again:
     if (key.startsWith('/')) {
       return fail(io, `Error! Failed writing data: Invalid key. Key must not begin with a '/': ${key}`)
     }
-    const duration = flags['expire-after'] === undefined ? undefined : Number(flags['expire-after'])
+    const duration =
+      flags['expire-after'] === undefined
+        ? undefined
+        : Math.round((parseAge(flags['expire-after']) ?? 0) * NANOS_PER_MS)
     if (duration !== undefined && !isExpireAfter(duration))
       return fail(io, `Error! -expire-after must be ${EXPIRE_AFTER_RANGE}`)
     const expireAfter = duration === undefined ? undefined : formatGoDuration(duration)

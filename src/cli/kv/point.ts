@@ -15,6 +15,8 @@ export function pointFlag<const Name extends string>(name: Name, help: string) {
 export const AT_FLAG = pointFlag('at', 'Read the keys as they were at this point of their history.')
 
 const DAY_MS: Millis = 86_400_000
+/** How far the servers' clocks may be ahead of this one. */
+const CLOCK_SKEW_MS: Millis = 60_000
 
 /** Parses a Go duration, or a number of days such as `7d`. */
 export function parseAge(text: string): Millis | undefined {
@@ -28,10 +30,24 @@ export function parseAge(text: string): Millis | undefined {
  * @throws Error for an invalid point
  */
 export function parsePoint(text: string | undefined): string | undefined {
-  if (text === undefined || /^\d+$|^\d{4}-\d\d-\d\dT/i.test(text)) return text
+  if (text === undefined || /^\d+$/.test(text)) return text
+  if (/^\d{4}-\d\d-\d\dT/i.test(text)) return pastTime(text)
   const ageMs = parseAge(text)
   if (ageMs !== undefined) return new Date(Date.now() - ageMs).toISOString()
   throw new Error(
     `invalid point ${quoteGo(text)}: expected an index, a time such as 2026-01-31T12:00:00Z, or a duration such as 10m`,
   )
+}
+
+/** The servers read a time in the future as now, so a mistake in the time zone would pass for "nothing has changed". */
+function pastTime(text: string): string {
+  if (!/(Z|[+-]\d\d:\d\d)$/i.test(text)) {
+    throw new Error(`the point ${quoteGo(text)} needs a time zone: Z for UTC, or an offset such as +01:00`)
+  }
+  if (Date.parse(text) > Date.now() + CLOCK_SKEW_MS) {
+    throw new Error(
+      `the point ${quoteGo(text)} is in the future: check its time zone. It is now ${new Date().toISOString()}`,
+    )
+  }
+  return text
 }

@@ -25,6 +25,7 @@ import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, type ReadOptions, readOptions } from '../../framework/options.ts'
 import type { Params } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
+import { refuseMisplaced } from './misplaced.ts'
 
 type Response = HttpResponse | Promise<HttpResponse>
 
@@ -71,6 +72,7 @@ export async function restoreKeys(exchange: Exchange): Promise<HttpResponse> {
   const { params, rest: Key } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
+  refuseMisplaced(exchange, 'restore')
   const Recurse = isSet(params, 'recurse')
   requireKey(Key, Recurse)
   const args = { Datacenter, Token, ...pointIn(params), Key, Recurse, DryRun: isSet(params, 'dry-run') }
@@ -86,6 +88,7 @@ export async function purgeHistory(exchange: Exchange): Promise<HttpResponse> {
   const { params, rest: Key } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
+  refuseMisplaced(exchange, 'other')
   const Recurse = isSet(params, 'recurse')
   requireKey(Key, Recurse)
   const purged = await exchange.backend.call('KVS.Purge', { Datacenter, Token, Key, Recurse })
@@ -102,6 +105,7 @@ export async function changeRetention(exchange: Exchange): Promise<HttpResponse>
   const { params, method, rest: Prefix } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
+  refuseMisplaced(exchange, 'other')
   const Rule = {
     Prefix,
     Versions: wholeNumber(params, 'versions'),

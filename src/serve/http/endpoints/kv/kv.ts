@@ -14,6 +14,7 @@ import { callRpc } from '../../framework/read.ts'
 import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
 import { isHistoryRead, readHistory } from './history.ts'
+import { refuseMisplaced } from './misplaced.ts'
 import { isPaged, readPage } from './pages.ts'
 
 const NO_BYTES = new Uint8Array(0)
@@ -93,6 +94,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
   const DirEnt = entryFor(exchange.rest)
   let ExpireAfter: Nanos | undefined
   if (params !== NO_PARAMS) {
+    refuseMisplaced(exchange, 'kv')
     rejectConflictingFlags(exchange, ['cas', 'acquire', 'release'])
     if (params.has('expire-after')) ExpireAfter = parseExpireAfter('expire-after', params.get('expire-after'))
     if (params.has('flags')) DirEnt.Flags = requireUint64(params.get('flags'))
@@ -134,6 +136,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
 function remove(exchange: Exchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {
   const { params } = exchange
   refuseNamespace(exchange)
+  refuseMisplaced(exchange, 'kv')
   rejectConflictingFlags(exchange, ['recurse', 'cas'])
   if (params.has('expire-after')) throw new HttpError(400, 'expire-after is valid only for PUT')
   let Op: KVOp = 'delete'
