@@ -2,16 +2,20 @@
 import type { Consul, KVPair } from '../src/api/index.ts'
 import { bytesOf, toBase64 } from './values.ts'
 
-export type Key = Pick<KVPair, 'Key' | 'Flags' | 'Value'>
+export type Key = Pick<KVPair, 'Key' | 'Flags' | 'Value' | 'ExpiresAt'>
+
+/** How many keys `writeKeys` would write without their expiry. */
+export const countExpiring = (keys: readonly Key[]): number => keys.filter((key) => key.ExpiresAt).length
 
 const CONCURRENCY = 8
 
 /** Formats keys like `consul kv export`. */
 export function exported(keys: readonly Key[]): string {
-  const rows = keys.map(
-    ({ Key, Flags, Value }) =>
-      `\t{\n\t\t"key": ${JSON.stringify(Key)},\n\t\t"flags": ${Flags},\n\t\t"value": "${toBase64(Value)}"\n\t}`,
-  )
+  const rows = keys.map(({ Key, Flags, Value, ExpiresAt }) => {
+    const fields = [`"key": ${JSON.stringify(Key)}`, `"flags": ${Flags}`, `"value": "${toBase64(Value)}"`]
+    if (ExpiresAt) fields.push(`"expires_at": ${JSON.stringify(ExpiresAt)}`)
+    return `\t{\n\t\t${fields.join(',\n\t\t')}\n\t}`
+  })
   return `[\n${rows.join(',\n')}\n]\n`
 }
 
@@ -24,13 +28,15 @@ export function readExported(text: string): Key[] {
     name === 'flags' ? BigInt(context?.source ?? String(value)) : value,
   )
   if (!Array.isArray(rows)) throw new Error('not a KV export: expected a JSON array')
-  return rows.map((row: { key?: unknown; flags?: bigint; value?: unknown }) => {
+  return rows.map((row: { key?: unknown; flags?: bigint; value?: unknown; expires_at?: string }) => {
     if (typeof row?.key !== 'string') throw new Error('not a KV export: an entry has no "key"')
-    return { Key: row.key, Flags: row.flags ?? 0n, Value: bytesOf({ text: String(row.value ?? ''), binary: true }) }
+    const Value = bytesOf({ text: String(row.value ?? ''), binary: true })
+    return { Key: row.key, Flags: row.flags ?? 0n, Value, ExpiresAt: row.expires_at }
   })
 }
 
 /**
+ * Writes no expiry: by a browser's wrong clock, the time that is left could end a key early.
  * @param overwrite replace existing keys
  * @returns the keys that were skipped because they exist
  */
@@ -44,8 +50,13 @@ export async function writeKeys(consul: Consul, keys: readonly Key[], overwrite:
 }
 
 /** Writes all copies before deleting anything, and keeps source keys that were modified in the meantime. */
-export async function moveTree(consul: Consul, from: string, to: string, keepSource: boolean): Promise<string[]> {
-  const pairs = await treeOf(consul, from)
+export async function moveTree(
+  consul: Consul,
+  pairs: readonly KVPair[],
+  from: string,
+  to: string,
+  keepSource: boolean,
+): Promise<string[]> {
   const copies = pairs.map((pair) => ({ ...pair, Key: to + pair.Key.slice(from.length) }))
   const present = await writeKeys(consul, copies, false)
   if (keepSource || present.length > 0) return present

@@ -4,7 +4,7 @@ import { agentOf } from '../agent.ts'
 import { linkToKey } from '../pages/kv-links.ts'
 import { navigate, type Route } from '../router.ts'
 import { useTexts } from '../texts/index.ts'
-import { exported, moveTree, readExported, treeOf, writeKeys } from '../trees.ts'
+import { countExpiring, exported, moveTree, readExported, treeOf, writeKeys } from '../trees.ts'
 import { ActionButton, ActionError, useAction } from './action.tsx'
 import { download } from './download.ts'
 import type { UndoState } from './undo.tsx'
@@ -68,7 +68,10 @@ function Import({ route }: { route: Route }) {
           if (file === undefined) return
           void action.run(async () => {
             const keys = readExported(await file.text())
-            if (confirm(texts.kv.importQuestion(keys.length))) await writeKeys(agentOf(route.datacenter), keys, true)
+            const expiring = countExpiring(keys)
+            const warning = expiring > 0 ? `\n${texts.kv.losesExpiry(expiring)}` : ''
+            if (confirm(texts.kv.importQuestion(keys.length) + warning))
+              await writeKeys(agentOf(route.datacenter), keys, true)
           })
         }}
       />
@@ -82,7 +85,11 @@ function Move({ route, prefix }: { route: Route; prefix: string }) {
   const [to, setTo] = useState(prefix)
   const target = to.endsWith('/') ? to : `${to}/`
   const move = (keep: boolean) => async () => {
-    const present = await moveTree(agentOf(route.datacenter), prefix, target, keep)
+    const consul = agentOf(route.datacenter)
+    const pairs = await treeOf(consul, prefix)
+    const expiring = countExpiring(pairs)
+    if (expiring > 0 && !confirm(texts.kv.losesExpiry(expiring))) return
+    const present = await moveTree(consul, pairs, prefix, target, keep)
     if (present.length > 0) throw new Error(texts.kv.present(present.slice(0, 5).join(', ')))
     navigate(linkToKey(route.datacenter, target))
   }

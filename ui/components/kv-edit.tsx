@@ -19,6 +19,8 @@ export interface Entry {
   LockIndex: number
   Session?: string
   Flags: number
+  /** An RFC 3339 time. */
+  ExpiresAt?: string
 }
 
 export function KvEdit({ route, name, entry: streamed }: { route: Route; name: string; entry: Entry }) {
@@ -57,7 +59,8 @@ export function KvEdit({ route, name, entry: streamed }: { route: Route; name: s
       const now = (await agentOf(route.datacenter).kv.get(name)).value
       const isCurrent = now !== null && toBase64(now.Value) === savedValue
       if (isCurrent) setOutdated(streamed.ModifyIndex)
-      setBase({ ...base, Value: savedValue, ModifyIndex: isCurrent ? now.ModifyIndex : base.ModifyIndex })
+      const ModifyIndex = isCurrent ? now.ModifyIndex : base.ModifyIndex
+      setBase({ ...base, Value: savedValue, ModifyIndex, ExpiresAt: now?.ExpiresAt })
       setSaved(true)
     })
 
@@ -91,6 +94,7 @@ export function KvEdit({ route, name, entry: streamed }: { route: Route; name: s
           </button>
         </section>
       ) : null}
+      {entry.ExpiresAt ? <p class="notice warning">{texts.kv.savingClearsExpiry(entry.ExpiresAt)}</p> : null}
       {shown.binary ? <p class="quiet">{texts.kv.inBase64}</p> : null}
       <Editor
         label={texts.kv.value}

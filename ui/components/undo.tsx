@@ -2,7 +2,7 @@
 import { useState } from 'preact/hooks'
 import { agentOf } from '../agent.ts'
 import { useTexts } from '../texts/index.ts'
-import { type Key, writeKeys } from '../trees.ts'
+import { countExpiring, type Key, writeKeys } from '../trees.ts'
 import { ActionButton } from './action.tsx'
 
 export interface UndoState {
@@ -19,10 +19,12 @@ export function Undo({ undo: { deleted, set } }: { undo: UndoState }) {
   const texts = useTexts()
   if (deleted === undefined) return null
   const { datacenter, keys } = deleted
+  const expiring = countExpiring(keys)
   return (
     <p class="notice" role="status">
       {texts.kv.deleted(keys.length)}{' '}
       <ActionButton
+        question={expiring > 0 ? texts.kv.losesExpiry(expiring) : undefined}
         perform={async () => {
           const present = await writeKeys(agentOf(datacenter), keys, false)
           set(undefined)

@@ -90,6 +90,7 @@ function View({ route, name, entry, mayWrite, undo }: ViewProps) {
       <Pairs
         pairs={[
           [texts.kv.changed, entry.ModifyIndex],
+          [texts.kv.expires, entry.ExpiresAt],
           [texts.kv.flags, entry.Flags || null],
           [
             texts.kv.lockedBy,

@@ -150,6 +150,10 @@ export const en = {
     changed: 'Changed at index',
     flags: 'Flags',
     lockedBy: 'Locked by',
+    expires: 'Expires',
+    savingClearsExpiry: (time: string) => `This key expires at ${time}. Saving clears the expiry.`,
+    losesExpiry: (count: number) =>
+      count === 1 ? '1 key will be written without its expiry.' : `${count} keys will be written without their expiry.`,
     saved: 'Saved',
     overtaken: 'Someone else has saved a different value:',
     keepMine: 'Keep mine and overwrite',

@@ -73,6 +73,31 @@ suite('KV pages', { skip, timeout: 180_000 }, () => {
     assert.equal(await stored('both'), 'mine')
   })
 
+  test('shows an expiry, and warns before a write that clears it', async () => {
+    await agent.http('PUT', '/v1/kv/brief/k?expire-after=24h', 'v')
+    const expiry = async () => JSON.parse((await agent.http('GET', '/v1/kv/brief/k')).body)[0].ExpiresAt
+    const time = await expiry()
+    const page = await open(`${root}brief/`)
+    await page.getByText('This folder').click()
+    await page.getByLabel('New path of this folder').fill('lasting')
+    const question = page.waitForEvent('dialog').then(async (dialog) => {
+      await dialog.dismiss()
+      return dialog.message()
+    })
+    await page.getByRole('button', { name: 'Rename' }).click()
+    assert.equal(await question, '1 key will be written without its expiry.')
+    await page.goto(`${root}brief/k`)
+    await page.getByRole('definition').getByText(time).waitFor()
+    await page.getByRole('link', { name: 'Edit' }).click()
+    const warning = page.getByText(`This key expires at ${time}. Saving clears the expiry.`)
+    await warning.waitFor()
+    await checkAccessible(page)
+    await page.getByLabel('Value').fill('w')
+    await page.getByRole('button', { name: 'Save' }).click()
+    await warning.waitFor({ state: 'detached' })
+    assert.equal(await expiry(), undefined)
+  })
+
   test('handles special characters in keys and values', async () => {
     const odd = 'odd/a b%20<i>/ü?#&😀'
     await put(odd, '<script>document.title = "run"</script>')
