@@ -43,3 +43,21 @@ test("a CSR cannot claim another service's identity as a DNS name", () => {
   ]
   assert.throws(() => authorizeCsr(names, ALL, 'dc1'), /SPIFFE ID as a DNS name/)
 })
+
+test('only a server gets the name by which peers verify the servers', () => {
+  const grant = (url: string, dns: string) => {
+    const names = [
+      { type: 'url' as const, value: url },
+      { type: 'dns' as const, value: dns },
+    ]
+    return grantedNames(names, authorizeCsr(names, ALL, 'dc1'), 'cluster.consul')
+  }
+  const name = 'server.dc1.peering.cluster.consul'
+  for (const path of Object.keys(NEEDED).filter((each) => !each.includes('/server/'))) {
+    for (const dns of [name, `${name.toUpperCase()}.`, name.replace('server', '*')]) {
+      assert.throws(() => grant(`spiffe://cluster.consul${path}`, dns), /only for a server/)
+    }
+  }
+  assert.equal(grant('spiffe://cluster.consul/agent/server/dc/dc1', name).length, 2)
+  assert.equal(grant(WEB, 'web.peering.example.com').length, 2)
+})

@@ -47,11 +47,17 @@ export function authorizeCsr(names: readonly Name[], authorizer: Authorizer, dat
 /**
  * Returns the SANs for the certificate. Agents request their first certificate before they know the trust domain, so it
  * is filled in for them. The SPIFFE ID gets its canonical spelling, because Envoy matches intentions against its text.
- * @throws ConsulError for a foreign trust domain
+ * @throws ConsulError for a foreign trust domain, or a name that is reserved for servers
  */
 export function grantedNames(names: readonly Name[], id: LeafId, trustDomain: string): Name[] {
   if (id.kind !== 'agent' && id.host.toLowerCase() !== trustDomain) {
     throw refused(`SPIFFE ID in CSR from a different trust domain: ${id.host}, we are ${trustDomain}`)
+  }
+  // Dialers send their secrets to whoever has a certificate of this CA for the servers' peering name.
+  const isForPeers = ({ type, value }: Name) =>
+    type === 'dns' && value.toLowerCase().replace(/\.$/, '').endsWith(`.peering.${trustDomain}`)
+  if (id.kind !== 'server' && names.some(isForPeers)) {
+    throw refused(`CSR SAN allows a DNS name below peering.${trustDomain} only for a server`)
   }
   const value = meshIdText({ ...id, host: trustDomain, ...(id.kind === 'service' && { partition: 'default' }) })
   return names.map((name) => (name.type === 'url' ? { type: 'url', value } : name))
