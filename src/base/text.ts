@@ -5,6 +5,8 @@
  */
 
 const ESCAPE_BASE = 0xdc00
+/** Keeps a call's arguments well within the stack. */
+const ARGUMENTS_MAX = 4096
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const encoder = new TextEncoder()
 const NOT_ASCII = /[^\0-\x7f]/
@@ -55,7 +57,9 @@ export function textFromByteKey(key: string): string {
 
 function latin1(bytes: Uint8Array): string {
   let out = ''
-  for (const byte of bytes) out += String.fromCharCode(byte)
+  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {
+    out += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + ARGUMENTS_MAX))
+  }
   return out
 }
 
@@ -97,11 +101,6 @@ function escapeInvalid(bytes: Uint8Array): string {
  */
 export function fold(text: string): string {
   if (isAscii(text)) return text.toLowerCase()
-  let out = ''
-  for (const char of text.toWellFormed()) {
-    const lower = char.toLowerCase()
-    // U+0130 is the only code point that JavaScript lowercases to two; Go returns just the first.
-    out += char === '\u0130' ? 'i' : lower
-  }
-  return byteKey(out)
+  // JavaScript lowercases only U+0130 to two code points, of which Go returns the first, and only U+03A3 by context.
+  return byteKey(text.toWellFormed().replaceAll('\u0130', 'i').replaceAll('\u03a3', '\u03c3').toLowerCase())
 }

@@ -168,6 +168,8 @@ suite('services from a peer', () => {
       [instance('n2', sidecarOf('db', { Service: name })), /a proxy for "db" must be named after it/],
       [instance('n2', sidecarOf('web', { Port: 65_536 })), /invalid port/],
       [instance('n2', sidecarOf('web', { Connect: { PeerMeta: { SNI: ['x'.repeat(256)] } } })), /invalid SNI/],
+      [instance('n2', { Service: name, Port: 2 ** 31 }), /invalid port/],
+      [instance('n2', { Service: name, TaggedAddresses: { wan: { Address: '', Port: 2 ** 40 } } }), /invalid port/],
       [instance('n2', { Service: name, ID: '' }), /service ID is empty/],
       [instance('n2', { Service: name, Tags: ['x'.repeat(INSTANCE_BYTES_MAX)] }), /larger than 131072 bytes/],
       [instance({ Node: 'n2', ID: 'junk' }, name), /"junk" is not a UUID/],

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { IN_FLIGHT_MAX, QUEUED_MAX } from '../../core/peering/import.ts'
+import { QUEUED_MAX } from '../../core/peering/import.ts'
+import { IN_FLIGHT_MAX } from '../../core/peering/import-in-flight.ts'
 import type { Command } from '../../model/command.ts'
 import { deletePeering, instance, register, sidecarOf, uuidOf } from '../../sim/peering/commands.ts'
 import { importingCluster, list, service, WEST } from './importer.testing.ts'
@@ -204,6 +205,19 @@ suite('streams that end', () => {
     cluster.write(deletePeering(WEST))
     await send(service('web', instance('n1', 'web')))
     assert.deepEqual(proposed(), [])
+  })
+
+  test('changes of a node with many instances are committed one at a time', async () => {
+    const { open, cluster } = importingCluster()
+    const { send } = open()
+    await send(
+      service('web', ...Array.from({ length: 600 }, (_, n) => instance('n1', { Service: 'web', ID: `w${n}` }))),
+    )
+    const before = cluster.batches
+    await send(
+      ...Array.from({ length: 20 }, (_, n) => service(`s${n}`, instance({ Node: 'n1', Address: `a${n}` }, `s${n}`))),
+    )
+    assert.equal(cluster.batches - before, 20)
   })
 
   test('a slow log fills a bounded window, and then stops the stream from reading', async () => {

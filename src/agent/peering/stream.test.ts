@@ -14,7 +14,7 @@ import {
   writePeering,
 } from '../../sim/peering/commands.ts'
 import { World } from '../../sim/world.ts'
-import { encodePeerMessage } from '../../wire/grpc/peer-stream.ts'
+import { encodePeerMessage, encodeResource } from '../../wire/grpc/peer-stream.ts'
 import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
 import { runStream, type Transport, type TransportEvents } from './stream.ts'
@@ -26,6 +26,8 @@ const LATENCY_MS = 5
 class Pipe implements Transport {
   /** Delivers nothing, as if the receiver had stopped reading. */
   isStuck = false
+  /** Whether the sender has stopped reading the other direction. */
+  pausesReading = false
   queuedBytesMax = 0
   ends!: { sender: TransportEvents; receiver: TransportEvents; reverse: Pipe }
   readonly #world: World
@@ -46,6 +48,7 @@ class Pipe implements Transport {
   }
 
   setPaused(paused: boolean): void {
+    this.pausesReading = paused
     this.ends.reverse.#isPaused = paused
     this.ends.reverse.flush()
   }
@@ -95,7 +98,7 @@ function setUp() {
     const add = (Service: string, bytes: number, version = 0) =>
       cluster.write(register(instance('node', { Service, Tags: [`${version}`.padEnd(bytes)] })))
     const imports = () => store.read((txn) => Array.from(txn.prefix('imported-services', ''), (row) => row.Service))
-    return { transport, stream, events, add, imports }
+    return { cluster, transport, stream, events, add, imports }
   }
   const [a, b] = [side(1), side(2)]
   a.transport.ends = { sender: a.stream, receiver: b.stream, reverse: b.transport }
@@ -138,6 +141,33 @@ suite('a pair of peering streams', () => {
       ['web'],
     )
     assert.match(a.events.join('\n'), /^export huge: its \d+ bytes exceed the limit of 8388608$/)
+  })
+
+  test('send a service of many instances over several ticks, and then the next', async () => {
+    const { a, b, run } = setUp()
+    for (let n = 0; n < 700; n++) a.cluster.write(register(instance(`n${n}`, 'big')))
+    a.add('web', 10)
+    assert.ok(await run(1_000, () => b.imports().length === 701))
+    assert.deepEqual([a.events, b.events], [[], []])
+  })
+
+  test('stop reading when small messages have decoded to much memory', async () => {
+    const { a, run } = setUp()
+    await run(100)
+    a.cluster.commitMs = () => 3_000
+    const receive = (Value: Uint8Array) =>
+      a.stream.message(
+        encodePeerMessage({
+          ...{ type: 'response', Nonce: '1', ResourceURL: RESOURCE_URLS.service, ResourceID: 'web', Operation: UPSERT },
+          Resource: { TypeUrl: RESOURCE_URLS.service, Value },
+        }),
+      )
+    receive(encodeResource({ type: 'service', Name: 'web', Nodes: [instance('n1', 'web')] }).Value)
+    await run(100)
+    // These wait for the first version's commit.
+    for (let n = 0; n < 2; n++) receive(Buffer.from('0a00'.repeat(10_000), 'hex'))
+    await run(100)
+    assert.ok(a.transport.pausesReading)
   })
 
   test('reject a malformed resource, and end on a malformed message', async () => {

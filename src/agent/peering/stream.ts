@@ -1,6 +1,6 @@
 /**
  * Runs one authenticated peering stream: connects the session (core/peering/session.ts) to a gRPC call, the exporter and
- * the importer. Messages are decoded in time slices. Reading pauses for those and for the importer, never for writing.
+ * the importer. Resources are encoded and decoded in time slices. Reading pauses for decoding and for the importer, never for writing.
  */
 import { unreachable } from '../../base/assert.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -9,14 +9,27 @@ import { PeerSession, type Receipt, type SessionEffect } from '../../core/peerin
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
-import { PEER_MESSAGE_BYTES_MAX, type PeerMessage, type PeerResource, resourceIdOf } from '../../model/peer-stream.ts'
-import { decodePeerMessage, decodeResource, encodePeerMessage, encodeResource } from '../../wire/grpc/peer-stream.ts'
+import {
+  type EncodedResource,
+  PEER_MESSAGE_BYTES_MAX,
+  type PeerMessage,
+  type PeerResource,
+  resourceIdOf,
+} from '../../model/peer-stream.ts'
+import {
+  decodePeerMessage,
+  decodeResource,
+  encodePeerMessage,
+  encodeResourceInSteps,
+} from '../../wire/grpc/peer-stream.ts'
 import type { Exporter } from './exporter.ts'
 import type { Importer, ImporterEvents } from './importer.ts'
 
 const SLICE_MS: Millis = 3
 /** Room for a response's nonce, name and type URLs. */
 const ENVELOPE_BYTES = 4 << 10
+/** Counted in the importer's queue for each decoded instance or check, which two bytes are enough to send. */
+const OBJECT_BYTES = 128
 
 /** A gRPC call, on the client or the server. */
 export interface Transport {
@@ -79,7 +92,8 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
   /** Bounded by the HTTP/2 window, since reading pauses while it is not empty. */
   let inbox: (Uint8Array | StreamEnd)[] = []
   let taken = 0
-  let decoding: { receipt: Receipt; bytes: number; steps: Generator<void, PeerResource> } | undefined
+  let decoding: { receipt: Receipt; bytes: number; steps: Generator<number, PeerResource> } | undefined
+  let encoding: { id: string; steps: Generator<void, EncodedResource> } | undefined
   let phase: 'open' | 'draining' | 'ended' = 'open'
   let paused = false
   let readScheduled = false
@@ -128,6 +142,7 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
     inbox = []
     taken = 0
     decoding = undefined
+    encoding = undefined
   }
 
   function abort(end: StreamEnd): void {
@@ -146,7 +161,8 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
   function scheduleExport(): void {
     if (exportScheduled) return
     exportScheduled = true
-    queueMicrotask(() => {
+    const defer = encoding === undefined ? queueMicrotask : (run: () => void) => host.soon(run)
+    defer(() => {
       exportScheduled = false
       guarded(exportChanges)
     })
@@ -154,9 +170,15 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
 
   function exportChanges(): void {
     while (session.canExport) {
-      const next = exporter.next()
-      if (next === undefined) return
-      const [id, resource] = [resourceIdOf(next), encodeResource(next)]
+      if (encoding === undefined) {
+        const next = exporter.next()
+        if (next === undefined) return
+        encoding = { id: resourceIdOf(next), steps: encodeResourceInSteps(next) }
+      }
+      const step = encoding.steps.next()
+      if (!step.done) return scheduleExport()
+      const [id, resource] = [encoding.id, step.value]
+      encoding = undefined
       // Sending it would end this stream and every later one.
       if (resource.Value.length > PEER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES) {
         observer.outcome(
@@ -208,16 +230,20 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
     driven.sendNow({ kind: 'received', message })
   }
 
-  function decodeSome({ receipt, bytes, steps }: NonNullable<typeof decoding>): void {
+  function decodeSome(current: NonNullable<typeof decoding>): void {
+    const { receipt, bytes, steps } = current
     const done = (error?: string) => driven.send({ kind: 'imported', receipt, error })
-    let step: IteratorResult<void, PeerResource>
+    let step: IteratorResult<number, PeerResource>
     try {
       step = steps.next()
     } catch (error) {
       decoding = undefined
       return done(`failed to decode the resource: ${messageOf(error)}`)
     }
-    if (!step.done) return
+    if (!step.done) {
+      current.bytes += step.value * OBJECT_BYTES
+      return
+    }
     decoding = undefined
     importer.accept(step.value, bytes, done)
   }

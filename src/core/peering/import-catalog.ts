@@ -17,7 +17,14 @@ import { addressOf, keepsVirtualIp, lacksVirtualIps, VIRTUAL_TAG, virtualIp } fr
 import { catalogOf } from '../store/peering/imported.ts'
 import { releaseVirtualIps } from '../store/peering/release-virtual-ip.ts'
 import type { Store } from '../store/store.ts'
-import { type InFlight, type Plan, type Proposal, WAIT } from './import-in-flight.ts'
+import {
+  IN_FLIGHT_BYTES_MAX,
+  IN_FLIGHT_MAX,
+  type InFlight,
+  type Plan,
+  type Proposal,
+  WAIT,
+} from './import-in-flight.ts'
 import { ImportInventory } from './import-inventory.ts'
 import {
   type ImportedInstance,
@@ -37,6 +44,8 @@ import { readInSlices, WorkQueue } from './work.ts'
 
 /** Instances compared per time slice. */
 const SLICE_INSTANCES = 32
+/** Folding a character that is not ASCII costs about as much as reading this many bytes. */
+const FOLD_COST = 16
 
 export interface CatalogImportOptions {
   peer: string
@@ -149,11 +158,11 @@ export class CatalogImport {
       const error = nameError('service name', name)
       if (error !== undefined) return error
       listed.add(fold(name))
-      if (slice.full()) yield
+      if (slice.full(name.length * FOLD_COST)) yield
     }
     yield* this.#inFlight.settled()
     for (const [key, { name }] of this.#inventory.services) {
-      if (slice.full()) yield
+      if (slice.full(name.length * FOLD_COST)) yield
       if (listed.has(key) || listed.has(fold(serviceOfSidecar(name) ?? ''))) continue
       for (const row of yield* this.#storedRows(name)) yield this.#removal(row)
     }
@@ -225,6 +234,9 @@ export class CatalogImport {
     if (isSame && hasCheck) return undefined
     if (node.ID !== '' && knownNode?.ID !== node.ID) yield* this.#claimNodeId(node)
     const proposal = registration(node, service, check)
+    if (knownNode != null && !sameNode(importedNode(this.#peer, knownNode), node)) {
+      proposal.bytes += this.#read((txn) => nodeChangeBytes(txn, node.Node))
+    }
     yield hasIgnoredChange ? yield* this.#overwriting(proposal) : proposal
     return undefined
   }
@@ -319,6 +331,19 @@ export class CatalogImport {
 function isVacant(catalog: ReadTxn, node: string): boolean {
   for (const _instance of catalog.prefix('services', nodePrefix(node))) return false
   return true
+}
+
+/**
+ * Applying a change of a node takes time for each of its instances, on every server. Charging that to the window keeps
+ * a peer from filling the log with such changes.
+ */
+function nodeChangeBytes(catalog: ReadTxn, node: string): number {
+  let bytes = 0
+  for (const _instance of catalog.prefix('services', nodePrefix(node))) {
+    bytes += IN_FLIGHT_BYTES_MAX / IN_FLIGHT_MAX
+    if (bytes >= IN_FLIGHT_BYTES_MAX) break
+  }
+  return bytes
 }
 
 function storedInstance(catalog: ReadTxn, nodeName: string, serviceId: string) {

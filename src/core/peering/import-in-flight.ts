@@ -6,6 +6,10 @@ import type { Node } from '../../model/catalog.ts'
 import type { Command } from '../../model/command.ts'
 import { fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
 
+/** The window of proposals: large enough to share each fsync among many, and small enough not to delay other writes. */
+export const IN_FLIGHT_MAX = 512
+export const IN_FLIGHT_BYTES_MAX = 2 << 20
+
 export interface Proposal {
   command: Command
   /** The estimated size. */

@@ -30,6 +30,7 @@ export const PEER_BYTES_MAX = 256 << 20
 export const ROW_BYTES = 512
 const ITEM_BYTES = 32
 const PORT_MAX = 65_535
+const INT32_MAX = 2 ** 31 - 1
 /** Envoy rejects a cluster with a longer one, and with it the whole update. */
 const SNI_BYTES_MAX = 255
 const PROTOCOL_FORMAT = /^[a-z0-9]{0,32}$/i
@@ -99,23 +100,33 @@ function nodeError({ Node, ID }: Node): string | undefined {
   return nameError('node name', Node) ?? (fold(Node) === RELEASE_NODE ? 'the node name is reserved' : undefined)
 }
 
+/** Folding takes time, so a name above the limit is not compared. */
+const isSameName = (given: string, name: string) => given.length <= NAME_LENGTH_MAX && fold(given) === fold(name)
+
+function hasPortsWithin({ Port, TaggedAddresses }: NodeService, min: number, max: number): boolean {
+  const ports = [Port, ...Object.values(TaggedAddresses ?? {}).map((tagged) => tagged.Port)]
+  return ports.every((port) => port >= min && port <= max)
+}
+
 function serviceError(name: string, service: NodeService): string | undefined {
   const { Kind, ID, Service, Meta } = service
-  if (fold(Service) !== fold(name)) return `it belongs to service ${quoted(Service)}`
+  if (!isSameName(Service, name)) return `it belongs to service ${quoted(Service)}`
   if (Kind !== '' && Kind !== 'connect-proxy') return `kind ${quoted(Kind)} cannot be imported`
   // The store's own message would repeat a value of any length.
   if (metadataError(Kind, Meta) !== undefined) return 'invalid service metadata'
+  // The catalog takes any port. The field is an int32, and a larger value may not fit the integer that Consul decodes.
+  if (!hasPortsWithin(service, -INT32_MAX - 1, INT32_MAX)) return 'invalid port'
   return nameError('service ID', ID) ?? portsError(service) ?? (Kind === '' ? undefined : sidecarError(service))
 }
 
 /** A sidecar's fields end up in the configuration of local proxies. */
-function sidecarError({ Service, Proxy: proxy, Connect, Port, TaggedAddresses }: NodeService): string | undefined {
+function sidecarError(sidecar: NodeService): string | undefined {
+  const { Service, Proxy: proxy, Connect } = sidecar
   const destination = serviceOfSidecar(Service)
-  if (destination === undefined || fold(destination) !== fold(proxy.DestinationServiceName)) {
+  if (destination === undefined || !isSameName(proxy.DestinationServiceName, destination)) {
     return `a proxy for ${quoted(proxy.DestinationServiceName)} must be named after it`
   }
-  const ports = [Port, ...Object.values(TaggedAddresses ?? {}).map((tagged) => tagged.Port)]
-  if (ports.some((port) => port < 0 || port > PORT_MAX)) return 'invalid port'
+  if (!hasPortsWithin(sidecar, 0, PORT_MAX)) return 'invalid port'
   return Connect.PeerMeta ? peerMetaError(Connect.PeerMeta) : undefined
 }
 

@@ -12,12 +12,9 @@ import { activePeering } from '../store/peering/peering.ts'
 import type { Store } from '../store/store.ts'
 import { CatalogImport } from './import-catalog.ts'
 import { addressesUpdate, bundleFormatError, bundleUpdate, type ControlUpdate } from './import-control.ts'
-import { InFlight, type Plan, type Proposal, WAIT } from './import-in-flight.ts'
+import { IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX, InFlight, type Plan, type Proposal, WAIT } from './import-in-flight.ts'
 import { PEER_BYTES_MAX, ROW_BYTES } from './import-rules.ts'
 
-/** The window of proposals: large enough to share each fsync among many, and small enough not to delay other writes. */
-export const IN_FLIGHT_MAX = 512
-const IN_FLIGHT_BYTES_MAX = 2 << 20
 /** With this much queued, the stream stops reading. */
 export const QUEUED_MAX = 256
 const QUEUED_BYTES_MAX = 1 << 20

@@ -116,7 +116,12 @@ suite('a peering session', () => {
     assert.deepEqual(sent(step({ kind: 'imported', receipt: effect.receipt, error: undefined })), [
       request({ ResponseNonce: '07' }),
     ])
-    for (const fields of [{ Operation: 0 }, { Resource: null }, { Resource: { ...encoded(), TypeUrl: 'other' } }]) {
+    for (const fields of [
+      { Operation: 0 },
+      { Resource: null },
+      { Resource: { ...encoded(), TypeUrl: 'other' } },
+      { ResourceID: 'x'.repeat(1_025) },
+    ]) {
       const effects = receive(response(fields))
       const [nack] = sent(effects)
       assert.ok(nack?.type === 'request' && nack.Error?.Code === 3 && endOf(effects) === undefined)

@@ -17,6 +17,7 @@ import {
   resourceTypeOf,
   UPSERT,
 } from '../../model/peer-stream.ts'
+import { NAME_LENGTH_MAX } from './import-rules.ts'
 import { peerText, type StreamEnd } from './stream-end.ts'
 
 export const HEARTBEAT_MS: Millis = 1_000
@@ -282,6 +283,10 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
     if (Nonce === '' || Nonce.length > NONCE_CHARS_MAX)
       return this.#invalid('received a response without a valid nonce')
     const receipt = { nonce: Nonce, type, id: ResourceID }
+    // Refused here, since a receipt stays in memory while its resource is queued.
+    if (ResourceID.length > NAME_LENGTH_MAX) {
+      return this.#acknowledge(receipt, `the resource ID is longer than ${NAME_LENGTH_MAX} characters`)
+    }
     if (Operation !== UPSERT) return this.#acknowledge(receipt, `unsupported operation: ${Operation}`)
     if (Resource === null) return this.#acknowledge(receipt, 'received upsert response with no content')
     if (Resource.TypeUrl !== ResourceURL) return this.#acknowledge(receipt, 'the resource is not of the announced type')

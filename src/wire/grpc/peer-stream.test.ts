@@ -11,6 +11,7 @@ import {
   encodeLeaderHint,
   encodePeerMessage,
   encodeResource,
+  encodeResourceInSteps,
 } from './peer-stream.ts'
 import { recordedMessages } from './recorded.testing.ts'
 import { peerInstance, subscribeEvent } from './subscribe.ts'
@@ -18,7 +19,7 @@ import { peerInstance, subscribeEvent } from './subscribe.ts'
 const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex')
 const repeated = (field: string, count: number) => Buffer.from(field.repeat(count), 'hex')
 
-function finish<T>(steps: Generator<void, T>): T {
+function finish<T>(steps: Generator<unknown, T>): T {
   for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value
 }
 
@@ -98,6 +99,20 @@ suite('peering stream messages', () => {
       )
     }
     assert.equal(decodeLeaderHint(encodeLeaderHint({ Code: 9, Message: 'follower' }, '10.0.0.1:8503')), '10.0.0.1:8503')
+  })
+
+  test('are encoded and decoded in steps if they are long, with the same bytes', () => {
+    const long: PeerResource[] = [
+      { type: 'service', Name: 'web', Nodes: Array(1_000).fill(RECORDED[0]) },
+      { type: 'service-list', Services: Array.from({ length: 20_000 }, (_, n) => `s${n}`) },
+    ]
+    for (const resource of [...RESOURCES, ...long]) {
+      const { Value } = encodeResource(resource)
+      assert.equal(hex(finish(encodeResourceInSteps(resource)).Value), hex(Value))
+      if (!long.includes(resource)) continue
+      assert.ok([...encodeResourceInSteps(resource)].length >= 3)
+      assert.ok([...decodeResource(resource.type, '', Value)].length >= 3)
+    }
   })
 
   test('have no Proxy in an ordinary instance, and no Definition in a check', () => {

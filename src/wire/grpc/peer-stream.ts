@@ -42,6 +42,10 @@ export const EXPORTED_SERVICES_MAX = 100_000
 /** Instances, checks, upstreams, paths and extensions of one service. A full message of real instances has about 60,000. */
 const SERVICE_OBJECTS_MAX = 100_000
 
+/** Each takes about a millisecond to encode. */
+const STEP_INSTANCES = 256
+const STEP_NAMES = 4_096
+
 const any = message<EncodedResource>({ TypeUrl: text(1), Value: bytes(2) })
 const empty = message<object>({})
 
@@ -97,6 +101,29 @@ export function encodeResource(resource: PeerResource): EncodedResource {
   return { TypeUrl: RESOURCE_URLS[resource.type], Value: resourceBytes(resource) }
 }
 
+/** Like `encodeResource`, but yields between the parts of a long service or list. */
+export function* encodeResourceInSteps(resource: PeerResource): Generator<void, EncodedResource> {
+  const parts: Uint8Array[] = []
+  // Concatenated messages read as one, with their repeated fields joined.
+  for (const part of partsOf(resource)) {
+    if (parts.length > 0) yield
+    parts.push(resourceBytes(part))
+  }
+  return { TypeUrl: RESOURCE_URLS[resource.type], Value: parts.length === 1 ? parts[0]! : Buffer.concat(parts) }
+}
+
+function* partsOf(resource: PeerResource): Generator<PeerResource> {
+  if (resource.type === 'service') {
+    for (let at = 0; at < resource.Nodes.length; at += STEP_INSTANCES) {
+      yield { ...resource, Nodes: resource.Nodes.slice(at, at + STEP_INSTANCES) }
+    }
+  } else if (resource.type === 'service-list') {
+    for (let at = 0; at < resource.Services.length; at += STEP_NAMES) {
+      yield { ...resource, Services: resource.Services.slice(at, at + STEP_NAMES) }
+    }
+  } else yield resource
+}
+
 function resourceBytes(resource: PeerResource): Uint8Array {
   switch (resource.type) {
     case 'service':
@@ -112,13 +139,21 @@ function resourceBytes(resource: PeerResource): Uint8Array {
   }
 }
 
-/** Yields after each instance, so that a large service can be decoded in time slices. @throws ProtobufError */
-export function* decodeResource(type: PeerResourceType, id: string, value: Uint8Array): Generator<void, PeerResource> {
+/**
+ * Yields after each instance or name, so that a large resource can be decoded in time slices. Each step yields the
+ * number of objects that it made, whose memory the size of the message does not tell.
+ * @throws ProtobufError
+ */
+export function* decodeResource(
+  type: PeerResourceType,
+  id: string,
+  value: Uint8Array,
+): Generator<number, PeerResource> {
   switch (type) {
     case 'service':
       return { type, Name: id, Nodes: yield* decodeInstances(value) }
     case 'service-list':
-      return { type, Services: decode(names, value, EXPORTED_SERVICES_MAX).items ?? [] }
+      return { type, Services: yield* decodeNames(value) }
     case 'trust-bundle':
       return { type, Bundle: decode(trustBundle, value, ITEM_FIELDS_MAX) }
     case 'server-addresses':
@@ -128,11 +163,21 @@ export function* decodeResource(type: PeerResourceType, id: string, value: Uint8
   }
 }
 
-function* decodeInstances(value: Uint8Array): Generator<void, CheckServiceNode[]> {
+function* decodeNames(value: Uint8Array): Generator<number, string[]> {
+  const found: string[] = []
+  for (const r = new Reader(value, 0, { fields: EXPORTED_SERVICES_MAX }); !r.done; yield 0) {
+    const tag = r.tag()
+    if (tag === 1 * 8 + BYTES) found.push(r.text())
+    else r.skip(tag % 8)
+  }
+  return found
+}
+
+function* decodeInstances(value: Uint8Array): Generator<number, CheckServiceNode[]> {
   const instances: CheckServiceNode[] = []
   let objects = 0
-  for (const r = new Reader(value); !r.done; yield) {
-    const tag = r.tag()
+  for (const r = new Reader(value); !r.done; ) {
+    const [tag, before] = [r.tag(), objects]
     objects += 1
     if (tag === 1 * 8 + BYTES) {
       const found = peerInstance.read(r.message({ fields: ITEM_FIELDS_MAX }))
@@ -143,6 +188,7 @@ function* decodeInstances(value: Uint8Array): Generator<void, CheckServiceNode[]
     if (objects > SERVICE_OBJECTS_MAX) {
       throw new ProtobufError(`a service may have at most ${SERVICE_OBJECTS_MAX} instances and checks`)
     }
+    yield objects - before
   }
   return instances
 }
