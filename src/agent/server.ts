@@ -82,13 +82,17 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     peering: () => peeringControl.handlers,
     peeringStatus: (id) => streams.view(id),
   })
-  const peeringControl = openPeeringControl({ ...common, ...raft, ...calls, log: host.log.named('peering') })
+  const peeringControl = openPeeringControl({
+    ...{ ...common, ...raft, ...calls, log: host.log.named('peering') },
+    withoutStream: (id, write) => streams.withoutStream(id, write),
+  })
   deps.grpc.add(peeringControl.methods)
   deps.grpc.acceptPeers(peeringControl.credentialsFor)
   const { dispatch, snapshot, pool, router, resolveToken, serverSecret: internalToken } = calls
   const streams = peeringStreams({
     ...{ config, host, ...raft, serialize: dispatch.serialize, log: host.log.named('peering') },
     keepsPorts: () => calls.features.refusal({ feature: 'service-ports' }) === undefined,
+    isMixed: () => !calls.features.onlyProconsul('cluster-peering'),
     nameOf: (address) =>
       pools.lanMembers().find((each) => serverOf(each, config.datacenter)?.address === address)?.name ?? '',
   })

@@ -12,6 +12,7 @@ import type { Command } from '../../model/command.ts'
 import { DELETING, type Peering, peerNameError } from '../../model/peering.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { PeeringStreams } from './streams.ts'
 
 const POLL_MS = 20
 
@@ -24,6 +25,7 @@ export interface ControlDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'dial' | 'interfaces'>
   store: Store
   replica: Pick<Replica, 'propose'>
+  withoutStream: PeeringStreams['withoutStream']
   /** Aborted when the agent stops. */
   stopped: AbortSignal
   log: Log

@@ -21,6 +21,7 @@ import type { PeeringHandlers } from '../dispatch/handlers.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { PeerCredentials } from '../tls/tls.ts'
 import type { CertificateKeeper } from './certificate.ts'
+import type { PeeringStreams } from './streams.ts'
 
 export interface PeeringControlDeps {
   config: RuntimeConfig
@@ -28,6 +29,7 @@ export interface PeeringControlDeps {
   host: Host
   store: Store
   replica: Pick<Replica, 'propose' | 'role'>
+  withoutStream: PeeringStreams['withoutStream']
   dispatch: Caller
   /** `dispatch` behind the request limits. */
   limited: Caller
@@ -51,10 +53,10 @@ export interface PeeringControl {
 }
 
 export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
-  const { config, host, store, replica, log, disposables } = deps
+  const { config, host, store, replica, withoutStream, log, disposables } = deps
   const { datacenter, peering } = config
   const stopped = new AbortController()
-  const controlDeps = { config, host, store, replica, log, stopped: stopped.signal }
+  const controlDeps = { config, host, store, replica, withoutStream, log, stopped: stopped.signal }
   const accepts = peering.enabled && config.connect.enabled && config.ports.grpcTls >= 0
   /** The tail of the requests for each peer name, which run one at a time. */
   const queues = new Map<string, Promise<unknown>>()

@@ -60,7 +60,10 @@ export async function establish(deps: ControlDeps, request: EstablishRequest): P
   // The peering may have been deleted during the exchange.
   const { ID } = (await dialingPeering(deps, Name)) ?? { ID: before === undefined ? wanted.ID : uuid(host.random) }
   const SecretsRequest = { ...NO_SECRETS, PeerID: ID, Establish: { ActiveStreamSecret: secret } }
-  await commit(deps, { type: 'PeeringWrite', body: { Peering: { ...wanted, ID }, SecretsRequest } })
+  // The previous stream writes the same row: its peer's addresses, roots or termination would undo this write.
+  await deps.withoutStream(ID, () =>
+    commit(deps, { type: 'PeeringWrite', body: { Peering: { ...wanted, ID }, SecretsRequest } }),
+  )
   log.info('established peering', { peer_name: Name, peer_id: ID })
 }
 

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { QUEUED_MAX } from '../../core/peering/import.ts'
 import { IN_FLIGHT_MAX } from '../../core/peering/import-in-flight.ts'
 import type { Command } from '../../model/command.ts'
-import { deletePeering, instance, register, sidecarOf, uuidOf } from '../../sim/peering/commands.ts'
+import { deletePeering, instance, register, setEntry, sidecarOf, uuidOf } from '../../sim/peering/commands.ts'
 import { importingCluster, list, service, WEST } from './importer.testing.ts'
 
 const sidecar = (name: string) => service(`${name}-sidecar-proxy`, instance('g1', sidecarOf(name)))
@@ -148,6 +148,25 @@ suite('virtual IPs of imports', () => {
     proposed()
     await send(sidecar('web'))
     assert.deepEqual(proposed(), [])
+  })
+
+  test("beside Consul's servers, no sidecar is logged that they would add to a terminating gateway", async () => {
+    const local = [
+      register(instance('n1', { Service: 'edge', Kind: 'mesh-gateway' })),
+      ...['consul', 'web'].map((name) => register(instance('n1', name))),
+    ]
+    const wildcard = setEntry({ Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: '*' }] })
+    async function accepted(commands: Command[], isMixed: boolean): Promise<string[]> {
+      const { open, virtualIp } = importingCluster(commands)
+      const names = ['edge', 'consul', 'web', 'other']
+      const replies = await open({ isMixed: () => isMixed }).send(...names.map(sidecar))
+      for (const [i, name] of names.entries())
+        assert.match(replies[i]!, virtualIp(name) ? /^ok$/ : /terminating gateway/)
+      return names.filter((name) => virtualIp(name))
+    }
+    assert.deepEqual(await accepted([...local, wildcard], true), ['web', 'other'])
+    assert.equal((await accepted([...local, wildcard], false)).length, 4)
+    assert.equal((await accepted(local, true)).length, 4)
   })
 
   test('the address of a service that never had instances is freed with its sidecars', async () => {

@@ -15,6 +15,8 @@ export interface ImporterDeps {
   peering: Peering
   /** Whether all servers store named ports. Without them, an instance keeps its default port. */
   keepsPorts?: () => boolean
+  /** Whether a server runs Consul or an earlier release. */
+  isMixed?: () => boolean
   /** The limit for all of the peer's imports. */
   bytesMax?: number
 }
@@ -41,8 +43,8 @@ export interface Importer {
 
 /** The peering's previous importer must be closed. */
 export function openImporter(deps: ImporterDeps, events: ImporterEvents): Importer {
-  const { host, store, replica, peering, keepsPorts = () => false, bytesMax } = deps
-  const imports = new Imports(store, { peering, keepsPorts, bytesMax, isCertificate: isPemCertificates })
+  const { host, store, replica, peering, keepsPorts = () => false, isMixed = () => false, bytesMax } = deps
+  const imports = new Imports(store, { peering, keepsPorts, isMixed, bytesMax, isCertificate: isPemCertificates })
   const slice = new TimeSlice(host)
   let state: 'starting' | 'running' | 'closed' = 'starting'
   let isScheduled = false

@@ -25,7 +25,17 @@ function setUp() {
   const { store, replica } = cluster
   cluster.write(writePeering(PEERING))
   const link = new PeerLink(
-    { config, host, store, replica, log, keepsPorts: () => true, reportLimit() {}, onChange() {} },
+    {
+      config,
+      host,
+      store,
+      replica,
+      log,
+      keepsPorts: () => true,
+      isMixed: () => false,
+      reportLimit() {},
+      onChange() {},
+    },
     PEERING,
   )
   const ends: string[] = []

@@ -52,6 +52,8 @@ export interface LinkDeps {
   replica: Pick<Replica, 'propose' | 'barrier'>
   /** Whether all servers store named ports. */
   keepsPorts(): boolean
+  /** Whether a server runs Consul or an earlier release. */
+  isMixed(): boolean
   log: Log
   reportLimit: ReportLimit
   /** The state or the error of this peering has changed. */
@@ -185,14 +187,14 @@ export class PeerLink {
   }
 
   #run(transport: Transport, address: string): PeerStream {
-    const { host, store, replica, config, keepsPorts, log, reportLimit, onChange } = this.#deps
+    const { host, store, replica, config, keepsPorts, isMixed, log, reportLimit, onChange } = this.#deps
     const [peering, status] = [this.#peering, this.#status]
     this.#replace({ cause: 'lost', message: 'the stream was replaced by a newer one of the same peering' })
     const stream = runStream({
       ...{ host, transport, remoteId: dials(peering) ? peering.PeerID : '' },
       openExporter: (wake) =>
         openExporter({ host, store, peering, datacenter: config.datacenter, connect: config.connect.enabled }, wake),
-      openImporter: (events) => openImporter({ host, store, replica, peering, keepsPorts }, events),
+      openImporter: (events) => openImporter({ host, store, replica, peering, keepsPorts, isMixed }, events),
       observer: {
         received: (message) => status.onReceived(host.date(), message.type),
         exported: () => status.onExported(host.date()),

@@ -25,7 +25,7 @@ const RESTORED: StreamEnd = { cause: 'lost', message: 'the state was restored fr
 const TERMINATED_BY_PEER: StreamEnd = { cause: 'terminated', message: 'the peer has deleted the peering' }
 
 export interface LinksDeps
-  extends Pick<LinkDeps, 'config' | 'host' | 'store' | 'keepsPorts'>,
+  extends Pick<LinkDeps, 'config' | 'host' | 'store' | 'keepsPorts' | 'isMixed'>,
     Pick<AcceptorDeps, 'serialize'> {
   replica: Pick<Replica, 'propose' | 'barrier' | 'role'>
   /** The node name of a server, by its Raft address: a new follower may not know its leader's ID. */
@@ -37,6 +37,8 @@ export interface Links {
   start(): void
   stop(): void
   accept(call: ServerCall): CallListener
+  /** Keeps a dialing peering without a stream during `write`, so that nothing is proposed for it behind that write. */
+  withoutStream(id: string, write: () => Promise<void>): Promise<void>
   /** Undefined unless the peering is active and this server leads. */
   view(id: string): (StreamView & { Index: number }) | undefined
 }
@@ -48,6 +50,8 @@ export function openLinks(deps: LinksDeps): Links {
   const links = new Map<string, { link: PeerLink; removeGauges: Cancel }>()
   /** Streams of deleted peerings, until they have ended. */
   const draining = new Set<PeerStream>()
+  /** The peerings within `withoutStream`. */
+  const suspended = new Set<string>()
   /** Empty unless this server leads. */
   let subscriptions: Cancel[] = []
   let isScheduled = false
@@ -97,7 +101,7 @@ export function openLinks(deps: LinksDeps): Links {
       if (isFresh) indexes.raiseNow(peering.ID)
       if (isFresh && secret !== '' && !dials(peering)) link.expectDialer()
     }
-    link.update(peering, secret)
+    link.update(peering, suspended.has(peering.ID) ? '' : secret)
     return link
   }
 
@@ -154,6 +158,16 @@ export function openLinks(deps: LinksDeps): Links {
       ...{ ...deps, isLeading, leaderAddress, reportLimit },
       onAccepted: (peering, transport, address) => sync(peering, false).accept(transport, address),
     }),
+    async withoutStream(id, write) {
+      suspended.add(id)
+      try {
+        reconcile(false)
+        await write()
+      } finally {
+        suspended.delete(id)
+        schedule()
+      }
+    },
     view(id) {
       const view = links.get(id)?.link.view()
       return view && { ...view, Index: indexes.of(id) }

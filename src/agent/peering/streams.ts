@@ -16,6 +16,7 @@ const OPEN_BYTES_MAX = 4 << 10
 export interface PeeringStreams {
   start(): void
   stop(): void
+  withoutStream: Links['withoutStream']
   view: StreamLookup
   methods: GrpcMethods
 }
@@ -53,6 +54,7 @@ export function peeringStreams(deps: LinksDeps): PeeringStreams {
       unwatch?.()
       links?.stop()
     },
+    withoutStream: async (id, write) => (await load()).withoutStream(id, write),
     view: (id) => links?.view(id),
     methods: {
       [STREAM_RESOURCES_PATH]: {

@@ -13,6 +13,7 @@ import { deepEqual, sameCheck, sameNode, sameService } from '../store/catalog/sa
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { collectRows, SliceCounter } from '../store/engine/slices.ts'
 import { fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
+import { isLeftOutOfTerminatingWildcard } from '../store/mesh/gateway-services.ts'
 import { addressOf, keepsVirtualIp, lacksVirtualIps, VIRTUAL_TAG, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import { releaseVirtualIps } from '../store/peering/release-virtual-ip.ts'
@@ -46,11 +47,15 @@ import { readInSlices, WorkQueue } from './work.ts'
 const SLICE_INSTANCES = 32
 /** Folding a character that is not ASCII costs about as much as reading this many bytes. */
 const FOLD_COST = 16
+const NAME_CLASH =
+  'its service has the name of a gateway, a proxy or "consul" in the importing cluster, whose Consul servers would add it to a terminating gateway with "*"'
 
 export interface CatalogImportOptions {
   peer: string
   /** Whether all servers store named ports. */
   keepsPorts(): boolean
+  /** Whether a server runs Consul or an earlier release. */
+  isMixed(): boolean
   /** The limit for all of the peer's imports. */
   bytesMax: number
 }
@@ -198,6 +203,7 @@ export class CatalogImport {
 
   /** Registers an instance unless it is stored as wanted. @returns an error message */
   *#ensure({ node, service, check }: ImportedInstance): Plan<string | undefined> {
+    if (this.#divergesInConsul(service)) return NAME_CLASH
     while (this.#inFlight.hasInstance(node.Node, service.ID)) yield WAIT
     const stored = this.#read((txn) => storedInstance(txn, node.Node, service.ID))
     const pending = this.#inFlight.nodeRow(node.Node)
@@ -308,12 +314,22 @@ export class CatalogImport {
     const name = sidecarNameOf(destination)
     while (this.#inFlight.hasService(name)) yield WAIT
     for (const row of yield* this.#storedRows(name)) {
-      if (row.Service.Kind !== 'connect-proxy' || !isDue(row.Service)) yield
+      if (row.Service.Kind !== 'connect-proxy' || !isDue(row.Service) || this.#divergesInConsul(row.Service)) yield
       else {
         const node = this.#inFlight.nodeRow(row.Node) ?? this.#read((txn) => instanceOf(txn, row).Node)
         yield registration(importedNode(this.#peer, node), importedService(this.#peer, row.Service))
       }
     }
+  }
+
+  /**
+   * Consul's servers would add this sidecar's destination to a terminating gateway, and then keep its virtual IP when
+   * ours free it. From then on they would allocate different addresses.
+   */
+  #divergesInConsul({ Kind, Proxy: proxy }: NodeService): boolean {
+    if (Kind !== 'connect-proxy') return false
+    const isLeftOut = this.#store.read((txn) => isLeftOutOfTerminatingWildcard(txn, proxy.DestinationServiceName))
+    return isLeftOut && this.#options.isMixed()
   }
 
   /** Whether a stored sidecar lacks its destination's virtual IP, or has one that was freed since. */

@@ -23,6 +23,8 @@ export interface ImportOptions {
   peering: Peering
   /** Whether all servers store named ports. */
   keepsPorts(): boolean
+  /** Whether a server runs Consul or an earlier release. */
+  isMixed(): boolean
   /** Whether the text is one or more X.509 certificates in PEM. */
   isCertificate(pem: string): boolean
   /** Defaults to `PEER_BYTES_MAX`. */
@@ -68,10 +70,10 @@ export class Imports {
 
   /** The first `step` must wait until all earlier proposals for this peering are applied. */
   constructor(store: Store, options: ImportOptions) {
-    const { peering, keepsPorts, bytesMax = PEER_BYTES_MAX } = options
+    const { peering, keepsPorts, isMixed, bytesMax = PEER_BYTES_MAX } = options
     this.#store = store
     this.#options = options
-    this.#catalog = new CatalogImport(store, this.#inFlight, { peer: peering.Name, keepsPorts, bytesMax })
+    this.#catalog = new CatalogImport(store, this.#inFlight, { peer: peering.Name, keepsPorts, isMixed, bytesMax })
     this.#start(this.#catalog.open(), undefined)
   }
 

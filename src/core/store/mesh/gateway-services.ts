@@ -143,6 +143,13 @@ function isOutOfMesh(txn: ReadTxn, name: string): boolean {
   return false
 }
 
+/** Whether a terminating gateway has "*", and none has this name although it has instances, such as those of a gateway. */
+export function isLeftOutOfTerminatingWildcard(txn: ReadTxn, name: string): boolean {
+  const isTerminated = (service: string) =>
+    [...gatewaysOf(txn, service)].some(({ GatewayKind }) => GatewayKind === 'terminating-gateway')
+  return isTerminated(WILDCARD) && !isTerminated(name) && isOutOfMesh(txn, name)
+}
+
 /** Returns a gateway's mappings. */
 export function gatewayMappings(txn: ReadTxn, gateway: string): Iterable<GatewayService> {
   return txn.prefix('gateway-services', serviceNamePrefix(gateway))
