@@ -105,9 +105,16 @@ suite('establishing a peering', () => {
     assert.deepEqual([await listed('?peer=west'), await listed('?peer=north')], [['db east', 'web east'], []])
   })
 
-  test('a new service under the wildcard ends a blocking query of the exports', async () => {
-    const { meta } = await east.consul.peering.exportedServices()
-    const next = east.consul.peering.exportedServices({ index: meta.index })
+  test('a new service under the wildcard ends a blocking query of the exports', { timeout: 60_000 }, async () => {
+    const first = await east.consul.peering.exportedServices()
+    // The peer's trust bundle, which may still be on its way, ends the query too.
+    const next = (async () => {
+      let result = first
+      while (result.value.length === first.value.length) {
+        result = await east.consul.peering.exportedServices({ index: result.meta.index })
+      }
+      return result
+    })()
     await east.consul.catalog.register({ Node: 'n', Address: '10.0.0.1', Service: aService({ Service: 'api' }) })
     assert.deepEqual((await next).value[0], { Service: 'api', Consumers: { Peers: ['west'] } })
   })
