@@ -61,6 +61,16 @@ export async function* followChanges(
   }
 }
 
+/** Opens the feed at its present end, and closes it after the first event. */
+export async function currentPosition(caller: Caller, prefix: string, options: RequestOptions = {}): Promise<Index> {
+  options.signal?.throwIfAborted()
+  for await (const { type, id, data } of connection(caller, prefix, options, undefined)) {
+    if (type === 'gone' || type === 'failure') throw errorOf(type, data)
+    if (type === 'position') return Number(id)
+  }
+  throw new ApiDecodeError('the change feed ended before its first position')
+}
+
 /** The events of one request, which is aborted if the agent falls silent. */
 async function* connection(
   caller: Caller,

@@ -12,7 +12,7 @@ import {
   type RequestOptions,
 } from './client.ts'
 import { expectFeature, requireFeature } from './features.ts'
-import { type ChangesOptions, followChanges, type KVChange } from './kv-changes.ts'
+import { type ChangesOptions, currentPosition, followChanges, type KVChange } from './kv-changes.ts'
 import { expectKeys, type KVHistory, makeKVHistory, type PastOptions, pointText } from './kv-history.ts'
 import { type KVPages, kvPath, makeKVPages } from './kv-pages.ts'
 import { decodePairs, type KVPair } from './kv-pairs.ts'
@@ -66,6 +66,13 @@ export interface KV extends KVPages, KVHistory {
    * @throws HistoryGoneError if a change would be missed, and ApiError if the token is revoked
    */
   changes(prefix: string, options?: ChangesOptions): AsyncIterable<KVChange>
+  /**
+   * The present position of the change feed. To mirror a prefix, take it, list the prefix, and follow the changes after
+   * the higher of it and the list's index. The list's index alone is that of the prefix's last change, which may be
+   * older than the history.
+   * @throws HistoryGoneError if no retention rule covers the prefix
+   */
+  position(prefix: string, options?: RequestOptions): Promise<number>
 }
 
 export function makeKV(caller: Caller): KV {
@@ -93,6 +100,7 @@ export function makeKV(caller: Caller): KV {
     ...makeKVPages(caller),
     ...makeKVHistory(caller),
     changes: (prefix, options) => followChanges(caller, prefix, options),
+    position: (prefix, options) => currentPosition(caller, prefix, options),
     async get(key, options) {
       const { found, response, meta } = await read(key, options)
       return { value: (found ? decodePairs(bodyText(response))[0] : undefined) ?? null, meta }

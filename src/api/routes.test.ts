@@ -185,6 +185,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'kv.retention.list': ({ kv }) => kv.retention.list(),
   'kv.retention.set': ({ kv }) => kv.retention.set('k', { versions: 2, ageMs: 1, bytes: 1 }),
   'kv.retention.delete': ({ kv }) => kv.retention.delete('k'),
+  'kv.position': ({ kv }) => kv.position('k'),
   'kv.changes': ({ kv }) => {
     const retried = new AbortController()
     const changes = kv.changes('k', { after: 1, signal: retried.signal, onRetry: () => retried.abort() })

@@ -143,6 +143,21 @@ suite('the change feed', { timeout: 300_000 }, () => {
     }
   })
 
+  test('a mirror starts from the position, since the index of a quiet prefix can be older than the history', async () => {
+    const { kv } = cluster.consul
+    await kv.put('m/quiet/a', '1')
+    await kv.put('m/busy', '1')
+    await assert.rejects(kv.position('m/quiet/'), { name: 'HistoryGoneError' })
+    await kv.retention.set('m/', { versions: 5 })
+    const position = await kv.position('m/quiet/')
+    const { meta } = await kv.list('m/quiet/')
+    await kv.put('m/quiet/b', '2')
+    await assert.rejects(take(kv.changes('m/quiet/', { after: meta.index }), 1), { name: 'HistoryGoneError' })
+    const changes = await take(kv.changes('m/quiet/', { after: Math.max(position, meta.index) }), 1)
+    assert.deepEqual(changes.map(show), ['m/quiet/b=2'])
+    await kv.retention.delete('m/')
+  })
+
   test('ends when a snapshot is restored, for connected and for returning clients', async () => {
     const { server, consul } = cluster
     await consul.kv.retention.delete('f/')
