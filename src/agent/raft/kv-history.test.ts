@@ -11,6 +11,7 @@ import { History } from '../../core/store/kv-history/history.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
 import { DEV_RETENTION } from '../../model/kv-history.ts'
+import { NO_TXN_OP } from '../../model/txn.ts'
 import { historyBlocks, loadHistoryBlock } from '../../wire/archive/kv-history.ts'
 import { encodeState, StateReader } from '../../wire/archive/snapshot.ts'
 import { MsgpackError, Reader } from '../../wire/msgpack/msgpack.ts'
@@ -141,6 +142,21 @@ test('dev mode turns retention on without a command of its own, and only once', 
   call('KVS.RetentionApply', { Op: 'delete', Rule: DEV_RETENTION })
   await put('3')
   assert.deepEqual(versions('a'), ['3'])
+})
+
+test('the command that turns retention on in dev mode can be a bulk deletion', () => {
+  const DirEnt = anEntry({ Key: 't/' })
+  const commands: Command[] = [
+    { type: 'KVS', body: { Op: 'delete-tree', DirEnt } },
+    { type: 'Txn', body: { Ops: [{ ...NO_TXN_OP, KV: { Verb: 'delete-tree', DirEnt } }] } },
+  ]
+  for (const command of commands) {
+    const { put, apply, stamp, versions } = makeHistoryCluster()
+    // As after the restore of a snapshot without retention.
+    for (let n = 0; n < 5000; n++) put(`t/${n}`, 'v')
+    apply({ ...command, stamp: { ...stamp(), devRetention: 0 } })
+    assert.deepEqual(versions('t/1'), ['deleted by ann', 'v'])
+  }
 })
 
 test('damaged blocks and restores are refused or applied, and crash nothing', () => {

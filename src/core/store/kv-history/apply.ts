@@ -50,11 +50,13 @@ export interface Applied {
 }
 
 /** Whether the time to apply the command does not depend on its size alone. */
-export function needsSlices(history: History, { type, body }: Command): boolean {
+export function needsSlices(history: History, { type, body, stamp }: Command): boolean {
   if (type === 'KVRestore') return true
   if (type === 'KVHistory') return body.Op !== 'compact'
-  if (type === 'KVS') return body.Op === 'delete-tree' && history.isOn
-  return type === 'Txn' && history.isOn && (body.Ops ?? []).some(({ KV }) => KV?.Verb === 'delete-tree')
+  // In dev mode, the command's own stamp may turn retention on.
+  if (!history.isOn && stamp?.devRetention === undefined) return false
+  if (type === 'KVS') return body.Op === 'delete-tree'
+  return type === 'Txn' && (body.Ops ?? []).some(({ KV }) => KV?.Verb === 'delete-tree')
 }
 
 /**
