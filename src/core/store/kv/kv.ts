@@ -62,10 +62,12 @@ export function kvCas(txn: WriteTxn, index: Index, entry: DirEntry): boolean {
 }
 
 export function kvDelete(txn: WriteTxn, index: Index, key: string): void {
-  const row = kvKey(key)
-  if (txn.get('kvs', row) === undefined) return
+  if (txn.get('kvs', kvKey(key)) !== undefined) deleteExisting(txn, index, key)
+}
+
+function deleteExisting(txn: WriteTxn, index: Index, key: string): void {
   addTombstone(txn, index, key)
-  txn.delete('kvs', row)
+  txn.delete('kvs', kvKey(key))
   setTableIndex(txn, 'kvs', index)
 }
 
@@ -74,7 +76,7 @@ export function kvDeleteCas(txn: WriteTxn, index: Index, entry: DirEntry): boole
   const existing = txn.get('kvs', kvKey(entry.Key))
   if (existing === undefined) return true
   if (existing.ModifyIndex !== entry.ModifyIndex) return false
-  kvDelete(txn, index, entry.Key)
+  deleteExisting(txn, index, entry.Key)
   return true
 }
 
