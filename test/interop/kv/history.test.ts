@@ -272,6 +272,9 @@ for (const [kind, skip] of [
     const [restored] = await ours.must<[Version]>('GET', '/v1/kv/big/a?history&stale')
     assert.deepEqual([unstamped.Value, unstamped.Time, restored.Time !== null], [base64(String(attempts)), null, true])
     const past = `/v1/kv/big/?recurse&stale&at=${restored.ModifyIndex}`
+    await cluster.until('the upgraded server has applied the log', async () => {
+      return (await upgraded.request('GET', '/v1/kv/big/e?stale')).status === 200
+    })
     const [expected, found] = [await ours.request('GET', past), await upgraded.request('GET', past)]
     assert.equal(expected.status, 200)
     assert.ok(
