@@ -32,6 +32,8 @@ const NO_CHANGE = [
   ...['/v1/query/', '/v1/operator/raft/configuration'],
   // There are no peers.
   ...['/v1/peerings', '/v1/peering/', '/v1/internal/ui/exported-services'],
+  // No backups are scheduled.
+  '/v1/operator/backups',
 ]
 const SKIPPED = ['/v1/agent/monitor', '/v1/snapshot', '/v1/agent/connect/ca', '/v1/connect/ca', '/v1/acl', '/debug']
 
