@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import * as fs from 'node:fs'
+import { type FileHandle, open } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
@@ -106,6 +107,23 @@ test('a file that is damaged on the disk is noticed before it gets its name', as
   const snapshot = async () => ({ index: 7, archive: damaging() })
   assert.match((await backupsFor(inFolder(path), archive, { snapshot })()).errors[0]!, /verification failed/)
   assert.deepEqual(list(path), [OLD])
+})
+
+test('a file system that cannot fsync directories stores backups, but an I/O error there deletes nothing', async (t) => {
+  const path = folderWith(t, OLD)
+  const handle = await open(join(path, OLD))
+  await handle.close()
+  let code = 'EIO'
+  t.mock.method(Object.getPrototypeOf(handle), 'sync', async function (this: FileHandle) {
+    if ((await this.stat()).isDirectory()) throw Object.assign(new Error(code), { code })
+  })
+  const take = backupsFor(inFolder(path), archive)
+  const failed = await take()
+  assert.deepEqual([failed.saved, failed.stored, list(path)[0], list(path).length], [undefined, true, OLD, 2])
+  code = 'EINVAL'
+  const created = await backupsFor(inFolder(join(folderWith(t), 'new')), archive)()
+  const { saved, errors } = await take()
+  assert.deepEqual([created.errors, errors, list(path)], [[], [], [`consul-${saved?.ID}.snap`]])
 })
 
 test('cancelling ends the request for the snapshot, and leaves nothing', async (t) => {

@@ -6,10 +6,10 @@ import { createHash } from 'node:crypto'
 import { open, readdir, stat } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { codeOf } from '../../base/errno.ts'
+import { codeOf, systemErrorMessage } from '../../base/errno.ts'
 import { makeFolders } from '../disk/folders.ts'
 import { rename, rm, syncFolder } from '../process/platform/files.ts'
-import { type Chunks, COPY_DIFFERS, type Destination } from './destination.ts'
+import { type Chunks, COPY_DIFFERS, type Destination, UnverifiedError } from './destination.ts'
 import { readChunks, writeChunks } from './files.ts'
 
 /** Captures the hash of the writer's host name, and its process ID. */
@@ -51,7 +51,11 @@ export function openFolder(path: string, signal: AbortSignal): FolderDestination
       }
       signal.throwIfAborted()
       await rename(partial, location)
-      await syncFolder(folder)
+      await syncIfSupported(folder).catch((error: unknown) => {
+        throw new UnverifiedError(
+          `${name} was written, but the directory cannot be fsynced: ${systemErrorMessage(error)}`,
+        )
+      })
       return { location, size }
     } catch (error) {
       await rm(partial, { force: true }).catch(() => {})
@@ -85,9 +89,15 @@ async function createFolder(folder: string): Promise<void> {
   const topmost = await makeFolders(folder, 0o700)
   if (topmost === undefined) return
   for (let created = folder; created.length >= topmost.length; created = dirname(created)) {
-    await syncFolder(dirname(created))
+    await syncIfSupported(dirname(created))
   }
 }
+
+/** Some network and shared file systems cannot fsync a directory. */
+const syncIfSupported = (folder: string) =>
+  syncFolder(folder).catch((error: unknown) => {
+    if (codeOf(error) !== 'EINVAL' && codeOf(error) !== 'ENOTSUP') throw error
+  })
 
 const hostTag = () => createHash('sha256').update(hostname()).digest('hex').slice(0, 8)
 
