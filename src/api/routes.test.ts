@@ -266,7 +266,8 @@ async function recordRequests(
     async transport(request) {
       requests.push(request)
       const Features = Object.keys(FEATURES)
-      const body = request.url.includes('/v1/features') ? JSON.stringify({ Features }) : '[]'
+      let body = request.url.includes('/v1/features') ? JSON.stringify({ Features }) : '[]'
+      if (request.url.endsWith('/v1/kv-changes/k')) body = 'event: position\nid: 1\ndata: {}\n\n'
       const header = (name: string) => (name === FEATURE_HEADER ? Features.join(', ') : null)
       return { status: 200, header, body: new TextEncoder().encode(body) }
     },
