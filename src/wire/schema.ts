@@ -22,6 +22,8 @@ export interface Codec<T> {
   readonly shape: Shape
   /** See `sparse`. */
   readonly sparse?: boolean
+  /** See `optional`. */
+  readonly keepsZero?: boolean
 }
 
 /** Describes the values of a codec. The OpenAPI schemas are derived from it (serve/http/openapi/schemas). */
@@ -224,6 +226,11 @@ export function sparse<T>(codec: Codec<T>): Codec<T> {
   return { ...codec, sparse: true }
 }
 
+/** Like `sparse`, for a field whose absence has another meaning than its zero value, which is therefore kept. */
+export function optional<T>(codec: Codec<T>): Codec<T> {
+  return { ...sparse(codec), keepsZero: true }
+}
+
 /** Like `isZero`, but also true for a struct whose fields are all unset. */
 function isUnset(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return isZero(value)
@@ -316,7 +323,7 @@ function makeStruct<T extends object>(fields: Fields<T>, open: boolean): Codec<T
           const sparseSlot = sparseByName.get(name)
           if (sparseSlot !== undefined) {
             const value = sparseSlot.codec.read(r)
-            if (!isUnset(value)) out[name] = value
+            if (!isUnset(value) || sparseSlot.codec.keepsZero) out[name] = value
           } else if (open) {
             const other = r.other()
             if (isZero(other)) continue

@@ -201,3 +201,12 @@ test('corrupted Consul requests throw only MsgpackError', () => {
 function isRaw(body: unknown): boolean {
   return typeof body === 'object' && body !== null && '$bytesOf' in body
 }
+
+test('Intention.List tells `Legacy: false` from a request without the field, which gets legacy rows', () => {
+  const { args } = METHOD_CODECS['Intention.List']
+  for (const Legacy of [false, true, undefined]) {
+    const request = Legacy === undefined ? {} : { Legacy }
+    const [call] = new CallReader().push(encodeCall(1, 'Intention.List', (w) => args.write(w, request)))
+    assert.equal(args.read(call!.body).Legacy, Legacy)
+  }
+})

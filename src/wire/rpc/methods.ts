@@ -36,6 +36,7 @@ import {
   int,
   list,
   map,
+  optional,
   pointer,
   sparse,
   struct,
@@ -134,7 +135,7 @@ const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
 /** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/intention.ts). */
 const intentionList = struct<IntentionListRequest>({
   ...{ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER },
-  Legacy: sparse(bool),
+  Legacy: optional(bool),
 })
 const nodeSpecific = struct<NodeSpecificRequest>({
   ...IMPORTED,
