@@ -13,9 +13,9 @@ const token = record({
   Remote: record({ Partition: text, Datacenter: text, Locality: fc.option(record({ Region: text, Zone: text })) }),
 })
 
-test('a token survives encoding, line wrapping and surrounding space', () => {
+test('a token survives encoding, line wrapping, indentation and surrounding space', () => {
   const property = fc.property(token, (value) => {
-    const wrapped = encodePeeringToken(value).replace(/.{76}/g, '$&\n')
+    const wrapped = encodePeeringToken(value).replace(/.{76}/g, '$&\r\n \t')
     assert.deepEqual(decodePeeringToken(` ${wrapped}\n`), value)
   })
   fc.assert(property, { seed: 1 })

@@ -24,11 +24,12 @@ export function encodePeeringToken(value: PeeringToken): string {
 }
 
 /**
- * Ignores white space around the token, which copying often adds. Absent fields are empty.
+ * Ignores white space around each line, which copying from a mail or a YAML file often adds. Absent fields are empty.
  * @throws JsonError
  */
 export function decodePeeringToken(encoded: string): PeeringToken {
-  const decoded = decodeBase64(encoded.trim())
+  const lines = encoded.split('\n').map((line) => line.trim())
+  const decoded = decodeBase64(lines.join(''))
   if (!decoded.ok) throw new JsonError(decoded.problem)
   const { Remote, ...fields } = decodeJson(decoded.bytes, token) ?? {}
   return {
