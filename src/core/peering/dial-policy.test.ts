@@ -145,6 +145,24 @@ suite('the dial policy', () => {
     assert.equal(reach('b:1'), 3)
   })
 
+  test('keeps reporting a rejection when a load balancer leads to followers in between', () => {
+    const servers: Record<string, Server> = { 'lb:1': 'rejects' }
+    const { state, step, run, reach } = start(servers)
+    run(1_000)
+    servers['lb:1'] = 'follower'
+    run(20_000)
+    assert.equal(state.failing, 'rejected')
+    servers['lb:1'] = 'down'
+    run(2_000)
+    assert.equal(state.failing, 'lb:1 refused')
+    servers['lb:1'] = 'leader'
+    reach('lb:1')
+    servers['lb:1'] = 'follower'
+    step({ kind: 'ended' })
+    run(2_000)
+    assert.equal(state.failing, "no leader at 1 of the peer's 1 addresses")
+  })
+
   test('says why it fails, and dials rarely once the leader has rejected it', () => {
     const servers: Record<string, Server> = { 'a:1': 'down', 'b:1': 'follower', 'c:1': 'hangs' }
     const { state, step, run, reach } = start(servers)

@@ -66,6 +66,8 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
   readonly #attempts = new Map<number, Attempt>()
   /** The latest failure of each address since there was a stream. */
   readonly #failures = new Map<string, DialFailure>()
+  /** The leader's rejection, until the peer is unreachable: a gateway or load balancer leads to followers in between. */
+  #lastRejection: string | undefined
   #effects: DialEffect[] = []
   #addresses: readonly string[] = []
   /** What is left of this round; undefined during the pause. */
@@ -155,6 +157,9 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
     this.#attempts.delete(id)
     if (this.#opening?.attempt === id) this.#opening = undefined
     this.#failures.set(attempt.address, failure)
+    if (failure.kind === 'rejected') this.#lastRejection = failure.message
+    else if (this.#addresses.every((each) => this.#failures.get(each)?.kind === 'error'))
+      this.#lastRejection = undefined
     if (this.#round !== undefined) {
       this.#nextAt = now
       const hinted = findLeader(this.#round, failure.leader ?? '')
@@ -198,7 +203,7 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
 
   #pause(now: Instant): void {
     const isEarly = now - this.#outageSince < EARLY_MS
-    const most = this.#rejection() ? REJECTED_PAUSE_MS_MAX : isEarly ? EARLY_PAUSE_MS_MAX : PAUSE_MS_MAX
+    const most = this.#isRejected() ? REJECTED_PAUSE_MS_MAX : isEarly ? EARLY_PAUSE_MS_MAX : PAUSE_MS_MAX
     const pauseMs = Math.min(most, PAUSE_MS * 2 ** this.#rounds++)
     this.#round = undefined
     this.#nextAt = now + pauseMs * (0.75 + this.#random.float() / 4)
@@ -208,16 +213,16 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
     for (const attempt of this.#attempts.keys()) this.#effects.push({ kind: 'cancel', attempt })
     this.#attempts.clear()
     this.#failures.clear()
+    this.#lastRejection = undefined
     this.#opening = undefined
   }
 
-  #rejection(): DialFailure | undefined {
-    return [...this.#failures.values()].find(({ kind }) => kind === 'rejected')
+  #isRejected(): boolean {
+    return [...this.#failures.values()].some(({ kind }) => kind === 'rejected')
   }
 
   #summary(): string {
-    const rejection = this.#rejection()
-    if (rejection !== undefined) return rejection.message
+    if (this.#lastRejection !== undefined) return this.#lastRejection
     const failures = this.#addresses.flatMap((address) => this.#failures.get(address) ?? [])
     const errors = failures.filter(({ kind }) => kind === 'error').map(({ message }) => message)
     const followers = failures.length - errors.length
