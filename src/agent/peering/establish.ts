@@ -6,6 +6,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
+import type { Millis } from '../../base/units.ts'
 import { refused } from '../../core/methods/errors.ts'
 import { dialAddresses, normalizePeerAddress, parsePeerAddress } from '../../core/peering/addresses.ts'
 import { dials, isActive, peeringByName } from '../../core/store/peering/peering.ts'
@@ -27,6 +28,8 @@ import { makeExchange } from './exchange.ts'
 
 const ROOTS_MAX = 32
 const ADDRESSES_MAX = 256
+/** How long gateways may take to get a new route. A failure removes it, so another attempt would not be faster. */
+const ROUTE_MS: Millis = 10_000
 
 export async function establish(deps: ControlDeps, request: EstablishRequest): Promise<void> {
   const { config, host, store, log } = deps
@@ -52,7 +55,7 @@ export async function establish(deps: ControlDeps, request: EstablishRequest): P
     const isRouted = before !== undefined && isActive(before) && before.PeerServerName === wanted.PeerServerName
     if (isRouted) secret = await exchange.through(gateways)
     if (!isRouted || !hasSameAddresses(before, wanted)) {
-      secret ??= await withGatewayRoute(deps, before, wanted, () => exchange.through(gateways))
+      secret ??= await withGatewayRoute(deps, before, wanted, () => exchange.through(gateways, ROUTE_MS))
     }
   }
   secret ??= await exchange.through(direct)

@@ -13,7 +13,7 @@ import { unaryCall } from '../rpc/grpc-calls.ts'
 import type { ControlDeps } from './control-deps.ts'
 import { dialPeer } from './dial.ts'
 
-/** Rounds over the addresses are repeated for this long: a gateway needs a moment to get its route. */
+/** Rounds over the addresses are repeated for this long by default. */
 const RETRY_WINDOW_MS: Millis = 3_000
 const RETRY_MS: Millis = 150
 /** No attempt of a round starts later, however many addresses time out. */
@@ -30,7 +30,7 @@ export interface SecretExchange {
    * @returns the stream secret, or undefined if no address gave an answer
    * @throws ConsulError permission-denied if the peer rejects the secret
    */
-  through(addresses: readonly string[]): Promise<string | undefined>
+  through(addresses: readonly string[], retryWindowMs?: Millis): Promise<string | undefined>
   /** The error that lists the last failure of each address. */
   unreachable(): ConsulError
 }
@@ -63,7 +63,7 @@ export function makeExchange(
   }
 
   return {
-    async through(addresses) {
+    async through(addresses, retryWindowMs = RETRY_WINDOW_MS) {
       const start = host.now()
       for (;;) {
         for (const address of addresses) {
@@ -72,7 +72,7 @@ export function makeExchange(
           const secret = await attempt(address)
           if (secret !== undefined) return secret
         }
-        if (host.now() - start >= RETRY_WINDOW_MS) return undefined
+        if (host.now() - start >= retryWindowMs) return undefined
         await sleep(host, RETRY_MS, signal)
       }
     },

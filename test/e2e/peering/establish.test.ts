@@ -248,7 +248,9 @@ suite('establishing a peering', () => {
       await assertRefused(establish('east', valid), 403, USED)
       // Another cluster's name needs another route. The acceptor has no certificate for it.
       const elsewhere = changed(valid, { ServerName: 'server.north.peering.consul' })
+      const start = performance.now()
       await assertRefused(establish('east', elsewhere), 503, /^failed to exchange peering secret/)
+      assert.ok(performance.now() - start >= 10_000, 'a gateway has 10 s to get its route')
       assert.ok(relay.seen.includes('server.north.peering.consul h2'))
       assert.deepEqual(await stored(), before)
       await untilState(west, 'east', 'ACTIVE')
