@@ -14,6 +14,8 @@ const STREAM = {
   LastHeartbeat: { Seconds: 1, Nanos: 2 } as ProtoTime | null,
   LastReceive: null,
   LastSend: null,
+  FailingSince: undefined,
+  LastError: undefined,
 }
 
 type PeeringTable = Extract<TableName, `peering${string}` | 'resources'>
