@@ -91,6 +91,10 @@ async function joinsLaterAndLeads(t: TestContext, older: Older): Promise<void> {
     const { written, fencingToken } = await kv.putFenced('k/locked', 'v', { acquire: id })
     return written && fencingToken === undefined
   })
+  // That acquire changed nothing but the expiry, so the entries can agree before the follower has applied it.
+  await cluster.until('the follower has cleared the expiry', async () =>
+    (await entriesOf(server)).some(({ Key, ExpiresAt }) => Key === 'k/locked' && ExpiresAt === undefined),
+  )
   await agree()
   const expiring = (await entriesOf(server)).filter(({ ExpiresAt }) => ExpiresAt !== undefined)
   assert.deepEqual(
