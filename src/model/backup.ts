@@ -27,7 +27,7 @@ export interface SavedBackup<Timestamp = WallMs> {
   Locations: string[]
 }
 
-/** Whoever takes the next backup continues the schedule from this record. Stored as JSON. */
+/** The process that takes the next backup continues the schedule from this record. Stored as JSON. */
 export interface BackupRecord {
   /** The server's node name, or the snapshot agent's service ID. */
   Writer: string

@@ -53,7 +53,7 @@ export function grantedNames(names: readonly Name[], id: LeafId, trustDomain: st
   if (id.kind !== 'agent' && id.host.toLowerCase() !== trustDomain) {
     throw refused(`SPIFFE ID in CSR from a different trust domain: ${id.host}, we are ${trustDomain}`)
   }
-  // Dialers send their secrets to whoever has a certificate of this CA for the servers' peering name.
+  // Dialers send their secrets to any server with a certificate of this CA for the servers' peering name.
   const isForPeers = ({ type, value }: Name) =>
     type === 'dns' && value.toLowerCase().replace(/\.$/, '').endsWith(`.peering.${trustDomain}`)
   if (id.kind !== 'server' && names.some(isForPeers)) {

@@ -86,7 +86,7 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
   },
 }
 
-/** The errors of a secret exchange have no fixed text, so they are told by their status. */
+/** The errors of a secret exchange have no fixed text, so they are identified by their status. */
 export const PEER_STATUSES: readonly [status: number, code: ErrorCode][] = [
   [GRPC.permissionDenied, 'permission-denied'],
   [GRPC.unavailable, 'unavailable'],
