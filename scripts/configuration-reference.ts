@@ -1,5 +1,5 @@
-/** Regenerates the key reference at the end of docs/configuration.md. */
+/** Regenerates the key reference at the end of docs/reference/configuration.md. */
 import { referenceText } from '../src/agent/config/reference.ts'
 import { writeReference } from './write-reference.ts'
 
-writeReference('configuration.md', referenceText())
+writeReference('reference/configuration.md', referenceText())

@@ -1,5 +1,5 @@
 /**
- * Takes the screenshots for docs/web-ui.md from a running agent with sample data: `node --conditions=proconsul-source
+ * Takes the screenshots for docs/guides/web-ui.md from a running agent with sample data: `node --conditions=proconsul-source
  * scripts/screenshots.ts`, after `npm run build:ui` and with chromium on the PATH.
  */
 import { mkdirSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** Assigns each test file to a tier, by its folder. docs/testing.md says what each tier may need. */
+/** Assigns each test file to a tier, by its folder. docs/internals/testing.md says what each tier may need. */
 import { globSync } from 'node:fs'
 import { resolve, sep } from 'node:path'
 

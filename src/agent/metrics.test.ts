@@ -14,7 +14,7 @@ const FREE_PORTS = { http: 0, dns: 0, server: 0, serf_lan: 0, serf_wan: 0, grpc:
 const DYNAMIC_NAMES =
   /^consul_(http_[A-Z]|serf_(events|queries)_|(consul_)?cache_[a-z]+_|fsm_(config_entry|federation_state)_)/
 
-/** Consul metrics that are missing or different here, as listed in docs/telemetry.md. */
+/** Consul metrics that are missing or different here, as listed in docs/reference/telemetry.md. */
 const LEFT_OUT = [
   /^consul_(leaf_certs|grpc_client)/,
   /^consul_(consul_)?(peering_|state_peerings|fsm_peering)/,

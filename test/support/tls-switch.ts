@@ -1,5 +1,5 @@
 /**
- * Moves three servers from plaintext to TLS and back with rolling reloads, following docs/tls.md, while clients write
+ * Moves three servers from plaintext to TLS and back with rolling reloads, following docs/guides/tls.md, while clients write
  * to each. No write may fail.
  */
 import assert from 'node:assert/strict'

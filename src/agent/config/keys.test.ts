@@ -13,8 +13,8 @@ import { type Setting, settingOf } from './settings.ts'
 const ACTIVE = [...KEYS.values()].filter(({ inactive }) => inactive === undefined)
 const withKey = (name: string, value: Setting) => ({ args: ['-dev'], settings: settingOf(name, value) })
 
-test('docs/configuration.md is up to date (regenerate it with `node scripts/configuration-reference.ts`)', () => {
-  const page = readFileSync(new URL('../../../docs/configuration.md', import.meta.url), 'utf8')
+test('docs/reference/configuration.md is up to date (regenerate it with `node scripts/configuration-reference.ts`)', () => {
+  const page = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8')
   assert.equal(page.split('<!-- reference -->\n')[1], referenceText())
 })
 

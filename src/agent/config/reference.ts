@@ -1,5 +1,5 @@
 /**
- * The key reference in docs/configuration.md, from the key declarations and the flags.
+ * The key reference in docs/reference/configuration.md, from the key declarations and the flags.
  * `node scripts/configuration-reference.ts` writes it; a test fails if it is stale.
  */
 import { checkSettings } from '../../model/check-settings.ts'

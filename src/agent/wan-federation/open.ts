@@ -1,5 +1,5 @@
 /**
- * WAN federation through mesh gateways (docs/gateways.md). Servers of other datacenters are identified by name, never by
+ * WAN federation through mesh gateways (docs/guides/gateways.md). Servers of other datacenters are identified by name, never by
  * address: the networks need not be routable, and may overlap. Source: Consul's agent/consul/wanfed.
  */
 import { type Disposables, stop } from '../../base/disposables.ts'

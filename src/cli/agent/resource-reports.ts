@@ -1,4 +1,4 @@
-/** Reports the agent's open resources to the test harness that started it (docs/testing.md). */
+/** Reports the agent's open resources to the test harness that started it (docs/internals/testing.md). */
 
 import { writeSync } from 'node:fs'
 import type { Interval } from '../../base/metrics.ts'

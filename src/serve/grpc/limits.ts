@@ -1,4 +1,4 @@
-/** The limits of a gRPC server, and how reaching them is reported (docs/grpc.md). */
+/** The limits of a gRPC server, and how reaching them is reported (docs/reference/grpc.md). */
 import type { Limit } from '../../base/limits.ts'
 import type { Millis } from '../../base/units.ts'
 

@@ -54,7 +54,7 @@ test('declarations are well formed', () => {
   }
 })
 
-test('docs/http-api.md is up to date (regenerate it with `node scripts/http-reference.ts`)', () => {
-  const page = readFileSync(new URL('../../../docs/http-api.md', import.meta.url), 'utf8')
+test('docs/reference/http-api.md is up to date (regenerate it with `node scripts/http-reference.ts`)', () => {
+  const page = readFileSync(new URL('../../../docs/reference/http-api.md', import.meta.url), 'utf8')
   assert.equal(page.split('<!-- reference -->\n')[1], endpointReference(ROUTES))
 })

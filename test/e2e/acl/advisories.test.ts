@@ -1,4 +1,4 @@
-/** The entries of docs/security.md that no other test covers, each against an agent with default deny. */
+/** The entries of docs/reference/security.md that no other test covers, each against an agent with default deny. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { makePool } from '../../../src/agent/rpc/pool.ts'

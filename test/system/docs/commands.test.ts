@@ -14,11 +14,11 @@ import { freePorts, ROOT, runCommand } from '../../support/process.ts'
 /** Each page, and whether it assumes a running agent. */
 const PAGES = {
   'README.md': false,
-  'docs/quick-start.md': false,
+  'docs/guides/quick-start.md': false,
   'docs/zh-CN/quick-start.md': false,
-  'docs/access-control.md': false,
-  'docs/operations.md': true,
-  'docs/backups.md': true,
+  'docs/guides/access-control.md': false,
+  'docs/guides/operations.md': true,
+  'docs/guides/backups.md': true,
 }
 
 /** Prefixes of commands that are not run, with the reason. */

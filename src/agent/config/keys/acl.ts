@@ -60,6 +60,6 @@ export const ACL_KEYS = [
     'audit.sink',
     'Audit log files by name, each with `path`, `mode` and `rotate_*` settings.',
   ),
-  boolean('audit.enabled', 'Enables the [audit log](audit-log.md) of the HTTP API.'),
+  boolean('audit.enabled', 'Enables the [audit log](../guides/audit-log.md) of the HTTP API.'),
   boolean('audit.rpc_enabled', 'Also audits RPCs.', { inactive: 'enterprise' }),
 ]

@@ -25,7 +25,7 @@ const RELOAD = { reload: 'backup' } as const
 const block = (shape: Shape) => ofType('object', shape)
 
 export const BACKUP_KEYS = [
-  duration(`${BLOCK}.snapshot.interval`, 'Time between the [scheduled backups](backups.md) of the servers.', {
+  duration(`${BLOCK}.snapshot.interval`, 'Time between the [scheduled backups](../guides/backups.md) of the servers.', {
     defaultText: `\`"${BACKUP_DEFAULTS.interval}"\``,
     ...RELOAD,
   }),
@@ -45,12 +45,20 @@ export const BACKUP_KEYS = [
     defaultText: 'as for other services in configuration files',
     ...RELOAD,
   }),
-  string(`${BLOCK}.encryption.key_file`, 'File with the key that [encrypts backups](backups.md#encryption).', RELOAD),
+  string(
+    `${BLOCK}.encryption.key_file`,
+    'File with the key that [encrypts backups](../guides/backups.md#encryption).',
+    RELOAD,
+  ),
   string(`${BLOCK}.local_storage.path`, 'Directory in which the leader stores backups.', RELOAD),
-  block(AWS_STORAGE)(`${BLOCK}.aws_storage`, 'The [S3 bucket](backups.md#s3) that stores backups instead.', RELOAD),
+  block(AWS_STORAGE)(
+    `${BLOCK}.aws_storage`,
+    'The [S3 bucket](../guides/backups.md#s3) that stores backups instead.',
+    RELOAD,
+  ),
   block(BACKUP_DESTINATIONS)(
     `${BLOCK}.backup_destinations`,
-    '[Several destinations](backups.md#several-destinations) for each backup.',
+    '[Several destinations](../guides/backups.md#several-destinations) for each backup.',
     RELOAD,
   ),
   block('object')(`${BLOCK}.azure_blob_storage`, 'Azure Blob Storage is not supported as a destination.', RELOAD),

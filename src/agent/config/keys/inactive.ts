@@ -18,7 +18,7 @@ export const INACTIVE_KEYS = [
   }),
   object(
     'snapshot_agent',
-    "Settings of [`consul snapshot agent`](backups.md#the-snapshot-agent), which may share the agent's files.",
+    "Settings of [`consul snapshot agent`](../guides/backups.md#the-snapshot-agent), which may share the agent's files.",
     {
       inactive: 'ignored',
     },

@@ -45,7 +45,7 @@ export const MISSING = {
 export interface ConfigKey<Field extends string = string> extends KeyOptions<Field> {
   /** Dotted path. Blocks are implied by the keys in them. */
   name: string
-  /** The type name shown in the key reference (docs/configuration.md). */
+  /** The type name shown in the key reference (docs/reference/configuration.md). */
   type: string
   shape: Shape
   /** One line of Markdown. */

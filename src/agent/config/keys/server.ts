@@ -84,7 +84,9 @@ export const SERVER_KEYS = [
   duration('default_query_time', 'Timeout of a blocking query without `wait`.', { default: '300s' }),
   duration('max_query_time', 'Maximum timeout of a blocking query.', { default: '600s' }),
   duration('session_ttl_min', 'Minimum TTL of a session.', { defaultText: '`"10s"`' }),
-  boolean('peering.enabled', 'Lets servers create and run [cluster peerings](peering.md).', { default: true }),
+  boolean('peering.enabled', 'Lets servers create and run [cluster peerings](../guides/peering.md).', {
+    default: true,
+  }),
   boolean('rpc.enable_streaming', 'Serves [streams of health changes](#streaming) to client agents.', {
     defaultText: '`true` on servers',
   }),

@@ -1,4 +1,4 @@
-/** The endpoint reference in docs/http-api.md. `node scripts/http-reference.ts` writes it; a test fails if it is stale. */
+/** The endpoint reference in docs/reference/http-api.md. `node scripts/http-reference.ts` writes it; a test fails if it is stale. */
 import { type BodyLimit, operationsOf, type Permission, type Route } from '../framework/endpoint.ts'
 import { formatPermissions, resolvePermission } from './permissions.ts'
 
