@@ -1,9 +1,21 @@
 /** Builds the web UI into a folder. Every file except index.html has a content hash in its name. */
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
-import { build } from 'esbuild'
+import { build, type Plugin } from 'esbuild'
 
 const ROOT = resolve(import.meta.dirname, '..')
+
+/** Appends the style sheets of components and pages to the kit's, so that a page never appears before its styles. */
+const allStyles: Plugin = {
+  name: 'all-styles',
+  setup(bundler) {
+    bundler.onLoad({ filter: /[\\/]ui[\\/]style\.css$/ }, ({ path }) => {
+      const own = globSync('*/**/*.css', { cwd: join(ROOT, 'ui'), exclude: ['styles'] }).sort()
+      const imports = own.map((file) => `@import "./${file.replaceAll('\\', '/')}";`)
+      return { contents: [readFileSync(path, 'utf8'), ...imports].join('\n'), loader: 'css' }
+    })
+  },
+}
 
 /** @param out the output folder, which is emptied first */
 export async function buildUi(out: string): Promise<void> {
@@ -22,6 +34,7 @@ export async function buildUi(out: string): Promise<void> {
     metafile: true,
     tsconfig: join(ROOT, 'ui/tsconfig.json'),
     loader: { '.svg': 'copy' },
+    plugins: [allStyles],
     logLevel: 'warning',
   })
   const outputs = Object.keys(metafile.outputs).map((path) => basename(path))

@@ -1,104 +1,99 @@
-/** The page layout: navigation, datacenter selector, session menu and connection status. */
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { SessionMenu } from './components/session-menu.tsx'
-import { useConnected, useLive } from './live.ts'
-import { type Page, SECTIONS } from './pages/index.tsx'
-import { linkTo, navigate, type Route, useRoute } from './router.ts'
-import { usePreference } from './session.ts'
-import { settings } from './settings.ts'
-import { currentLanguage, useTexts } from './texts/index.ts'
+/** The frame around every page: sidebar or top bar, connection status, search, dialogs and toasts. */
+import { Menu, Search } from 'lucide-preact'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { Badge, Button, cancelConfirmation, Notice, Overlays, RouteContext } from './components/kit/index.ts'
+import { useConnected } from './live.ts'
+import { linkTo, type Route, useRoute } from './router.ts'
+import { useSearch } from './search/use-search.tsx'
+import { CurrentPage } from './shell/current-page.tsx'
+import { Brand, Sidebar } from './shell/sidebar.tsx'
+import { useTexts } from './shell/texts.ts'
+
+const focusOn = (id: string) => document.getElementById(id)?.focus({ preventScroll: true })
 
 export function App() {
   const texts = useTexts()
-  const route = useRoute()
+  const route = useLandingRoute(useRoute())
   const connected = useConnected()
-  const theme = usePreference('theme')
-  const language = currentLanguage(usePreference('language'))
-  const section = SECTIONS.find(({ path }) => path === (route.path[0] || 'services'))
-  useEffect(() => {
-    document.documentElement.dataset.theme = theme
-    document.documentElement.lang = language
-    document.title = `${section === undefined ? '' : `${texts.nav[section.text]} · `}Proconsul`
-  }, [theme, language, section, texts])
+  const search = useSearch(route)
+  const [drawerOpen, setDrawerOpen] = useDrawer()
+  useNavigationEffect(route, () => {
+    setDrawerOpen(false)
+    cancelConfirmation()
+    // Start keyboards and screen readers at the new content, unless the focus is still within it, as on a tab.
+    requestAnimationFrame(() => {
+      if (!document.activeElement?.closest('main, dialog')) focusOn('content')
+    })
+  })
   return (
-    <>
-      <button type="button" class="skip" onClick={() => document.getElementById('content')?.focus()}>
-        {texts.nav.skip}
+    <RouteContext.Provider value={route}>
+      <button type="button" class="button skip" onClick={() => focusOn('content')}>
+        {texts.skip}
       </button>
-      <header>
-        <a class="brand" href={linkTo(route.datacenter, ['services'])}>
-          Proconsul
-        </a>
-        <Datacenters route={route} />
-        <nav aria-label={texts.nav.main}>
-          {SECTIONS.map(({ path, text }) => (
-            <a
-              key={path}
-              href={linkTo(route.datacenter, [path])}
-              aria-current={section?.path === path ? 'page' : undefined}
-            >
-              {texts.nav[text]}
-            </a>
-          ))}
-        </nav>
-        <SessionMenu />
-      </header>
-      {connected ? null : (
-        <p class="notice warning" role="status">
-          {texts.session.away}
-        </p>
-      )}
-      <main id="content" tabIndex={-1}>
-        <Current route={route} />
-      </main>
-      <footer class="quiet">Proconsul {settings.version}</footer>
-    </>
+      <Sidebar route={route} open={drawerOpen} onClose={() => setDrawerOpen(false)} onSearch={search.open} />
+      {drawerOpen && <div class="scrim" aria-hidden="true" onClick={() => setDrawerOpen(false)} />}
+      <div class="content" inert={drawerOpen}>
+        <header class="top-bar">
+          <Button id="open-menu" kind="ghost" icon={Menu} label={texts.menu} onClick={() => setDrawerOpen(true)} />
+          <Brand datacenter={route.datacenter} />
+          <Badge>{route.datacenter}</Badge>
+          <Button kind="ghost" icon={Search} label={texts.search} onClick={search.open} />
+        </header>
+        {!connected && (
+          <div class="offline">
+            <Notice tone="warning">{texts.offline}</Notice>
+          </div>
+        )}
+        <main id="content" tabIndex={-1}>
+          <CurrentPage route={route} />
+        </main>
+      </div>
+      {search.dialog}
+      <Overlays />
+    </RouteContext.Provider>
   )
 }
 
-const JUST_LOADED_MS = 3000
+/** `/ui/` and `/ui/dc1` show the overview, under its own URL. */
+function useLandingRoute(route: Route): Route {
+  const isRoot = route.path.join('') === ''
+  useLayoutEffect(() => {
+    if (isRoot) history.replaceState(history.state, '', linkTo(route.datacenter, ['overview']))
+  }, [route])
+  return isRoot ? { ...route, path: ['overview'] } : route
+}
 
-function Current({ route }: { route: Route }) {
-  const texts = useTexts()
-  const [first = '', ...rest] = route.path
-  const section = SECTIONS.find(({ path }) => path === (first || 'services'))
-  const key = [first, ...rest].join('/')
-  const found = section?.page(rest)
-  const [loaded, setLoaded] = useState<{ key: string; page: Page }>()
-  const [unloadable, setUnloadable] = useState(false)
-  const connected = useConnected()
-  const wasDisconnected = useRef(false)
-  useEffect(() => {
-    if (!(found instanceof Promise)) return
-    found.then(
-      (page) => setLoaded({ key, page }),
-      () => setUnloadable(true),
-    )
+/** Runs `effect` when another page is shown; not for the first page, nor for a change of the query. */
+function useNavigationEffect({ datacenter, path }: Route, effect: () => void): void {
+  const key = JSON.stringify([datacenter, path])
+  const last = useRef(key)
+  useLayoutEffect(() => {
+    if (last.current !== key) effect()
+    last.current = key
   }, [key])
-  useEffect(() => {
-    // A page's module failed to load: the agent was down or now serves another UI version, so reload. Right after a
-    // full load neither applies, and reloading would loop.
-    wasDisconnected.current ||= !connected
-    if (unloadable && connected && (wasDisconnected.current || performance.now() > JUST_LOADED_MS)) location.reload()
-  }, [unloadable, connected])
-  if (found === undefined) return <p class="quiet">{texts.common.pageMissing}</p>
-  const Page = found instanceof Promise ? (loaded?.key === key ? loaded.page : undefined) : found
-  return Page === undefined ? <p class="quiet">{texts.common.loading}</p> : <Page route={route} />
 }
 
-function Datacenters({ route }: { route: Route }) {
-  const texts = useTexts()
-  const { value = [route.datacenter] } = useLive<string[]>('/v1/catalog/datacenters')
-  const names = value.includes(route.datacenter) ? value : [route.datacenter, ...value]
-  return (
-    <select
-      aria-label={texts.nav.datacenter}
-      value={route.datacenter}
-      onChange={(event) => navigate(linkTo(event.currentTarget.value, [route.path[0] || 'services']))}
-    >
-      {names.map((name) => (
-        <option key={name}>{name}</option>
-      ))}
-    </select>
-  )
+/** The drawer takes the focus, and closes on Escape or when the window becomes wide enough for the sidebar. */
+function useDrawer() {
+  const [open, setOpen] = useState(false)
+  const wasOpen = useRef(false)
+  useLayoutEffect(() => {
+    if (open !== wasOpen.current) focusOn(open ? 'close-menu' : 'open-menu')
+    wasOpen.current = open
+  }, [open])
+  useEffect(() => {
+    const onKey = (event: KeyboardEvent) => {
+      if (event.key === 'Escape' && !event.defaultPrevented && !document.querySelector('dialog[open]')) setOpen(false)
+    }
+    const onResize = () => {
+      if (document.getElementById('open-menu')?.offsetParent === null) setOpen(false)
+    }
+    addEventListener('keydown', onKey)
+    addEventListener('resize', onResize)
+    return () => {
+      removeEventListener('keydown', onKey)
+      removeEventListener('resize', onResize)
+    }
+  }, [])
+  return [open, setOpen] as const
 }

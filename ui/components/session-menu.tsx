@@ -1,43 +1,12 @@
-/** Menu for login, language and theme. */
+/** Menu for login. */
 import { useState } from 'preact/hooks'
-import { setPreference, type Theme, usePreference } from '../session.ts'
+import { setPreference, usePreference } from '../session.ts'
 import { settings } from '../settings.ts'
-import { currentLanguage, LANGUAGES, useTexts } from '../texts/index.ts'
-
-const THEMES: readonly Theme[] = ['auto', 'light', 'dark']
+import { useTexts } from '../texts/index.ts'
 
 export function SessionMenu() {
-  const texts = useTexts()
   const token = usePreference('token')
-  const theme = usePreference('theme')
-  const language = currentLanguage(usePreference('language'))
-  return (
-    <div class="session">
-      {settings.acl ? token === '' ? <Login /> : <LogOut /> : null}
-      <select
-        aria-label={texts.session.language}
-        value={language}
-        onChange={(event) => setPreference('language', event.currentTarget.value)}
-      >
-        {Object.entries(LANGUAGES).map(([code, { name }]) => (
-          <option key={code} value={code} lang={code}>
-            {name}
-          </option>
-        ))}
-      </select>
-      <select
-        aria-label={texts.session.theme}
-        value={theme}
-        onChange={(event) => setPreference('theme', event.currentTarget.value as Theme)}
-      >
-        {THEMES.map((each) => (
-          <option key={each} value={each}>
-            {texts.session[each]}
-          </option>
-        ))}
-      </select>
-    </div>
-  )
+  return settings.acl ? token === '' ? <Login /> : <LogOut /> : null
 }
 
 function LogOut() {

@@ -1,7 +1,6 @@
 /** Maps URLs to pages. All but the landing page are loaded on demand. */
 import type { ComponentType } from 'preact'
 import type { Route } from '../router.ts'
-import type { Texts } from '../texts/en.ts'
 import { Services } from './services.tsx'
 
 export type Page = ComponentType<{ route: Route }>
@@ -9,7 +8,6 @@ export type Page = ComponentType<{ route: Route }>
 interface Section {
   /** First path segment after the datacenter. */
   path: string
-  text: keyof Texts['nav']
   /**
    * @param rest the remaining path segments
    * @returns undefined if there is no such page
@@ -44,14 +42,14 @@ const config = lazy(() => import('./config.tsx'))
 const acl = lazy(() => import('./acl.tsx'))
 const cluster = lazy(() => import('./cluster.tsx'))
 
-/** In menu order. */
 export const SECTIONS: readonly Section[] = [
-  { path: 'services', text: 'services', page: (rest) => (rest.length === 0 ? Services : service()) },
-  { path: 'nodes', text: 'nodes', page: (rest) => (rest.length === 0 ? nodes() : node()) },
-  { path: 'kv', text: 'kv', page: kv },
-  { path: 'intentions', text: 'intentions', page: intentions },
-  { path: 'queries', text: 'queries', page: queries },
-  { path: 'config', text: 'config', page: config },
-  { path: 'acls', text: 'acl', page: acl },
-  { path: 'cluster', text: 'cluster', page: cluster },
+  { path: 'overview', page: cluster },
+  { path: 'services', page: (rest) => (rest.length === 0 ? Services : service()) },
+  { path: 'nodes', page: (rest) => (rest.length === 0 ? nodes() : node()) },
+  { path: 'kv', page: kv },
+  { path: 'intentions', page: intentions },
+  { path: 'queries', page: queries },
+  { path: 'config', page: config },
+  { path: 'acls', page: acl },
+  { path: 'cluster', page: cluster },
 ]

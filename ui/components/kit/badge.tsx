@@ -1,0 +1,86 @@
+/** Badges, tags and health indicators. A status has a shape and a label, and never relies on colour alone. */
+import { CircleCheck, CircleDashed, OctagonX, TriangleAlert } from 'lucide-preact'
+import type { ComponentChildren } from 'preact'
+import { classes, Icon, type IconType } from './icon.tsx'
+import { useCommonTexts } from './texts.ts'
+
+export type Health = 'critical' | 'warning' | 'passing' | 'none'
+export type Tone = 'neutral' | 'accent' | 'passing' | 'warning' | 'critical'
+
+export const HEALTH_ICONS: Readonly<Record<Health, IconType>> = {
+  critical: OctagonX,
+  warning: TriangleAlert,
+  passing: CircleCheck,
+  none: CircleDashed,
+}
+
+interface BadgeProps {
+  tone?: Tone | undefined
+  icon?: IconType | undefined
+  title?: string | undefined
+  children: ComponentChildren
+}
+
+export function Badge({ tone = 'neutral', icon, title, children }: BadgeProps) {
+  return (
+    <span class={`badge tone-${tone}`} title={title}>
+      {icon && <Icon of={icon} />}
+      <span class="truncate">{children}</span>
+    </span>
+  )
+}
+
+interface StatusProps {
+  health: Health
+  /** Replaces the health's icon, for example for an unreachable node. */
+  icon?: IconType | undefined
+  /** Shows the label only to screen readers and as a tooltip: `true` always, `narrow` in a narrow table. */
+  compact?: boolean | 'narrow' | undefined
+  title?: string | undefined
+  /** The label; by default the name of the health. */
+  children?: ComponentChildren
+}
+
+export function Status({ health, icon, compact, title, children }: StatusProps) {
+  const label = children ?? useCommonTexts.current().healths[health]
+  return (
+    <span
+      class={classes('status', `status-${health}`, compact === 'narrow' && 'status-narrow')}
+      title={title ?? (compact && typeof label === 'string' ? label : undefined)}
+    >
+      <Icon of={icon ?? HEALTH_ICONS[health]} />
+      <span class={compact === true ? 'unseen' : 'status-label'}>{label}</span>
+    </span>
+  )
+}
+
+/** @param max how many to show; the others are counted, and listed in a tooltip */
+export function TagList({ tags, max = Infinity }: { tags: readonly string[] | null | undefined; max?: number }) {
+  const all = [...new Set(tags)]
+  if (all.length === 0) return null
+  return (
+    <span class="tag-list">
+      {all.slice(0, max).map((tag) => (
+        <span class="tag truncate" key={tag} title={tag}>
+          {tag}
+        </span>
+      ))}
+      {all.length > max && (
+        <span class="tag-more" title={all.slice(max).join(', ')}>
+          +{all.length - max}
+        </span>
+      )}
+    </span>
+  )
+}
+
+/** A bar that shows the shares of passing, warning and critical. It is decorative: put the numbers beside it. */
+export function HealthBar(counts: { passing: number; warning: number; critical: number }) {
+  return (
+    <span class="health-bar" aria-hidden="true">
+      {(['passing', 'warning', 'critical'] as const).map(
+        (health) => counts[health] > 0 && <i key={health} class={health} style={{ flexGrow: counts[health] }} />,
+      )}
+    </span>
+  )
+}

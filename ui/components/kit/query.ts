@@ -1,0 +1,33 @@
+/** View state in the URL's query, so that a search, its filters and its order can be shared. */
+import { createContext } from 'preact'
+import { useContext, useMemo } from 'preact/hooks'
+import { navigate, type Route } from '../../router.ts'
+
+/** The current route, provided by the shell. */
+export const RouteContext = createContext<Route>({ datacenter: '', path: [], query: new URLSearchParams() })
+
+/** @returns the parameter's value, or "" */
+export function useQuery(name: string): string {
+  return useContext(RouteContext).query.get(name) ?? ''
+}
+
+/** @returns the values of a parameter such as `status=critical,warning`; the same array while they do not change */
+export function useQueryList(name: string): readonly string[] {
+  const value = useQuery(name)
+  return useMemo(() => value.split(',').filter(Boolean).map(unescapeItem), [value])
+}
+
+const escapeItem = (item: string) => item.replaceAll('%', '%25').replaceAll(',', '%2C')
+const unescapeItem = (item: string) => item.replaceAll('%2C', ',').replaceAll('%25', '%')
+
+/** Empty values remove their parameters. The history entry is replaced, so that Back returns to the previous page. */
+export function updateQuery(changes: Readonly<Record<string, string | readonly string[]>>): void {
+  const url = new URL(location.href)
+  for (const [name, change] of Object.entries(changes)) {
+    const value = typeof change === 'string' ? change : change.map(escapeItem).join(',')
+    if (value === '') url.searchParams.delete(name)
+    else url.searchParams.set(name, value)
+  }
+  url.search = url.search.replaceAll('%2C', ',').replaceAll('%3A', ':')
+  navigate(url.href, { replace: true })
+}
