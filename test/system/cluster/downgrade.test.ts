@@ -1,5 +1,5 @@
 /**
- * The procedure of "Upgrades" in docs/guides/operations.md: a secured cluster moves from the previous release to this one, back, and
+ * The procedure of docs/guides/upgrade.md: a secured cluster moves from the previous release to this one, back, and
  * forward again, one agent at a time on its own data directory, while a client writes.
  */
 import assert from 'node:assert/strict'

@@ -62,7 +62,7 @@ for (const [page, needsAgent] of Object.entries(PAGES)) {
 test('the programs of README.md', async () => {
   const page = readFileSync(join(ROOT, 'README.md'), 'utf8')
   const programs = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, program]) => program!)
-  assert.equal(programs.length, 3)
+  assert.equal(programs.length, 1)
   for (const program of programs) {
     const { http, dns, server, serfLan, serfWan } = await freePorts()
     const ports = JSON.stringify({ http, dns, server, serf_lan: serfLan, serf_wan: serfWan })

@@ -53,12 +53,12 @@ export const BACKUP_KEYS = [
   string(`${BLOCK}.local_storage.path`, 'Directory in which the leader stores backups.', RELOAD),
   block(AWS_STORAGE)(
     `${BLOCK}.aws_storage`,
-    'The [S3 bucket](../guides/backups.md#s3) that stores backups instead.',
+    'The [S3 bucket](backups.md#s3) that stores backups instead.',
     RELOAD,
   ),
   block(BACKUP_DESTINATIONS)(
     `${BLOCK}.backup_destinations`,
-    '[Several destinations](../guides/backups.md#several-destinations) for each backup.',
+    '[Several destinations](backups.md#several-destinations) for each backup.',
     RELOAD,
   ),
   block('object')(`${BLOCK}.azure_blob_storage`, 'Azure Blob Storage is not supported as a destination.', RELOAD),

@@ -126,7 +126,7 @@ export const NETWORK_KEYS = [
   }),
   stringList(
     'retry_join',
-    'Agents to join at start, retried until one responds. Accepts [cloud auto-join](../guides/cloud-auto-join.md).',
+    'Agents to join at start, retried until one responds. Accepts [cloud auto-join](cloud-auto-join.md).',
   ),
   stringList(
     'retry_join_wan',

@@ -70,7 +70,7 @@ export const NODE_KEYS = [
   }),
   string(
     'proconsul.encryption.key_file',
-    'File with the keys for [encryption at rest](../guides/operations.md#encryption-at-rest). A reload can rotate them.',
+    'File with the keys for [encryption at rest](../guides/encryption-at-rest.md). A reload can rotate them.',
     { reload: 'encryption' },
   ),
   boolean('proconsul.encryption.enabled', 'With `key_file`: `false` decrypts the data directory at the next start.', {
@@ -92,7 +92,7 @@ export const NODE_KEYS = [
   ),
   integer(
     'proconsul.read_workers.min',
-    'Number of [read workers](../guides/operations.md#read-workers) that a server runs even without load.',
+    'Number of [read workers](limits.md#read-workers) that a server runs even without load.',
     {
       reload: 'readWorkers',
     },

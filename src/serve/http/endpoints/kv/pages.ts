@@ -1,4 +1,4 @@
-/** `GET /v1/kv/…` with `page-size`, `after` or `count`. See docs/guides/kv.md. */
+/** `GET /v1/kv/…` with `page-size`, `after` or `count`. See docs/reference/kv.md. */
 import type { HttpResponse } from '../../../../host/host.ts'
 import { type IndexedKeyCount, type IndexedKeyPage, NEXT_AFTER_HEADER } from '../../../../model/kv-page.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
