@@ -17,6 +17,12 @@ const PAGES = {
   'docs/guides/quick-start.md': false,
   'docs/zh-CN/quick-start.md': false,
   'docs/guides/access-control.md': false,
+  'docs/guides/services.md': true,
+  'docs/guides/kv.md': true,
+  'docs/guides/watches.md': true,
+  'docs/guides/sessions.md': true,
+  'docs/guides/prepared-queries.md': true,
+  'docs/guides/service-mesh.md': true,
   'docs/guides/operations.md': true,
   'docs/guides/backups.md': true,
 }
@@ -31,7 +37,6 @@ const SKIPPED: Record<string, string> = {
   'sudo ': 'modifies this machine; the package tests cover the service',
   'docker ': 'may not be installed; the package tests cover the image',
   'consul agent -node=web-1': 'names addresses of other machines',
-  'consul operator raft remove-peer': 'names a server that is gone',
 }
 
 const RETRY_TIMEOUT_MS = 60_000
