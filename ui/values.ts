@@ -2,16 +2,17 @@
 
 export interface DisplayValue {
   text: string
-  /** The value is shown as base64, because it is not UTF-8 or has bytes that an editor would not preserve. */
+  /** The value is shown as base64, because it is not UTF-8 or has control characters. */
   binary: boolean
 }
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: all but tab, line feed and carriage return mark binary data
+const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f]/
 
 export function toDisplayValue(bytes: Uint8Array): DisplayValue {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes)
-    // A text area converts carriage returns to line feeds and drops control characters.
-    const isEditable = [...text].every((char) => char >= ' ' || char === '\n' || char === '\t')
-    if (isEditable) return { text, binary: false }
+    if (!CONTROL.test(text)) return { text, binary: false }
   } catch {
     // Not valid UTF-8.
   }
@@ -31,21 +32,39 @@ export function toBase64(bytes: Uint8Array): string {
   return btoa(text)
 }
 
-export type Language = 'text' | 'json' | 'yaml' | 'hcl'
+export const LANGUAGES = ['text', 'json', 'yaml', 'hcl', 'ini', 'toml', 'xml'] as const
+export type Language = (typeof LANGUAGES)[number]
+
+const EXTENSIONS: readonly (readonly [RegExp, Language])[] = [
+  [/\.json$/i, 'json'],
+  [/\.ya?ml$/i, 'yaml'],
+  [/\.(hcl|tf|nomad)$/i, 'hcl'],
+  [/\.(ini|properties|env)$/i, 'ini'],
+  [/\.toml$/i, 'toml'],
+  [/\.xml$/i, 'xml'],
+  [/\.txt$/i, 'text'],
+]
+
+/** Only starts that leave little doubt: a wrong guess would show a false syntax error. */
+const STARTS: readonly (readonly [RegExp, Language])[] = [
+  [/^(\{\s*["}]|\[\s*([{"\]]|\[\s*["\d[]|-?[\d.]+\s*(,|\]\s*$)))/, 'json'],
+  [/^\[[^\]\r\n]+\]+[ \t]*[\r\n]/, 'ini'],
+  [/^(---|%YAML)\s/, 'yaml'],
+  [/^<\?xml\s/, 'xml'],
+]
 
 /** Detects the language from the key's extension, or else from the start of the value. */
 export function languageOf(key: string, text: string): Language {
-  const extension = /\.(json|ya?ml|hcl|tf)$/i.exec(key)?.[1]?.toLowerCase()
-  if (extension !== undefined) return extension === 'json' ? 'json' : extension.startsWith('y') ? 'yaml' : 'hcl'
-  if (/^\s*[[{]/.test(text)) return 'json'
-  return /^---\s/.test(text) ? 'yaml' : 'text'
+  const start = text.slice(0, 1000).trimStart()
+  const found = EXTENSIONS.find(([name]) => name.test(key)) ?? STARTS.find(([pattern]) => pattern.test(start))
+  return found?.[1] ?? 'text'
 }
 
 /** @returns the JSON syntax error, if any */
 export function syntaxError(language: Language, text: string): string | undefined {
   if (language !== 'json' || text.trim() === '') return undefined
   try {
-    JSON.parse(text)
+    JSON.parse(text.replace(/^\ufeff/, ''))
     return undefined
   } catch (error) {
     return (error as Error).message
