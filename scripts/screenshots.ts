@@ -1,82 +1,90 @@
 /**
- * Takes the screenshots for docs/guides/web-ui.md from a running agent with sample data: `node --conditions=proconsul-source
- * scripts/screenshots.ts`, after `npm run build:ui` and with chromium on the PATH.
+ * Takes screenshots of the web UI on the sample datacenter, after `npm run build:ui` and with chromium on the PATH:
+ *
+ *     npx node --conditions=proconsul-source scripts/screenshots.ts            # those in docs/images
+ *     npx node --conditions=proconsul-source scripts/screenshots.ts --out DIR [--view 375-dark-zh]... services nodes/app-1
+ *
+ * A view is a width, optionally followed by `dark`, `zh` and `anonymous`. In paths, `:token`, `:policy`, `:role` and
+ * `:query` stand for the sample's IDs. `--consul` shows the same data in the UI of the binary in `REAL_CONSUL_1_16`.
  */
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { chromium } from 'playwright-core'
-import { settled, startAgentProcess } from '../test/support/process.ts'
+import { parseArgs } from 'node:util'
+import { type Browser, chromium, type Page } from 'playwright-core'
 import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
+import { loadSample, type Sample } from '../test/system/ui/sample.ts'
+import { type SecuredUi, startSecuredUi } from '../test/system/ui/secured.ts'
+import { pageSettled } from '../test/system/ui/settled.ts'
 
-const OUT = resolve(import.meta.dirname, '../docs/images')
+/** File name, path and view. */
+const DOCS_IMAGES = [
+  ['web-ui-overview', 'overview', '1280'],
+  ['web-ui-services', 'services', '1280'],
+  ['web-ui-service', 'services/api/topology', '1280-dark'],
+  ['web-ui-key-value', 'kv/shop/settings.yaml/edit', '1280'],
+] as const
+/** Time for what loads without a placeholder, such as permissions and the editor. */
+const GRACE_MS = 500
+const LOAD_TIMEOUT_MS = 15_000
 
-/** For each service: its nodes, tags, port, and the status of each instance. */
-const SERVICES: Readonly<Record<string, [nodes: string[], tags: string[], port: number, states: string[]]>> = {
-  cart: [['app-1', 'app-2'], ['v41'], 8081, ['passing', 'passing']],
-  checkout: [['app-1', 'app-2', 'app-3'], ['v12', 'canary'], 8080, ['passing', 'passing', 'critical']],
-  mail: [['app-3'], ['smtp'], 587, ['warning']],
-  postgres: [['db-1', 'db-2'], ['primary', 'v17'], 5432, ['passing', 'passing']],
-  search: [['app-2', 'app-3'], ['v8'], 9200, ['passing', 'passing']],
-  web: [['app-1', 'app-2', 'app-3'], ['https', 'v203'], 443, ['passing', 'passing', 'passing']],
-}
-const OUTPUT: Readonly<Record<string, string>> = {
-  passing: 'HTTP GET /health: 200 OK',
-  warning: 'HTTP GET /health: 429 Too Many Requests',
-  critical: 'HTTP GET /health: 503 Service Unavailable: no connection to postgres',
-}
-const KEYS: Readonly<Record<string, string>> = {
-  'shop/settings.yaml': [
-    '# Read by all instances of the shop',
-    'currency: EUR',
-    'checkout:',
-    '  retries: 3',
-    '  timeout: "2s"',
-    '  providers:',
-    '    - card',
-    '    - invoice',
-  ].join('\n'),
-  'shop/features/new-search': 'true',
-  'shop/maintenance': 'false',
-}
-const PAGES: Readonly<Record<string, string>> = {
-  services: 'services',
-  service: 'services/checkout',
-  'key-value': 'kv/shop/settings.yaml?edit=1',
-}
+const { values: flags, positionals: paths } = parseArgs({
+  allowPositionals: true,
+  options: {
+    out: { type: 'string' },
+    view: { type: 'string', multiple: true, default: ['1280'] },
+    servers: { type: 'string' },
+    consul: { type: 'boolean', default: false },
+  },
+})
+const isForDocs = paths.length === 0
+if (!isForDocs && flags.out === undefined) throw new Error('paths need --out')
+if (flags.consul && !process.env.REAL_CONSUL_1_16) throw new Error('--consul needs REAL_CONSUL_1_16')
+const out = resolve(flags.out ?? join(import.meta.dirname, '../docs/images'))
+const shots = isForDocs
+  ? DOCS_IMAGES
+  : flags.view.flatMap((view) => paths.map((path) => [`${path.replace(/\W+/g, '_')}-${view}`, path, view] as const))
 
-const agent = await startAgentProcess(['-dev', '-node=server-1', '-log-level=error'])
-const browser = await chromium.launch({ executablePath: BROWSER!, args: QUIET })
-try {
-  await settled(agent, 'server-1')
-  const nodes = [...new Set(Object.values(SERVICES).flatMap(([names]) => names))].sort()
-  for (const [name, [on, Tags, Port, states]] of Object.entries(SERVICES)) {
-    for (const [n, node] of on.entries()) {
-      const ID = `${name}-${n + 1}`
-      const Status = states[n]!
-      const body = {
-        Node: node,
-        Address: `10.0.1.${10 + nodes.indexOf(node)}`,
-        Service: { ID, Service: name, Tags, Port, Meta: { team: 'shop' } },
-        Check: { CheckID: `service:${ID}`, Name: 'answers', ServiceID: ID, Status, Output: OUTPUT[Status] },
-      }
-      await agent.http('PUT', '/v1/catalog/register', JSON.stringify(body))
-    }
+async function openView(browser: Browser, ui: SecuredUi, view: string): Promise<Page> {
+  const [width, ...traits] = view.split('-')
+  const context = await browser.newContext({
+    ...(!traits.includes('anonymous') && ui.loggedIn()),
+    viewport: { width: Number(width), height: isForDocs ? 760 : 800 },
+    deviceScaleFactor: isForDocs ? 1.5 : 1,
+    colorScheme: traits.includes('dark') ? 'dark' : 'light',
+    locale: traits.includes('zh') ? 'zh-CN' : 'en-US',
+  })
+  if (flags.consul && !traits.includes('anonymous')) {
+    const token = JSON.stringify(await ui.must('GET', '/v1/acl/token/self'))
+    await context.addInitScript(`localStorage.setItem('consul:token', ${JSON.stringify(token)})`)
   }
-  for (const [key, value] of Object.entries(KEYS)) await agent.http('PUT', `/v1/kv/${key}`, value)
-  mkdirSync(OUT, { recursive: true })
-  const context = await browser.newContext({ colorScheme: 'light', viewport: { width: 1100, height: 620 } })
   const page = await context.newPage()
-  for (const [name, path] of Object.entries(PAGES)) {
-    await page.goto(`http://127.0.0.1:${agent.ports.http}/ui/dc1/${path}`)
-    await page
-      .locator('main')
-      .getByRole(name === 'key-value' ? 'textbox' : 'heading')
-      .first()
-      .waitFor()
-    while ((await page.getByText('Loading…').count()) > 0) await page.waitForTimeout(50)
-    await page.screenshot({ path: join(OUT, `web-ui-${name}.png`), animations: 'disabled' })
+  page.on('pageerror', (error) => console.error(`${page.url()}: ${error}`))
+  return page
+}
+
+const kind = flags.consul ? '1.16.4' : 'ours'
+const ui = await startSecuredUi({
+  servers: Number(flags.servers ?? (isForDocs ? 3 : 1)),
+  serverKind: kind,
+  clientKind: kind,
+})
+try {
+  const sample = await loadSample(ui)
+  await using browser = await chromium.launch({ executablePath: BROWSER!, args: QUIET })
+  mkdirSync(out, { recursive: true })
+  for (const [view, ofView] of Map.groupBy(shots, ([, , view]) => view)) {
+    const page = await openView(browser, ui, view)
+    for (const [name, path] of ofView) {
+      await page.goto(ui.url(path.replace(/:(token|policy|role|query)\b/, (_, id: keyof Sample) => sample[id])))
+      if (flags.consul) await page.waitForTimeout(5 * GRACE_MS)
+      else await Promise.race([pageSettled(page), page.waitForTimeout(LOAD_TIMEOUT_MS)]).catch(() => {})
+      await page.waitForTimeout(GRACE_MS)
+      const file = join(out, `${name}.png`)
+      await page.screenshot({ path: file, animations: 'disabled', fullPage: !isForDocs })
+      console.log(file)
+    }
+    await page.context().close()
   }
 } finally {
-  await browser.close()
-  await agent.kill()
+  await ui.stop()
 }
