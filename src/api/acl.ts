@@ -1,4 +1,5 @@
 /** The ACL API: tokens, policies, roles, auth methods, binding rules, and the legacy endpoints. */
+import type { Index } from '../base/units.ts'
 import type {
   AclAccess,
   AclAuthMethod,
@@ -31,6 +32,7 @@ import {
   type Reply,
   type RequestOptions,
 } from './client.ts'
+import { expectFeature, requireFeature } from './features.ts'
 
 export type * from './acl-types.ts'
 
@@ -45,13 +47,22 @@ export interface AclFilter {
   service?: string
 }
 
+export interface AclWriteOptions extends RequestOptions {
+  /**
+   * Writes only if the object's `ModifyIndex` is this one; 0 only creates. A Proconsul extension. Policies, roles and
+   * global tokens must be read and written in the primary datacenter. The call throws `ApiError` 409 on a mismatch.
+   * Without support it throws `UnsupportedFeatureError` (the agent) or `ApiError` 501 (a server).
+   */
+  cas?: Index
+}
+
 /** CRUD operations on one kind of ACL object, by ID. */
 export interface AclResource<Item, Input, Listed> {
-  create(input: Input, options?: RequestOptions): Promise<Item>
+  create(input: Input, options?: AclWriteOptions): Promise<Item>
   /** @throws ApiError 403 or 404 if it does not exist */
   read(id: string, options?: ReadOptions): Promise<Item>
-  update(id: string, input: Input, options?: RequestOptions): Promise<Item>
-  delete(id: string, options?: RequestOptions): Promise<void>
+  update(id: string, input: Input, options?: AclWriteOptions): Promise<Item>
+  delete(id: string, options?: AclWriteOptions): Promise<void>
   list(options?: ReadOptions & AclFilter): Promise<Reply<Listed[]>>
 }
 
@@ -100,6 +111,8 @@ export interface Acl {
     input: { AuthMethod: string; BearerToken: string; Meta?: Record<string, string> },
     options?: RequestOptions,
   ): Promise<AclToken>
+  /** The OIDC auth methods that allow a web UI's redirect URI. Needs no token. */
+  oidcMethods(options?: RequestOptions): Promise<{ Name: string; DisplayName: string }[]>
   /** Starts an OIDC login. @returns the authorization URL for the browser */
   oidcAuthUrl(
     input: { AuthMethod: string; RedirectURI: string; ClientNonce?: string; Meta?: Record<string, string> },
@@ -148,6 +161,22 @@ export function makeAcl(caller: Caller): Acl {
     decodeJson<T>(await send('GET', path, options))
   const idOf = async (response: Promise<{ ID: string }>): Promise<string> => (await response).ID
 
+  async function write(
+    method: 'PUT' | 'DELETE',
+    path: string,
+    { cas, ...options }: AclWriteOptions = {},
+    input?: unknown,
+  ) {
+    if (cas === undefined) return send(method, path, options, input)
+    await requireFeature(caller, 'acl-cas', options)
+    const body = input === undefined ? undefined : JSON.stringify(input)
+    return expectFeature(
+      caller,
+      expectOk(await caller.send(method, `/v1/acl/${path}`, options, { cas }, body)),
+      'acl-cas',
+    )
+  }
+
   /**
    * @param one the path segment for a single object, such as `token`
    * @param many the path segment for the list, such as `tokens`
@@ -155,11 +184,11 @@ export function makeAcl(caller: Caller): Acl {
   function resource<Item, Input, Listed>(one: string, many: string): AclResource<Item, Input, Listed> {
     const path = (id: string) => `${one}/${escapePath(id)}`
     return {
-      create: (input, options) => put<Item>(one, options, input),
+      create: async (input, options) => decodeJson<Item>(await write('PUT', one, options, input)),
       read: (id, options) => get<Item>(path(id), options),
-      update: (id, input, options) => put<Item>(path(id), options, input),
+      update: async (id, input, options) => decodeJson<Item>(await write('PUT', path(id), options, input)),
       async delete(id, options) {
-        await send('DELETE', path(id), options)
+        await write('DELETE', path(id), options)
       },
       list({ policy, role, authMethod, service, ...options } = {}) {
         const filters = {
@@ -185,6 +214,8 @@ export function makeAcl(caller: Caller): Acl {
     async logout(options) {
       await send('POST', 'logout', options)
     },
+    oidcMethods: async (options) =>
+      decodeJson(expectOk(await caller.send('GET', '/v1/internal/ui/oidc-auth-methods', options))),
     async oidcAuthUrl(input, options) {
       return decodeJson<{ AuthURL: string }>(await send('POST', 'oidc/auth-url', options, input)).AuthURL
     },

@@ -36,7 +36,7 @@ import { runWatch, type WatchPlan, type WatchRun } from './watch.ts'
 export type { BackupSource, BackupStatus, SavedBackup } from '../model/backup.ts'
 export type * from '../model/certificates.ts'
 export type { ServicePort } from '../model/service.ts'
-export type { Acl, AclFilter } from './acl.ts'
+export type { Acl, AclFilter, AclWriteOptions } from './acl.ts'
 export type * from './acl-types.ts'
 export type {
   Agent,

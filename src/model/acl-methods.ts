@@ -13,6 +13,7 @@ import type {
   aclPolicyListed,
   aclTokenListed,
 } from './acl.ts'
+import type { AclCasObjects, AclCasRequest } from './acl-cas.ts'
 import type { DCSpecificRequest } from './catalog.ts'
 import type { Infer } from './fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
@@ -155,6 +156,8 @@ export interface AclOidcCallbackRequest extends AclWriteRequest {
   }
 }
 
+export type AclOidcMethod = Pick<AclAuthMethod, 'Name' | 'DisplayName'>
+
 export interface AclAuthorization {
   Resource: string
   Segment: string
@@ -243,8 +246,12 @@ export interface AclMethods {
   'ACL.AuthMethodSet': { args: AclAuthMethodSetRequest; reply: AclAuthMethod }
   'ACL.AuthMethodDelete': { args: AclAuthMethodDeleteRequest; reply: boolean }
   'ACL.AuthMethodList': { args: AclReadRequest; reply: QueryMeta & { AuthMethods: AclAuthMethodListed[] | null } }
+  /** A Proconsul extension. */
+  'ACL.CheckAndSet': { args: AclCasRequest; reply: AclCasObjects }
   'ACL.Login': { args: AclLoginRequest; reply: AclToken }
   'ACL.Logout': { args: AclWriteRequest; reply: boolean }
+  /** A Proconsul extension. Returns the OIDC methods for a login page, and needs no token. */
+  'ACL.OIDCAuthMethods': { args: AclReadRequest; reply: QueryMeta & { AuthMethods: AclOidcMethod[] | null } }
   /** Returns the authorization URL. */
   'ACL.OIDCAuthURL': { args: AclOidcAuthUrlRequest; reply: string }
   'ACL.OIDCCallback': { args: AclOidcCallbackRequest; reply: AclToken }

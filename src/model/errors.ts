@@ -20,6 +20,8 @@ export const ERRORS = {
   'acl-not-found': { text: 'ACL not found', status: 403 },
   'acl-disabled': { text: 'ACL support disabled', status: 401 },
   'acl-bootstrapped': { text: 'ACL bootstrap no longer allowed', status: 403 },
+  /** The object of a conditional ACL write has another index. */
+  'acl-conflict': { text: 'ACL check-and-set failed', status: 409 },
   'not-ready-for-consistent-reads': { text: 'Not ready to serve consistent reads', status: 500 },
   'rate-limited': { text: 'RPC rate limit exceeded', status: 429 },
   /**

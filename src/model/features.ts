@@ -9,8 +9,11 @@ export interface FeatureInfo {
   title: string
   /** The first Consul version with the feature, as major and minor. Absent if no version has it. */
   consul?: readonly [number, number]
-  /** The first value of Proconsul's `FEATURE_LEVEL` with the feature. */
-  level: number
+  /**
+   * The first value of Proconsul's `FEATURE_LEVEL` with the feature. Absent for a feature with an RPC method of its
+   * own that is not gated, since a server without the method refuses it.
+   */
+  level?: number
 }
 
 /** The Serf tag in which a Proconsul server advertises `FEATURE_LEVEL`. Earlier releases lack it: their level is 0. */
@@ -26,6 +29,7 @@ export const FEATURES = {
   'kv-expiry': { title: 'expiring keys', level: 2 },
   'kv-paging': { title: 'KV pages and counts', level: 2 },
   'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
+  'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 
 /** The response header with which an agent confirms that a request's feature took effect. */

@@ -83,6 +83,7 @@ export const WRITE_SCOPES: Partial<Record<Method, WriteScope>> = {
   'ACL.RoleSet': 'acl',
   'ACL.RoleDelete': 'acl',
   'ACL.AuthMethodDelete': 'acl',
+  'ACL.CheckAndSet': 'acl',
   'ACL.Logout': 'acl',
 }
 

@@ -10,6 +10,7 @@ export type TaggedMember = Pick<SerfMember, 'name' | 'tags' | 'status'>
 export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): boolean {
   if (status === 'left' || !isServer(tags)) return false
   const { level, consul }: FeatureInfo = FEATURES[feature]
+  if (level === undefined) return false
   if (tags[LOG_TAG] !== undefined) return !(Number(tags[FEATURE_TAG]) >= level)
   if (consul === undefined) return true
   const [major = 0, minor = 0] = (tags.build ?? '').split('.').map(Number)

@@ -122,6 +122,16 @@ export const aclLoginMethods = {
     },
   },
 
+  /** Lists only the methods that let a browser return to a web UI. Anyone who reaches the login page may see them. */
+  'ACL.OIDCAuthMethods': {
+    kind: 'once',
+    skipToken: true,
+    run(txn) {
+      const methods = [...txn.prefix('acl-auth-methods', '')].filter(allowsUiLogin)
+      return { AuthMethods: methods.map(({ Name, DisplayName }) => ({ Name, DisplayName })) }
+    },
+  },
+
   'ACL.Login': { kind: 'handler' },
   'ACL.Logout': { kind: 'handler' },
   'ACL.OIDCAuthURL': { kind: 'handler' },
@@ -130,6 +140,18 @@ export const aclLoginMethods = {
 
 const rule = (txn: ReadTxn, id: string): AclBindingRule | undefined => txn.get('acl-binding-rules', fold(id))
 const method = (txn: ReadTxn, name: string): AclAuthMethod | undefined => txn.get('acl-auth-methods', fold(name))
+
+/** The UI's redirect URI ends like this under any content path. The excluded one is the default of `consul login`. */
+const UI_CALLBACK = /^https?:\/\/(?!localhost:8550\/oidc\/callback$).+\/oidc\/callback$/
+
+function allowsUiLogin(method: AclAuthMethod): boolean {
+  const config = method.Type === 'oidc' ? configOf(method) : ''
+  return (
+    typeof config !== 'string' &&
+    'AllowedRedirectURIs' in config &&
+    config.AllowedRedirectURIs.some((uri) => UI_CALLBACK.test(uri))
+  )
+}
 
 /** A login creates a token in the local datacenter, so that datacenter must store tokens. */
 export function requireLocalTokens({ tokens = 'all' }: Pick<Env, 'tokens'>): void {

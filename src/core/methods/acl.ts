@@ -1,5 +1,6 @@
 /** The table of all ACL methods. */
 import { ConsulError } from '../../model/errors.ts'
+import { aclCasMethods } from './acl-cas.ts'
 import { aclLoginMethods } from './acl-login.ts'
 import { aclPolicyMethods, aclRoleMethods } from './acl-policy.ts'
 import { aclTokenMethods } from './acl-token.ts'
@@ -10,6 +11,7 @@ export const aclMethods = {
   ...aclPolicyMethods,
   ...aclRoleMethods,
   ...aclLoginMethods,
+  ...aclCasMethods,
   'ACL.Authorize': { kind: 'handler' },
   'ACL.ReplicationStatus': { kind: 'handler' },
   'ACL.WatchChanges': { kind: 'handler' },

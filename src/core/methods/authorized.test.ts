@@ -136,6 +136,7 @@ const SAMPLES: Samples = {
   'ACL.RoleSet': () => [{ Role: { Name: SECRET } as AclRole }],
   'ACL.BindingRuleSet': () => [{ BindingRule: {} as AclBindingRule }],
   'ACL.AuthMethodSet': () => [{ AuthMethod: { Name: SECRET } as AclAuthMethod }],
+  'ACL.CheckAndSet': () => [{ Method: 'ACL.PolicySet', Index: 0, Policy: { ID: '', Name: 'new' } as AclPolicy }],
   'KVS.Apply': () => [
     { Op: 'set', DirEnt: entryOf(SECRET) },
     { Op: 'delete-tree', DirEnt: entryOf('') },

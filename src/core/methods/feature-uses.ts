@@ -59,6 +59,10 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'KVS.RetentionList': historyUse,
   'KVS.RetentionApply': historyUse,
   'ACL.BindingRuleSet': ({ BindingRule }) => bindingRuleUse(BindingRule),
+  'ACL.CheckAndSet': ({ ACLToken, Role, BindingRule }) =>
+    (ACLToken ? tokenUse(ACLToken) : undefined) ??
+    (Role ? roleUse(Role) : undefined) ??
+    (BindingRule ? bindingRuleUse(BindingRule) : undefined),
 }
 
 /** The feature that a request uses, if any. */
@@ -78,4 +82,5 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'kv-history': {},
   'kv-expiry': { index: ({ Key }) => (Key === EXPIRY_CLOCK_KEY ? EXPIRY_USE : undefined) },
   'kv-paging': {},
+  'acl-cas': {},
 }

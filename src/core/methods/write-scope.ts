@@ -3,6 +3,9 @@
  * rules are matched against). The leader uses both to keep a write from being authorized against a row that an earlier,
  * unapplied command is about to replace (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a
  * check's status, do not count as changes.
+ *
+ * Writes of one ACL object wait for each other too. An update would otherwise recreate an object whose deletion is
+ * pending, and the condition of a check-and-set (acl-cas.ts) could be outdated when its command is applied.
  */
 import type { Node, NodeService } from '../../model/catalog.ts'
 import type { Command } from '../../model/command.ts'
@@ -60,6 +63,51 @@ export function writeScope(txn: ReadTxn, command: Command): WriteScope | undefin
       // Config entry writes are serialized with each other, but not with transactions, which can also write intentions.
       if (command.body.Entry.Kind === 'service-intentions') scope.add(INTENTIONS, true)
       break
+    case 'ACLTokenSet':
+      scope.acl(
+        'token',
+        command.body.Tokens?.map((token) => token?.AccessorID),
+      )
+      break
+    case 'ACLTokenDelete':
+      scope.acl('token', command.body.TokenIDs)
+      break
+    case 'ACLPolicySet':
+      scope.acl(
+        'policy',
+        command.body.Policies?.map((policy) => policy?.ID),
+      )
+      break
+    case 'ACLPolicyDelete':
+      scope.acl('policy', command.body.PolicyIDs)
+      break
+    case 'ACLRoleSet':
+      scope.acl(
+        'role',
+        command.body.Roles?.map((role) => role?.ID),
+      )
+      break
+    case 'ACLRoleDelete':
+      scope.acl('role', command.body.RoleIDs)
+      break
+    case 'ACLBindingRuleSet':
+      scope.acl(
+        'binding-rule',
+        command.body.BindingRules?.map((rule) => rule?.ID),
+      )
+      break
+    case 'ACLBindingRuleDelete':
+      scope.acl('binding-rule', command.body.BindingRuleIDs)
+      break
+    case 'ACLAuthMethodSet':
+      scope.acl(
+        'auth-method',
+        command.body.AuthMethods?.map((method) => method?.Name),
+      )
+      break
+    case 'ACLAuthMethodDelete':
+      scope.acl('auth-method', command.body.AuthMethodNames)
+      break
   }
   return scope.depends.length === 0 ? undefined : scope
 }
@@ -76,6 +124,10 @@ class Scope implements WriteScope {
   add(key: string, changed: boolean): void {
     this.depends.push(key)
     if (changed) this.changes.push(key)
+  }
+
+  acl(kind: string, ids: readonly (string | undefined)[] | null | undefined): void {
+    for (const id of ids ?? []) if (id) this.add(`acl-${kind}\0${fold(id)}`, true)
   }
 
   operation({ Intention, Node, Service, Check }: TxnOp): void {

@@ -2,12 +2,14 @@
 
 import type { AclToken } from '../../model/acl.ts'
 import { aclAuthMethodListed, aclPolicyListed, aclTokenListed } from '../../model/acl.ts'
+import type { AclCasMethod, AclCasObjects, AclCasRequest } from '../../model/acl-cas.ts'
 import type {
   AclAuthorization,
   AclLoginRequest,
   AclMethods,
   AclOidcAuthUrlRequest,
   AclOidcCallbackRequest,
+  AclOidcMethod,
   AclReplicationStatus,
 } from '../../model/acl-methods.ts'
 import { time } from '../go-time.ts'
@@ -36,6 +38,10 @@ const policies = struct<AclMethods['ACL.PolicyResolve']['reply']>({ ...QUERY_MET
 const roleBatch = struct<AclMethods['ACL.RoleResolve']['args']>({ ...READ_FIELDS, RoleIDs: list(text) })
 const roles = struct<AclMethods['ACL.RoleResolve']['reply']>({ ...QUERY_META, Roles: list(aclRole) })
 const authorization = { Resource: text, Segment: text, Access: text }
+const casObjects = {
+  ...{ ACLToken: pointer<AclToken>(aclToken), Policy: pointer(aclPolicy), Role: pointer(aclRole) },
+  ...{ BindingRule: pointer(aclBindingRule), AuthMethod: pointer(aclAuthMethod) },
+}
 
 export const ACL_METHOD_CODECS: Codecs = {
   'ACL.BootstrapTokens': { args: bootstrap, reply: aclToken },
@@ -110,6 +116,17 @@ export const ACL_METHOD_CODECS: Codecs = {
   'ACL.AuthMethodList': {
     args: struct(READ_FIELDS),
     reply: struct({ ...QUERY_META, AuthMethods: list(authMethodListed) }),
+  },
+  'ACL.CheckAndSet': {
+    args: struct<AclCasRequest>({
+      ...{ ...WRITE_FIELDS, ...casObjects, Method: textOf<AclCasMethod>(), Index: int, Create: bool },
+      ...{ TokenID: text, PolicyID: text, RoleID: text, BindingRuleID: text, AuthMethodName: text },
+    }),
+    reply: struct<AclCasObjects>(casObjects),
+  },
+  'ACL.OIDCAuthMethods': {
+    args: struct(READ_FIELDS),
+    reply: struct({ ...QUERY_META, AuthMethods: list(struct<AclOidcMethod>({ Name: text, DisplayName: text })) }),
   },
   'ACL.Login': {
     args: struct({

@@ -58,6 +58,7 @@ const WITHOUT_ROWS = [
   ...['self', 'host', 'monitor', 'metrics', 'metrics/stream', 'metrics/certificates', 'version'].map(
     (path) => `GET /v1/agent/${path}`,
   ),
+  'GET /v1/internal/ui/oidc-auth-methods',
   ...['reload', 'leave', 'join/'].map((path) => `PUT /v1/agent/${path}`),
   ...['GET /v1/agent/connect/ca/roots', 'GET /v1/connect/ca/roots'],
   ...['GET', 'PUT'].flatMap((method) =>

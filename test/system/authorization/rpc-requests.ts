@@ -65,6 +65,11 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'ACL.AuthMethodSet': () => ({ AuthMethod: { Name: 'other', Type: 'jwt' } as AclAuthMethod }),
   'ACL.AuthMethodDelete': () => ({ AuthMethodName: 'other' }),
   'ACL.AuthMethodList': none,
+  'ACL.CheckAndSet': (i) =>
+    i.chance(0.5)
+      ? { Method: 'ACL.PolicySet', Index: 0, Policy: { ID: '', Name: 'created', Rules: '' } as AclPolicy }
+      : { Method: 'ACL.TokenDelete', Index: 1, TokenID: OTHER_ACCESSOR },
+  'ACL.OIDCAuthMethods': none,
   'ACL.Authorize': (i) => ({ Requests: [{ Resource: 'node', Segment: i.node(), Access: 'write' }] }),
   'ACL.Login': () => ({ Auth: { ...login, BearerToken: 'none' } }),
   'ACL.Logout': none,

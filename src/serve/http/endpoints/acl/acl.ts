@@ -4,9 +4,10 @@
 import { quoteGo } from '../../../../base/go-quote.ts'
 import { parseAccess } from '../../../../core/acl/authorizer.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
+import type { AclCasMethod } from '../../../../model/acl-cas.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryMeta } from '../../../../model/query.ts'
-import type { Args, Method, Reply } from '../../../../model/rpc.ts'
+import type { Args, Reply } from '../../../../model/rpc.ts'
 import {
   aclAuthMethodJson,
   aclAuthMethodListedJson,
@@ -45,6 +46,7 @@ import { listWithMeta } from '../../framework/lists.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { authorizer, permitAgent } from '../../framework/permit.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
+import { writeAcl } from './cas.ts'
 import { explainAccess } from './explain.ts'
 
 /** Maximum number of permissions in one authorize request. */
@@ -103,15 +105,19 @@ function listHandler<M extends IndexedMethod, Row>(
   })
 }
 
-function deleteHandler<M extends Method>(noun: string, method: M, argsOf: (id: string) => Partial<Args<M>>): Handler {
+function deleteHandler<M extends AclCasMethod>(
+  noun: string,
+  method: M,
+  argsOf: (id: string) => Partial<Args<M>>,
+): Handler {
   return async (exchange) => {
     try {
-      await exchange.backend.call(method, { ...writeOptions(exchange), ...argsOf(exchange.rest) } as Args<M>)
+      const args = { ...writeOptions(exchange), ...argsOf(exchange.rest) } as Args<M>
+      return await writeAcl(exchange, method, args, () => 'true')
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'acl-not-found')) throw error
       throw new HttpError(404, `Cannot find ${noun} to delete`)
     }
-    return jsonCompact(exchange, 'true')
   }
 }
 
@@ -172,13 +178,14 @@ async function writeToken(exchange: Exchange, create: boolean): Promise<HttpResp
   const ACLToken = await readToken(exchange)
   const args = writeOptions(exchange)
   if (!create && rest.endsWith(CLONE)) {
+    if (exchange.params.has('cas')) throw badRequest('cas is not valid for a clone')
     const AccessorID = rest.slice(0, -CLONE.length)
     const clone = await exchange.backend.call('ACL.TokenClone', { ...args, ACLToken: { ...ACLToken, AccessorID } })
     return jsonCompact(exchange, aclTokenJson(clone))
   }
   const AccessorID = create ? ACLToken.AccessorID : matchingId(ACLToken.AccessorID, rest, 'Token Accessor ID')
   const written = { ...args, Create: create, ACLToken: { ...ACLToken, AccessorID } }
-  return jsonCompact(exchange, aclTokenJson(await exchange.backend.call('ACL.TokenSet', written)))
+  return writeAcl(exchange, 'ACL.TokenSet', written, aclTokenJson)
 }
 
 export const createToken = requireAcls((exchange) => writeToken(exchange, true))
@@ -212,7 +219,7 @@ async function writePolicy(exchange: Exchange, create: boolean): Promise<HttpRes
   if (create && Policy.ID !== '') throw badRequest('Cannot specify the ID when creating a new policy')
   const ID = create ? '' : matchingId(Policy.ID, exchange.rest, 'Policy ID')
   const args = { ...writeOptions(exchange), Policy: { ...Policy, ID } }
-  return jsonCompact(exchange, aclPolicyJson(await exchange.backend.call('ACL.PolicySet', args)))
+  return writeAcl(exchange, 'ACL.PolicySet', args, aclPolicyJson)
 }
 
 export const createPolicy = requireAcls((exchange) => writePolicy(exchange, true))
@@ -243,7 +250,7 @@ async function writeRole(exchange: Exchange): Promise<HttpResponse> {
   const Role = await readRole(exchange)
   const ID = matchingId(Role.ID, exchange.rest, 'Role ID')
   const args = { ...writeOptions(exchange), Role: { ...Role, ID } }
-  return jsonCompact(exchange, aclRoleJson(await exchange.backend.call('ACL.RoleSet', args)))
+  return writeAcl(exchange, 'ACL.RoleSet', args, aclRoleJson)
 }
 
 export const createRole = requireAcls(writeRole)
@@ -281,7 +288,7 @@ async function writeBindingRule(exchange: Exchange): Promise<HttpResponse> {
   const BindingRule = await readBindingRule(exchange)
   const ID = matchingId(BindingRule.ID, exchange.rest, 'BindingRule ID')
   const args = { ...writeOptions(exchange), BindingRule: { ...BindingRule, ID } }
-  return jsonCompact(exchange, aclBindingRuleJson(await exchange.backend.call('ACL.BindingRuleSet', args)))
+  return writeAcl(exchange, 'ACL.BindingRuleSet', args, aclBindingRuleJson)
 }
 
 export const createBindingRule = requireAcls(writeBindingRule)
@@ -308,7 +315,7 @@ async function writeAuthMethod(exchange: Exchange): Promise<HttpResponse> {
   const { rest } = exchange
   const Name = rest === '' ? AuthMethod.Name : matchingId(AuthMethod.Name, rest, 'AuthMethod Name')
   const args = { ...writeOptions(exchange), AuthMethod: { ...AuthMethod, Name } }
-  return jsonCompact(exchange, aclAuthMethodJson(await exchange.backend.call('ACL.AuthMethodSet', args)))
+  return writeAcl(exchange, 'ACL.AuthMethodSet', args, aclAuthMethodJson)
 }
 
 export const createAuthMethod = requireAcls(writeAuthMethod)

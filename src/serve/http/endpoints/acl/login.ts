@@ -11,6 +11,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { jsonCompact } from '../../framework/exchange.ts'
 import { datacenter, token } from '../../framework/options.ts'
 import { requireAcls } from './acl.ts'
+import { isUnknownMethod } from './cas.ts'
 
 type Login = NonNullable<AclLoginRequest['Auth']>
 type Begin = AclOidcAuthUrlRequest['Auth']
@@ -50,6 +51,20 @@ export const logout = requireAcls(async (exchange) => {
   if (args.Token === '') throw new HttpError(401, 'Supplied token does not exist')
   await exchange.backend.call('ACL.Logout', args)
   return jsonCompact(exchange, 'true')
+})
+
+/** Servers without the RPC method have no list to offer, so a login page shows none. */
+export const oidcMethods = requireAcls(async (exchange) => {
+  try {
+    const { AuthMethods } = await exchange.backend.call('ACL.OIDCAuthMethods', { Datacenter: datacenter(exchange) })
+    return jsonCompact(
+      exchange,
+      JSON.stringify((AuthMethods ?? []).map(({ Name, DisplayName }) => ({ Name, DisplayName }))),
+    )
+  } catch (error) {
+    if (isUnknownMethod(error, 'ACL.OIDCAuthMethods')) return jsonCompact(exchange, '[]')
+    throw error
+  }
 })
 
 export const beginOidc = requireAcls(async (exchange) => {

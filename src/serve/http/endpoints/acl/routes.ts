@@ -8,6 +8,11 @@ import * as logins from './login.ts'
 import * as templated from './templated.ts'
 
 const ACL_READ = requires('acl:read')
+/** A write that takes `?cas` (cas.ts). */
+const CONDITIONAL = {
+  parameters: ['dc', 'cas'],
+  statuses: { 409: { description: 'The ModifyIndex is not the one in cas. Nothing was written', response: 'text' } },
+} as const
 
 export const ACL_ENDPOINTS: readonly Endpoint[] = [
   {
@@ -197,6 +202,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create a policy',
         permission: viaRpc('ACL.PolicySet'),
+        ...CONDITIONAL,
         body: 'GivenAclPolicy',
         response: 'AclPolicy',
       },
@@ -217,14 +223,14 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Update a policy',
         permission: viaRpc('ACL.PolicySet'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         body: 'GivenAclPolicy',
         response: 'AclPolicy',
       },
       DELETE: {
         summary: 'Delete a policy',
         permission: viaRpc('ACL.PolicyDelete'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         response: 'Boolean',
       },
     },
@@ -288,6 +294,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create a role',
         permission: viaRpc('ACL.RoleSet'),
+        ...CONDITIONAL,
         body: 'GivenAclRole',
         response: 'AclRole',
       },
@@ -321,14 +328,14 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Update a role',
         permission: viaRpc('ACL.RoleSet'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         body: 'GivenAclRole',
         response: 'AclRole',
       },
       DELETE: {
         summary: 'Delete a role',
         permission: viaRpc('ACL.RoleDelete'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         response: 'Boolean',
       },
     },
@@ -354,6 +361,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create a binding rule',
         permission: viaRpc('ACL.BindingRuleSet'),
+        ...CONDITIONAL,
         body: 'GivenAclBindingRule',
         response: 'AclBindingRule',
       },
@@ -374,14 +382,14 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Update a binding rule',
         permission: viaRpc('ACL.BindingRuleSet'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         body: 'GivenAclBindingRule',
         response: 'AclBindingRule',
       },
       DELETE: {
         summary: 'Delete a binding rule',
         permission: viaRpc('ACL.BindingRuleDelete'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         response: 'Boolean',
       },
     },
@@ -407,6 +415,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create an auth method',
         permission: viaRpc('ACL.AuthMethodSet'),
+        ...CONDITIONAL,
         body: 'GivenAclAuthMethod',
         response: 'AclAuthMethod',
       },
@@ -427,14 +436,14 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Update an auth method',
         permission: viaRpc('ACL.AuthMethodSet'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         body: 'GivenAclAuthMethod',
         response: 'AclAuthMethod',
       },
       DELETE: {
         summary: 'Delete an auth method',
         permission: viaRpc('ACL.AuthMethodDelete'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         response: 'Boolean',
       },
     },
@@ -484,6 +493,7 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Create a token',
         permission: viaRpc('ACL.TokenSet'),
+        ...CONDITIONAL,
         body: 'GivenAclToken',
         response: 'AclToken',
       },
@@ -518,14 +528,14 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Update a token; append /clone to the path to clone it',
         permission: viaRpc('ACL.TokenSet'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         body: 'GivenAclToken',
         response: 'AclToken',
       },
       DELETE: {
         summary: 'Delete a token',
         permission: viaRpc('ACL.TokenDelete'),
-        parameters: ['dc'],
+        ...CONDITIONAL,
         response: 'Boolean',
       },
     },
@@ -533,6 +543,18 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
 ]
 
 export const INTERNAL_ACL_ENDPOINTS: readonly Endpoint[] = [
+  {
+    path: '/v1/internal/ui/oidc-auth-methods',
+    handler: logins.oidcMethods,
+    methods: {
+      GET: {
+        summary: 'List the OIDC auth methods with which the web UI can log in',
+        permission: viaRpc('ACL.OIDCAuthMethods'),
+        parameters: ['dc'],
+        response: 'AclOidcMethod[]',
+      },
+    },
+  },
   {
     path: '/v1/internal/acl/authorize',
     handler: acl.authorize,

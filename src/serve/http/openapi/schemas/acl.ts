@@ -130,6 +130,7 @@ export const ACL_SCHEMAS = {
     'AuthMethod',
     'RedirectURI',
   ]),
+  AclOidcMethod: object({ Name: string, DisplayName: string }),
   AclOidcAuthUrl: object({ AuthURL: string }),
   AclOidcFinish: body(
     { AuthMethod: string, State: string, Code: string, ClientNonce: string, Meta: mapOrNull(string) },

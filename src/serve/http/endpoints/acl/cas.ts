@@ -1,0 +1,43 @@
+/** `?cas=INDEX` on the writes of tokens, policies, roles, binding rules and auth methods: a Proconsul extension. */
+import type { HttpResponse } from '../../../../host/host.ts'
+import { ACL_CAS_RESULTS, type AclCasMethod } from '../../../../model/acl-cas.ts'
+import { ConsulError } from '../../../../model/errors.ts'
+import type { Args, Reply } from '../../../../model/rpc.ts'
+import { confirmFeature } from '../../framework/confirm.ts'
+import { badRequest, HttpError } from '../../framework/errors.ts'
+import { type Exchange, jsonCompact } from '../../framework/exchange.ts'
+
+/** Whether a server on the request's path lacks the RPC method. Forwarded errors arrive as text only. */
+export function isUnknownMethod(error: unknown, method: string): boolean {
+  if (!(error instanceof ConsulError)) return false
+  return [`can't find method ${method}`, `runs a version without ${method}`].some((text) =>
+    error.message.includes(text),
+  )
+}
+
+/**
+ * Makes an ACL write, conditionally if the request has `cas`.
+ * @throws HttpError 400; 501 if a server does not support the condition, in which case nothing is written
+ */
+export async function writeAcl<M extends AclCasMethod>(
+  exchange: Exchange,
+  method: M,
+  args: Args<M>,
+  encode: (reply: Reply<M>) => string,
+): Promise<HttpResponse> {
+  const { params, backend } = exchange
+  if (!params.has('cas')) return jsonCompact(exchange, encode(await backend.call(method, args)))
+  const Index = /^\d{1,15}$/.test(params.get('cas')) ? Number(params.get('cas')) : undefined
+  if (Index === undefined) throw badRequest('Invalid cas: expected a ModifyIndex, or 0 to create only')
+  try {
+    const reply = await backend.call('ACL.CheckAndSet', { ...args, Method: method, Index })
+    const field = ACL_CAS_RESULTS[method as AclCasMethod]
+    return confirmFeature(jsonCompact(exchange, encode((field && reply[field]) as Reply<M>)), 'acl-cas')
+  } catch (error) {
+    if (!isUnknownMethod(error, 'ACL.CheckAndSet')) throw error
+    throw new HttpError(
+      501,
+      'conditional ACL writes cannot be used yet: a server runs Consul or an earlier release of Proconsul. Nothing was written. Upgrade the servers, or omit cas',
+    )
+  }
+}
