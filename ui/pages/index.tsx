@@ -39,7 +39,7 @@ const kv = lazy(() => import('./kv.tsx'))
 const intentions = lazy(() => import('./intentions.tsx'))
 const queries = lazy(() => import('./queries.tsx'))
 const config = lazy(() => import('./config.tsx'))
-const acl = lazy(() => import('./acl.tsx'))
+const acl = lazy(() => import('./acl/index.tsx'))
 const cluster = lazy(() => import('./cluster.tsx'))
 
 export const SECTIONS: readonly Section[] = [

@@ -1,16 +1,16 @@
 /** ACL pages: tokens, policies, roles and auth methods. Policies have a rules editor, and the others a JSON editor. */
 import type { ComponentChildren } from 'preact'
-import type { AclPolicy, AclRole, AclTemplatedPolicy, AclToken } from '../../src/api/index.ts'
-import { agentOf } from '../agent.ts'
-import { Document } from '../components/document.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { PolicyForm } from '../components/policy-form.tsx'
-import { Search } from '../components/search.tsx'
-import { useLive } from '../live.ts'
-import { usePermission } from '../permissions.ts'
-import { linkTo, navigate, type Route } from '../router.ts'
-import { settings } from '../settings.ts'
-import { useTexts } from '../texts/index.ts'
+import type { AclPolicy, AclRole, AclTemplatedPolicy, AclToken } from '../../../src/api/index.ts'
+import { agentOf } from '../../agent.ts'
+import { Document } from '../../components/document.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { Search } from '../../components/search.tsx'
+import { useLive } from '../../live.ts'
+import { usePermission } from '../../permissions.ts'
+import { linkTo, navigate, type Route } from '../../router.ts'
+import { settings } from '../../settings.ts'
+import { useTexts } from '../../texts/index.ts'
+import { PolicyForm } from './policy-form.tsx'
 
 const TABS = ['tokens', 'policies', 'roles', 'auth-methods'] as const
 type Tab = (typeof TABS)[number]

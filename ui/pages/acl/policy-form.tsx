@@ -1,10 +1,10 @@
 /** Form for an ACL policy: name, description and HCL rules. */
 import { useState } from 'preact/hooks'
-import type { AclPolicy } from '../../src/api/index.ts'
-import { useUnsaved } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
-import { ActionButton, ActionError, useAction } from './action.tsx'
-import { Editor } from './editor.tsx'
+import type { AclPolicy } from '../../../src/api/index.ts'
+import { ActionButton, ActionError, useAction } from '../../components/action.tsx'
+import { Editor } from '../../components/editor.tsx'
+import { useUnsaved } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 interface PolicyFormProps {
   value: AclPolicy
