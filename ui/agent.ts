@@ -17,3 +17,8 @@ export function reasonOf(error: unknown): string {
 export function isForbidden(error: unknown): boolean {
   return error instanceof ApiError && error.status === 403
 }
+
+/** A token does not exist or has expired: the request's own, or the one that it reads. */
+export function isUnknownToken(error: unknown): error is ApiError {
+  return error instanceof ApiError && error.status === 403 && error.body.includes('ACL not found')
+}
