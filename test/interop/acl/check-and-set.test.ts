@@ -137,6 +137,15 @@ suite('conditional ACL writes', { timeout: 240_000 }, () => {
     const local = await acl.tokens.create({ Local: true })
     await acl.tokens.delete(local.AccessorID, { cas: local.ModifyIndex })
   })
+
+  test('explain applies the policies of the requested datacenter', async () => {
+    const { ID } = await consul.acl.policies.create({ Name: 'only-dc1', Rules: 'mesh = "write"', Datacenters: ['dc1'] })
+    const { AccessorID: accessor } = await consul.acl.tokens.create({ Policies: [{ ID }] })
+    const options = { accessor, datacenter: 'dc1' }
+    await all.until('the management token', async () => (await clientOf(secondary).acl.tokens.list()).value.length > 0)
+    const { Allow, Reason } = await clientOf(secondary).acl.explain({ Resource: 'mesh', Access: 'write' }, options)
+    assert.deepEqual([Allow, Reason.Name], [true, 'only-dc1'])
+  })
 })
 
 for (const kind of ['1.8.7', '1.16.4'] as const) {

@@ -11,7 +11,7 @@ import { ConsulError } from '../../../../model/errors.ts'
 import { aclExplainedJson } from '../../../../wire/json/acl.ts'
 import { badRequest } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact } from '../../framework/exchange.ts'
-import { readOptions, token } from '../../framework/options.ts'
+import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
 
 /** Indexes rows by lower-case ID, because the servers compare IDs case-insensitively. */
@@ -42,7 +42,7 @@ export async function explainAccess(exchange: Exchange): Promise<HttpResponse> {
     role: (id: string) => roles.get(id.toLowerCase()),
   }
   const defaultPolicy = exchange.context.acl.defaultPolicy as DefaultPolicy
-  const { allow, reason } = explain(found.Token!, from, exchange.backend.self.datacenter, defaultPolicy, check)
+  const { allow, reason } = explain(found.Token!, from, datacenter(exchange), defaultPolicy, check)
   return respond(allow, found.Token!.AccessorID, reason)
 }
 
