@@ -1,0 +1,6 @@
+server           = true
+bootstrap_expect = 3
+
+ports {
+  http = -1
+}
