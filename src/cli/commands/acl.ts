@@ -67,7 +67,8 @@ const setAgentToken = command({
     }
     let secret: string
     try {
-      secret = readTextArgument(io, token)
+      // A file usually ends in a newline, with which no token would match.
+      secret = readTextArgument(io, token).trim()
     } catch (error) {
       io.err(`Error! ${messageOf(error)}`)
       return 1
