@@ -1,5 +1,5 @@
 /**
- * Binary format of the Raft WAL's segments and records, as described in docs/architecture.md. No I/O happens here.
+ * Binary format of the Raft WAL's segments and records, as described in docs/internals/storage.md. No I/O happens here.
  *
  * A new segment is filled with its own repeating pattern of eight random bytes. That distinguishes unwritten space from
  * corruption: a write torn by a power loss leaves some of the pattern inside the record.
