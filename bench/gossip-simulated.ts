@@ -121,7 +121,7 @@ function gcd(a: number, b: number): number {
 interface Large {
   name: string
   list: Memberlist
-  agenda: GossipTimers
+  timers: GossipTimers
   out: TransportEffect[]
   up: boolean
   pausedUntil: number
@@ -197,9 +197,9 @@ class LargePool {
   }
 
   #make(node: Node): Large {
-    const agenda = new GossipTimers(this.now)
+    const timers = new GossipTimers(this.now)
     const out: TransportEffect[] = []
-    const member: Large = { name: node.name, agenda, out, up: true, pausedUntil: 0, waiting: [], list: null as never }
+    const member: Large = { name: node.name, timers, out, up: true, pausedUntil: 0, waiting: [], list: null as never }
     const delegate: Delegate = {
       meta: () => new Uint8Array(0),
       user: () => {},
@@ -226,7 +226,7 @@ class LargePool {
         metrics: NO_METRICS,
         nodes: new SharedNodes(this.#base, this.#byName, this.random),
       },
-      agenda,
+      timers,
       delegate,
       out,
     )
@@ -237,7 +237,7 @@ class LargePool {
 
   #tick(member: Large): void {
     if (!member.up || this.now < member.pausedUntil) return
-    member.agenda.run(this.now)
+    member.timers.run(this.now)
     this.#settle(member)
   }
 
@@ -246,7 +246,7 @@ class LargePool {
       if (effect.kind === 'send') this.#send(member, effect.to.host, effect.parts)
       else if (effect.kind === 'open-stream') this.#stream(member, effect)
     }
-    const wake = member.agenda.next()
+    const wake = member.timers.next()
     if (wake === null) this.#wakes.delete(member)
     else this.#wakes.set(member, Math.max(wake, this.now))
   }
@@ -261,7 +261,7 @@ class LargePool {
       for (const part of parts) messages.push(...decodePacket(part).messages)
       const receive = () => {
         if (!target.up) return
-        target.agenda.now = this.now
+        target.timers.now = this.now
         target.list.receive(messages, { host: '', port: 8301 })
         this.#settle(target)
       }
@@ -277,7 +277,7 @@ class LargePool {
       const target = this.#byHost.get(to.host)
       const answer = () => {
         if (!from.up || this.now < from.pausedUntil) return
-        from.agenda.now = this.now
+        from.timers.now = this.now
         const up = target?.up === true
         from.list.reply(id, up ? { type: 'ackResp', SeqNo: message.SeqNo, Payload: null } : null, up ? '' : 'refused')
         this.#settle(from)

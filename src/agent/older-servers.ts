@@ -52,7 +52,7 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
     const slice = new SliceCounter()
     let found: FeatureUse | undefined
     try {
-      // Dev mode's default is nothing that a user asked for.
+      // Dev mode's default was not requested by a user.
       const rules = feature === 'kv-history' ? (rows.history().retention?.rules ?? []) : []
       if (rules.some(({ limits }) => limits !== DEV_RETENTION)) return { feature }
       for (const [table, useOf] of Object.entries(ROW_USES[feature])) {

@@ -266,7 +266,7 @@ export async function openPools(deps: PoolsDeps): Promise<Pools> {
   }
 }
 
-/** A secondary datacenter joins whichever server the primary's gateways choose. The primary joins nobody. */
+/** A secondary datacenter joins whichever server the primary's gateways choose. The primary never joins. */
 function joinThroughGateways({ datacenter, primaryDatacenter, gossip, connect }: RuntimeConfig): JoinConfig {
   const { join } = gossip.wan
   if (datacenter === primaryDatacenter) return join

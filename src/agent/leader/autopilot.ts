@@ -281,7 +281,7 @@ export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 
 /**
  * Implements `bootstrap_expect`: bootstraps the cluster once the expected number of servers has joined and none of them
  * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
- * not respond after several retries is assumed to have no peers, since it may be gone for good.
+ * not respond after several retries is assumed to have no peers, since it may be gone permanently.
  */
 export function makeExpectBootstrap({
   config,

@@ -17,7 +17,7 @@ export interface KeyExpiryDeps {
 export interface KeyExpiryDuty extends Duty {
   /** For the methods that write keys. */
   env: NonNullable<Env['expiry']>
-  /** Stops for good. */
+  /** Stops permanently. */
   end(): void
 }
 

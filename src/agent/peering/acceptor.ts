@@ -18,7 +18,7 @@ import type { Replica } from '../raft/replica.ts'
 import type { Transport, TransportEvents } from './stream.ts'
 
 const OPEN_MS: Millis = 10_000
-/** The oldest call makes room: a real dialer sends `Open` at once, so idle calls cannot lock it out. */
+/** The oldest call is evicted: a real dialer sends `Open` at once, so idle calls cannot lock it out. */
 export const UNAUTHENTICATED_MAX = 256
 /** A dialer sends its subscriptions, and perhaps a heartbeat, without waiting for a response. */
 const EARLY_MESSAGES_MAX = 32
@@ -49,7 +49,7 @@ export interface AcceptorDeps {
   isLeading(): boolean
   /** "" if it is unknown. */
   leaderAddress(): string
-  /** Starts the stream of an authenticated dialer, or says why not. */
+  /** Starts the stream of an authenticated dialer, or returns the reason for refusing it. */
   onAccepted(peering: Peering, transport: Transport, address: string): TransportEvents | StreamEnd
   reportLimit: ReportLimit
 }

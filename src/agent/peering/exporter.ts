@@ -13,7 +13,7 @@ export interface ExporterDeps extends ExportOptions {
 export interface Exporter {
   /** Nothing is exported of a type until the peer has subscribed to it. */
   subscribe(type: PeerResourceType): void
-  /** Returns the next changed resource in its newest version. After undefined, `wake` tells when to ask again. */
+  /** Returns the next changed resource in its newest version. After undefined, `wake` signals when to call again. */
   next(): PeerResource | undefined
   /** The names in the last list. */
   exported(): readonly string[]

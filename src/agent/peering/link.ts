@@ -22,7 +22,7 @@ import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
 import { type PeerStream, runStream, type Transport, type TransportEvents } from './stream.ts'
 
-/** Generous, since a slow address delays no other; below the attempt's timeout, whose message says less. */
+/** Generous, since a slow address delays no other; below the attempt's timeout, whose message is less specific. */
 const CONNECT_MS: Millis = 9_000
 /** Each new stream costs a full export. */
 const STREAMS_PER_SECOND = 2

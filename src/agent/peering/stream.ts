@@ -26,7 +26,7 @@ import type { Exporter } from './exporter.ts'
 import type { Importer, ImporterEvents } from './importer.ts'
 
 const SLICE_MS: Millis = 3
-/** Room for a response's nonce, name and type URLs. */
+/** Space for a response's nonce, name and type URLs. */
 const ENVELOPE_BYTES = 4 << 10
 /** Counted in the importer's queue for each decoded instance or check, which two bytes are enough to send. */
 const OBJECT_BYTES = 128

@@ -25,7 +25,7 @@ export interface Rpc<T> {
   args: object & { Datacenter?: string }
   result(reply: never): T
   /**
-   * The result if the servers refuse the query for good, or another datacenter stays unreachable. Without it, the query
+   * The result if the servers refuse the query permanently, or another datacenter stays unreachable. Without it, the query
    * stays pending, and so does every proxy that needs it.
    */
   fallback?: T

@@ -1,6 +1,6 @@
 /**
  * Keeps intentions current while a proxy's configuration cannot be generated. The generator then runs on the results
- * that its last successful run read, with only the intentions and their JWT providers read anew.
+ * that its last successful run read, with only the intentions and their JWT providers read again.
  *
  * Results are recorded by position, which takes little memory. So no other read may depend on those two.
  */

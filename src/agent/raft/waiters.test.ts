@@ -19,12 +19,12 @@ function setUp() {
       resolve: ({ index }) => outcomes.push(`${name}: ${index}`),
       reject: (error) => outcomes.push(`${name}: ${error.message}`),
     })
-  return { waiters, told: outcomes, ask: addWaiter }
+  return { waiters, outcomes, addWaiter }
 }
 
 suite('Raft waiters', () => {
   test('are resolved once their proposal is applied', () => {
-    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    const { waiters, outcomes, addWaiter } = setUp()
     waiters.accepted(addWaiter('a'), 5, 2)
     waiters.applied(entry(4, 2), undefined)
     assert.deepEqual(outcomes, [])
@@ -34,7 +34,7 @@ suite('Raft waiters', () => {
   })
 
   test('are rejected if another entry takes their index or a snapshot covers it', () => {
-    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    const { waiters, outcomes, addWaiter } = setUp()
     waiters.accepted(addWaiter('a'), 5, 2)
     waiters.accepted(addWaiter('b'), 6, 2)
     waiters.accepted(addWaiter('c'), 7, 2)
@@ -49,7 +49,7 @@ suite('Raft waiters', () => {
   })
 
   test('are settled only once', () => {
-    const { waiters, told: outcomes, ask: addWaiter } = setUp()
+    const { waiters, outcomes, addWaiter } = setUp()
     const ticket = addWaiter('a')
     waiters.accepted(ticket, 5, 2)
     waiters.refused(ticket, 'disk', undefined, 'no space left')

@@ -1,5 +1,5 @@
 /**
- * Decides which queries get a view: those that are read repeatedly, while there is room. A view in use is never evicted
+ * Decides which queries get a view: those that are read repeatedly, within the limits. A view in use is never evicted
  * for a new one, and queries that find nothing have a small quota of their own, so unknown names cannot crowd out others.
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'

@@ -103,7 +103,7 @@ export function makeSourceOpener(deps: SourceOpenerDeps, budget: Budget): Source
   }
 }
 
-/** A stream does not report that ACLs have hidden an instance, so it suits only tokens that are never told so. */
+/** A stream does not report that ACLs have hidden an instance, so it suits only tokens that never get that flag. */
 function isStreamable({ method, args }: Query, { authorizer }: ResolvedToken): boolean {
   if (method !== 'Health.ServiceNodes' || args.PeerName) return false
   if (authorizer.all || !isAuthenticated(args.Token)) return true

@@ -147,7 +147,7 @@ export class ReadView {
     this.#close()
   }
 
-  /** Like `reset`, after a restore: indexes start anew. */
+  /** Like `reset`, after a restore: indexes may be lower. */
   rewind(): void {
     this.reset()
     this.#servedIndex = 0

@@ -83,7 +83,7 @@ function targetOf({ mainBusy, workersBusy, reads, idleCores }: Load): number {
 const MB = 1 << 20
 /** A worker without state: its code, young generation and buffers. */
 const EMPTY_WORKER_BYTES = 48 * MB
-/** All threads together may plan with this share of the memory limit, which leaves room for garbage and growth. */
+/** All threads together may use this share of the memory limit, which leaves space for garbage and growth. */
 const PLANNED_SHARE = 0.6
 
 /**

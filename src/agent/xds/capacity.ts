@@ -81,7 +81,7 @@ export class StreamLimiter {
     this.#countAt = Number.NEGATIVE_INFINITY
   }
 
-  /** A lone server refuses nobody, since there is no other to turn to. */
+  /** A single server refuses no stream, since proxies have no other server. */
   #limit(): number {
     const count = this.#proxies?.count ?? 0
     return count === 0 || this.#servers === 1 ? Number.POSITIVE_INFINITY : streamsMax(count, this.#servers)

@@ -66,7 +66,7 @@ function tally({ Created, Updated, Deleted }: KVRestore): string {
 
 const purge = command({
   usage: 'consul kv purge [options] KEY_OR_PREFIX',
-  about: `Removes the earlier versions of a key for good, for example a leaked secret. The current value stays, so replace or delete it first:
+  about: `Permanently removes the earlier versions of a key, for example a leaked secret. The current value stays, so replace or delete it first:
 
     $ consul kv put app/password @new-password
     $ consul kv purge app/password

@@ -43,7 +43,7 @@ export async function checkVersion(binary: string, io: Io): Promise<void> {
   })
   // The path of the binary, which may contain numbers too, precedes "version:".
   const found = /\d+\.\d+\.\d+/.exec(stdout.slice(stdout.lastIndexOf('version:') + 1))
-  if (found === null) return io.err(`Cannot tell the version of Envoy from ${JSON.stringify(stdout.trim())}`)
+  if (found === null) return io.err(`Cannot determine the version of Envoy from ${JSON.stringify(stdout.trim())}`)
   if (!isEnvoyTooOld(found[0])) return
   throw new Error(
     `Envoy version ${found[0]} is not supported: use ${OLDEST_ENVOY} or newer, or pass -ignore-envoy-compatibility`,

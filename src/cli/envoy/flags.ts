@@ -43,7 +43,7 @@ export const ENVOY_FLAGS = [
   stringFlag('gateway', 'Run as a gateway of this kind: api, ingress, mesh or terminating.'),
   stringFlag(
     'grpc-addr',
-    'gRPC address of the agent, as http(s)://host:port or unix://path. By default the agent is asked for its port. Environment variable: CONSUL_GRPC_ADDR.',
+    'gRPC address of the agent, as http(s)://host:port or unix://path. By default the port is requested from the agent. Environment variable: CONSUL_GRPC_ADDR.',
   ),
   stringFlag(
     'grpc-ca-file',

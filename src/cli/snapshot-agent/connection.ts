@@ -28,7 +28,7 @@ export const timed = (signal: AbortSignal, extraMs = 0) => ({
 })
 export const forCleanup = () => ({ signal: AbortSignal.timeout(CLEANUP_MS) })
 
-/** Reads the token and certificate files anew. @throws ClientConfigError, or the error of the login */
+/** Rereads the token and certificate files. @throws ClientConfigError, or the error of the login */
 export async function openConnection(
   { config, env, log }: SnapshotAgentDeps,
   signal: AbortSignal,

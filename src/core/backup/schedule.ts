@@ -66,7 +66,7 @@ function retryDelay({ Failures, IntervalMs }: BackupRecord): Millis {
 /**
  * Chooses between the record that this process wrote last and the stored one. The stored one is older after the restore
  * of a snapshot, or if it could not be written.
- * @returns undefined to start anew, if the snapshot was another cluster's: the own backups lack the restored state
+ * @returns undefined to restart, if the snapshot was another cluster's: this cluster's backups lack the restored state
  */
 export function latest(own: BackupRecord | undefined, stored: BackupRecord | undefined): BackupRecord | undefined {
   if (own === undefined || stored === undefined) return stored

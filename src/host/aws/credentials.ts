@@ -39,7 +39,7 @@ const SOURCE_TIMEOUT_MS = 60_000
 /** Without a logger, the SDK prints warnings to the console. */
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} }
 
-/** Locates the shared files. They are read anew each time, since other programs rotate them. */
+/** Locates the shared files. They are reread each time, since other programs rotate them. */
 function sharedFiles({ env }: AwsDeps, options: AwsOptions) {
   const inHome = (name: string) => join(env.HOME || env.USERPROFILE || homedir(), '.aws', name)
   return {

@@ -48,7 +48,7 @@ function isDomainName(name: string): boolean {
   return name.length <= NAME_LENGTH_MAX && labels.every((label) => label !== '' && label.length <= LABEL_LENGTH_MAX)
 }
 
-/** The first certificate of a PEM text, encoded anew and without anything around it; undefined if there is none. */
+/** The first certificate of a PEM text, re-encoded and without anything around it; undefined if there is none. */
 export function canonicalCertificate(pem: string): string | undefined {
   try {
     return new X509Certificate(pem).toString()

@@ -54,7 +54,7 @@ function allUpdates(
 
 function subscribe(cluster: TestCluster): {
   views: Map<string, View>
-  told: Map<string, Map<string, ServiceHealthUpdate>>[]
+  published: Map<string, Map<string, ServiceHealthUpdate>>[]
 } {
   const views = new Map<string, View>(
     SUBJECTS.map(({ topic, name }) => [healthSubject({ topic, service: name }), new Map()]),
@@ -71,7 +71,7 @@ function subscribe(cluster: TestCluster): {
       }
     }
   })
-  return { views, told: published }
+  return { views, published }
 }
 
 function aRandomService(random: Random): NodeService {
@@ -159,7 +159,7 @@ suite('health updates', () => {
     const cluster = makeCluster()
     const register = (Node: string, Service: string) =>
       cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service }) }))
-    const { told: published } = subscribe(cluster)
+    const { published } = subscribe(cluster)
     for (const Node of ['a', 'b']) for (const name of ['web', 'db', 'other']) register(Node, name)
     const last = () => [...published.at(-1)!].map(([subject, updates]) => [subject, updates.size])
     const web = healthSubject({ topic: SERVICE_HEALTH, service: 'web' })

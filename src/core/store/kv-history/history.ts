@@ -164,7 +164,7 @@ export class History implements HistoryView {
   private append(rule: Rule, record: HistoryRecord, newest: number): number {
     const { versions } = this
     const address = versions.append(record, rule.list, newest)
-    // The new record says as much as the marker of a purge.
+    // The new record makes a purge's marker redundant.
     if (newest !== NONE && versions.records.isPurge(newest)) this.drop(rule, newest)
     // A key has one version more than records: the current one.
     const { Versions } = rule.limits

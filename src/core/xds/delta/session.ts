@@ -55,7 +55,7 @@ export class DeltaSession {
       const update = subscription.take(nonce, subscription.hasObsolete && this.#mayRemove(type, this.#desired))
       if (update === undefined) continue
       this.#responses += 1
-      // Envoy warms a replaced cluster or listener anew, without requesting its children again.
+      // Envoy warms a replaced cluster or listener again, without requesting its children.
       for (const { children } of update.resources) {
         for (const child of children) this.#types[child.type].resend(child.name)
       }

@@ -2,7 +2,7 @@
  * `GET /v1/kv-changes/…`: the single changes under a prefix, as server-sent events. See docs/reference/kv.md.
  *
  * The next batch is requested only when the client has read the last one. So a slow reader costs one batch, and its
- * backlog stays in the servers' history. Each batch is authorized anew, and a revocation ends the query that waits.
+ * backlog stays in the servers' history. Each batch is authorized again, and a revocation ends the query that waits.
  */
 import { bytesFromText, textFromBytes } from '../../../../base/text.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../../../base/units.ts'
