@@ -5,20 +5,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { type AgentProcess, ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
-import { makeUntil } from '../../support/until.ts'
 
-const until = makeUntil(60_000)
 const TOKEN = '5c7b1c6e-9d0e-4f6b-8a53-0c1f6f1f9b11'
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-docs-'))
 let agent: AgentProcess
 
 before(async () => {
   const acl = `acl { enabled = true default_policy = "deny" tokens { initial_management = "${TOKEN}" } }`
-  agent = await startAgentProcess(['-dev', `-hcl=${acl}`])
-  await until('the management token exists', async () => {
-    const { status } = await agent.http('GET', '/v1/acl/token/self', undefined, { 'X-Consul-Token': TOKEN })
-    return status === 200
-  })
+  agent = await startAgentProcess(['-dev', `-hcl=${acl}`], { token: TOKEN })
 })
 
 after(async () => {
