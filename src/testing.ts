@@ -21,6 +21,10 @@ export async function startTestAgent(options: AgentOptions = {}): Promise<Agent>
     ...options,
     config: { ...settings, ports: { ...FREE_PORTS, ...(ports as object) } },
   })
-  await agent.ready
+  await agent.ready.catch(async (error: unknown) => {
+    // The caller gets no agent to stop, and a running one would keep the test process alive.
+    await agent.stop()
+    throw error
+  })
   return agent
 }

@@ -35,7 +35,10 @@ export interface Agent extends Caller {
   readonly http: string
   /** Address of the DNS listener (UDP and TCP); undefined if DNS is disabled. */
   readonly dns: Address | undefined
-  /** Resolves once there is a leader and this node is in the catalog. Rejects if the agent stops first. */
+  /**
+   * Resolves once there is a leader and this node is in the catalog, as far as the agent's token can tell. Rejects if
+   * the agent stops first.
+   */
   readonly ready: Promise<void>
   /** Resolves after shutdown. Rejects if the agent stopped because of a fatal error. */
   readonly ended: Promise<void>
@@ -137,7 +140,7 @@ export async function startAgentOn(
       http: urlOf('http', http.http[0]) || urlOf('https', http.https[0]),
       dns: dns[0]?.address,
       get ready() {
-        ready ??= whenReady(backend, config.nodeName, tokens, host.now() + READY_WAIT_MS, host)
+        ready ??= whenReady(backend, config, tokens, host.now() + READY_WAIT_MS, host)
         return ready
       },
       ended,
@@ -225,7 +228,7 @@ const STARTUP_ERRORS = new Set(['no-leader', 'no-servers', 'acl-not-found'])
 
 async function whenReady(
   caller: Caller,
-  nodeName: string,
+  { nodeName, acl }: RuntimeConfig,
   tokens: Pick<AgentTokens, 'forAgent'>,
   until: Instant,
   host: Host,
@@ -234,10 +237,12 @@ async function whenReady(
     const leftMs = until - host.now()
     try {
       const wait = { MinQueryIndex: index, MaxQueryTime: Math.max(1, leftMs) * NANOS_PER_MS }
-      const args = { ...wait, Node: nodeName, Token: tokens.forAgent() }
+      const args = { ...wait, Node: nodeName, Token: tokens.forAgent() || acl.initialManagement }
       const { NodeServices, Index, ResultsFilteredByACLs } = await caller.call('Catalog.NodeServiceList', args)
       // A result filtered by ACLs also shows that the node exists.
       if (NodeServices.Node !== null || ResultsFilteredByACLs === true) return
+      // Filtering is not revealed to the anonymous token, so the leader's response has to do.
+      if (args.Token === '' && acl.enabled && acl.defaultPolicy === 'deny') return
       if (leftMs < 0) throw new ConsulError('refused', `${nodeName} has not appeared in the catalog`)
       index = Index
     } catch (error) {

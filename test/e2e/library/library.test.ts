@@ -145,6 +145,18 @@ describe('startTestAgent', () => {
   const agents: Agent[] = []
   after(() => Promise.all(agents.map((agent) => agent.stop())))
 
+  test('becomes ready under default deny without an agent token', async () => {
+    const token = '6a1c7e0b-2f55-4c5e-8d0a-93b1f7c2e4d6'
+    const acl = { enabled: true, default_policy: 'deny' }
+    const managed = await startTestAgent({ config: { acl: { ...acl, tokens: { initial_management: token } } } })
+    agents.push(managed)
+    const { value: nodes } = await connect({ address: managed.http, token }).catalog.nodes()
+    assert.equal(nodes.length, 1)
+    const unmanaged = await startTestAgent({ config: { acl } })
+    agents.push(unmanaged)
+    assert.match((await connect({ address: unmanaged.http }).acl.bootstrap()).SecretID, /^[\da-f-]{36}$/)
+  })
+
   test("serves the typed client's first request", async () => {
     const agent = await startTestAgent({ config: { node_name: 'tested' } })
     agents.push(agent)
