@@ -3,7 +3,6 @@
  * disabled. All three run at once and are loaded alternately, so that machine noise affects them equally; the result is
  * the median of the per-round ratios. Each connection uses its own token.
  */
-import { execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -11,7 +10,7 @@ import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { figure } from './figure.ts'
 import { CACHE, dnsperf, median, wrk } from './load.ts'
-import { type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { hasGrpcTls, type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
 const POLICIES = 1000
 const TOKENS = 10_000
@@ -108,11 +107,9 @@ function cpuMs(pid: number): number {
 }
 
 function open(name: TargetName, command: string, secured: boolean): Promise<StartedAgent> {
-  // Only newer Consul versions have this port, and its default may be in use.
-  const hasGrpcTls = name === 'consul' && !/Consul v1\.[0-9]\./.test(execFileSync(command, ['version']).toString())
   const hcl = [
     'disable_update_check = true',
-    ...(hasGrpcTls ? ['ports { grpc_tls = -1 }'] : []),
+    ...(name === 'consul' && hasGrpcTls(command) ? ['ports { grpc_tls = -1 }'] : []),
     ...(secured
       ? [`acl { enabled = true default_policy = "deny" tokens { master = "${ROOT}" agent = "${ROOT}" } }`]
       : []),

@@ -17,7 +17,7 @@ import { parseArgs } from 'node:util'
 import { freePorts } from '../scripts/free-ports.ts'
 import { figure } from './figure.ts'
 import { pipeline, put } from './pipeline.ts'
-import { cpuMs, findConsul, residentMb, stagePackage, type TargetName } from './targets.ts'
+import { cpuMs, findConsul, hasGrpcTls, residentMb, stagePackage, type TargetName } from './targets.ts'
 
 const CACHE = resolve(import.meta.dirname, '../.cache')
 const START_TIMEOUT_MS = 60_000
@@ -84,7 +84,11 @@ type Cluster = Node[]
 async function startCluster(name: TargetName, command: string): Promise<{ nodes: Cluster; stop(): Promise<void> }> {
   const folder = mkdtempSync(join(CACHE, 'cluster-'))
   const settings = join(folder, 'settings.json')
-  writeFileSync(settings, JSON.stringify({ disable_update_check: true, performance: { raft_multiplier: 1 } }))
+  const noGrpcTls = hasGrpcTls(command) && { ports: { grpc_tls: -1 } }
+  writeFileSync(
+    settings,
+    JSON.stringify({ disable_update_check: true, performance: { raft_multiplier: 1 }, ...noGrpcTls }),
+  )
   const ports = await freePorts(15)
   const lan = (n: number) => ports[n * 5 + 3]!
   const nodes = [0, 1, 2].map((n): Node => {

@@ -77,7 +77,7 @@ async function fill(agent: StartedAgent): Promise<void> {
 
 const agents: StartedAgent[] = []
 try {
-  const consul = findConsul(values.consul ?? process.env.REAL_CONSUL_1_16)
+  const consul = findConsul(values.consul)
   agents.push(await startAgent('consul', consul, ['-node=bench', '-dev', '-grpc-tls-port=-1']))
   agents.push(await startAgent('proconsul', join(import.meta.dirname, '../bin/consul'), ['-node=bench', '-dev']))
   await Promise.all(agents.map(fill))

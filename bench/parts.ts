@@ -189,8 +189,7 @@ export async function runPart(
   if (part === 'kv-paging') return (await import('./kv-paging.ts')).benchKvPaging(stagePackage())
   if (!['envoy', 'streams', 'start', 'peering'].includes(part)) for (const tool of ['wrk', 'dnsperf']) requireTool(tool)
   writeFileSync(join(CACHE, 'put.lua'), PUT_SCRIPT)
-  const given = options.consul ?? (part in METRICS ? undefined : process.env.REAL_CONSUL_1_16)
-  const commands: Record<TargetName, string> = { consul: findConsul(given), proconsul: stagePackage() }
+  const commands: Record<TargetName, string> = { consul: findConsul(options.consul), proconsul: stagePackage() }
   console.log(`${cpus().length} × ${cpus()[0]!.model}, ${options.seconds} s per measurement`)
   if (part === 'acl') await (await import('./acl.ts')).benchAccessControl(commands, options)
   if (part === 'connect') await (await import('./connect.ts')).benchConnect(commands, options)

@@ -6,7 +6,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { median } from './load.ts'
-import { stageExecutable, startAgent, type TargetName } from './targets.ts'
+import { hasGrpcTls, stageExecutable, startAgent, type TargetName } from './targets.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 /** Runs of a short command per requested pair, because single runs vary a lot. */
@@ -26,13 +26,10 @@ async function timed(command: string, words: string, address: string): Promise<n
 }
 
 async function untilReady(name: TargetName, command: string): Promise<number> {
-  // Newer Consul versions open a fixed gRPC TLS port, which may be in use.
-  const isLater =
-    name === 'consul' && / v1\.(?:1[4-9]|[2-9]\d)\./.test(execFileSync(command, ['version'], { encoding: 'utf8' }))
   const agent = await startAgent(name, command, [
     '-dev',
     '-node=bench',
-    ...(isLater ? ['-hcl=ports { grpc_tls = -1 }'] : []),
+    ...(name === 'consul' && hasGrpcTls(command) ? ['-hcl=ports { grpc_tls = -1 }'] : []),
   ])
   await agent.stop()
   return agent.startMs

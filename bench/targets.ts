@@ -27,11 +27,16 @@ export interface Target {
   stop(): Promise<void>
 }
 
-/** Path of the Consul binary: the given one, or the one installed by `npm run test:setup`. */
+/** Path of the Consul binary: the given one, `REAL_CONSUL_1_16`, or the one installed by `npm run test:setup`. */
 export function findConsul(given: string | undefined): string {
-  const found = given ?? realConsul()
+  const found = given ?? process.env.REAL_CONSUL_1_16 ?? realConsul()
   if (found === undefined) throw new Error('no Consul binary to compare with: pass its path with --consul PATH')
   return found
+}
+
+/** Whether a Consul binary is 1.14 or later. Its servers listen on port 8503 unless `ports.grpc_tls` is -1. */
+export function hasGrpcTls(command: string): boolean {
+  return /Consul v1\.(?:1[4-9]|2\d)/.test(execFileSync(command, ['version'], { encoding: 'utf8' }))
 }
 
 /**

@@ -3,13 +3,12 @@
  * writes at the leader of three durable servers that use TLS between them. Certificates use P-256. Each rate comes with
  * the agent's CPU time per request, which varies little with machine load.
  */
-import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { freePorts } from '../scripts/free-ports.ts'
 import { makeTestCa, serverNames, writeAll } from '../test/support/certificates.ts'
 import { CACHE, wrk } from './load.ts'
-import { cpuMs, type StartedAgent, startAgent, type TargetName } from './targets.ts'
+import { cpuMs, hasGrpcTls, type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
 const RATES = { get: 'HTTPS: KV get', fresh: 'HTTPS: new connections', put: 'TLS: KV put at the leader' }
 const costOf = (name: string) => `${name}, CPU`
@@ -37,8 +36,6 @@ export async function measureTls(
   const ca = await makeTestCa()
   const server = await ca.issue(serverNames())
   const files = writeAll(folder, { ca: ca.cert, cert: server.cert, key: server.key })
-  // Consul 1.8.7 has no gRPC TLS port, and later versions open it by default.
-  const knowsGrpcTls = /v1\.(?:1[4-9]|2\d)/.test(execFileSync(command, ['version'], { encoding: 'utf8' }))
   const agents: StartedAgent[] = []
   const found = new Map<string, number>()
   async function measure(name: string, pid: number, load: () => Promise<number>): Promise<void> {
@@ -50,7 +47,7 @@ export async function measureTls(
   async function start(args: string[], more: object, ports: object): Promise<StartedAgent> {
     const path = join(folder, `${agents.length}.json`)
     const tlsFiles = { ca_file: files.ca, cert_file: files.cert, key_file: files.key }
-    const settings = { ...tlsFiles, ...more, ports: { ...ports, ...(knowsGrpcTls && { grpc_tls: -1 }) } }
+    const settings = { ...tlsFiles, ...more, ports: { ...ports, ...(hasGrpcTls(command) && { grpc_tls: -1 }) } }
     writeFileSync(path, JSON.stringify(settings))
     const agent = await startAgent(name, command, [`-node=bench-${agents.length}`, `-config-file=${path}`, ...args])
     agents.push(agent)
