@@ -5,7 +5,9 @@ import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
 /** Update with each release, together with "Going back" in docs/guides/upgrade.md. */
-export const PREVIOUS_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
+export const PREVIOUS_RELEASE = 'b76d88a8aa2fd8a0676a34849b48a2f95565cd17'
+/** The last release without KV history, expiry and paging. */
+export const FEATURE_LEVEL_1_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
 /** The last release without templated policies and named ports. */
 export const FEATURE_LEVEL_0_RELEASE = 'f12861dd4e0d5b9e83010cf520994ccd59065ffc'
 

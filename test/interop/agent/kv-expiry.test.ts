@@ -4,7 +4,11 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect, type KVPair } from '../../../src/api/index.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
-import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
+import {
+  FEATURE_LEVEL_1_RELEASE,
+  previousReleaseMissing,
+  unpackPreviousRelease,
+} from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, type SecuredAgent, type SecuredAgentOptions, secured } from '../../support/secured.ts'
 
@@ -103,10 +107,15 @@ async function joinsLaterAndLeads(t: TestContext, older: Older): Promise<void> {
   )
 }
 
-const previous: Older = (folder) => ({ kind: 'ours', command: unpackPreviousRelease(join(folder, 'previous')) })
+const previous: Older = (folder) => ({
+  kind: 'ours',
+  command: unpackPreviousRelease(join(folder, 'previous'), FEATURE_LEVEL_1_RELEASE),
+})
 
-test('the previous release joins later, and leads', { skip: previousReleaseMissing(), timeout }, (t) =>
-  joinsLaterAndLeads(t, previous),
+test(
+  'a release without expiry joins later, and leads',
+  { skip: previousReleaseMissing(FEATURE_LEVEL_1_RELEASE), timeout },
+  (t) => joinsLaterAndLeads(t, previous),
 )
 
 test('Consul 1.16.4 joins later, and leads', { skip: missing('1.16.4'), timeout }, (t) =>

@@ -6,7 +6,11 @@ import { after, before, suite, test } from 'node:test'
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
-import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
+import {
+  FEATURE_LEVEL_1_RELEASE,
+  previousReleaseMissing,
+  unpackPreviousRelease,
+} from '../../support/previous-release.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'
 import { MANAGEMENT, missing, PATIENT_GOSSIP, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -198,7 +202,7 @@ test('worker threads have the same history', { timeout }, async (t) => {
 
 for (const [kind, skip] of [
   ['1.16.4', missing('1.16.4')],
-  ['ours', previousReleaseMissing()],
+  ['ours', previousReleaseMissing(FEATURE_LEVEL_1_RELEASE)],
 ] as const) {
   const product = kind === 'ours' ? 'the previous release' : `Consul ${kind}`
 
@@ -209,7 +213,9 @@ for (const [kind, skip] of [
     await deleteAndRestore(ours)
     const older = await cluster.start({
       ...{ kind, name: 'older', server: true, expect: 0, lan: [ours] },
-      ...(kind === 'ours' && { command: unpackPreviousRelease(join(cluster.folder, 'previous')) }),
+      ...(kind === 'ours' && {
+        command: unpackPreviousRelease(join(cluster.folder, 'previous'), FEATURE_LEVEL_1_RELEASE),
+      }),
       settings: { ...PATIENT_GOSSIP, raft_snapshot_threshold: 1, raft_snapshot_interval: '200ms' },
     })
     const servers = async () => {
