@@ -2,7 +2,7 @@
  * Client-side routing. Every page has a URL, compatible with Consul's UI: `/ui/dc1/services/web`. Links are ordinary
  * anchors whose clicks are intercepted to avoid a page load.
  */
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { settings, UI_ROOT } from './settings.ts'
 
 export interface Route {
@@ -39,54 +39,81 @@ export function linkTo(
 }
 
 const listeners = new Set<() => void>()
-/** Called before navigating away; undefined unless a form has unsaved changes. */
-let mayLeave: (() => boolean) | undefined
+/** One entry for each form with unsaved changes. */
+const unsaved = new Set<{ question: string }>()
+
+/** Each history entry stores its position, which tells how far Back or Forward has moved. */
+const positionOfEntry = (): number | undefined => history.state?.position
+let position = positionOfEntry() ?? 0
+/** The URL of the page on screen. The address bar differs from it while a refused Back is being undone. */
+let shown = location.href
+history.replaceState({ position }, '')
+
+/** Asks the user if a form has unsaved changes. Call it before anything else that discards the page. */
+export function mayLeave(): boolean {
+  const [form] = unsaved
+  return form === undefined || confirm(form.question)
+}
 
 /** @param options `saved` skips the confirmation about unsaved changes */
 export function navigate(href: string, { replace = false, saved = false } = {}): void {
-  if (!replace && !saved && mayLeave?.() === false) return
-  if (replace) history.replaceState(null, '', href)
+  if (!replace && !saved && !mayLeave()) return
+  if (replace) history.replaceState({ position }, '', href)
   else {
-    history.pushState(null, '', href)
+    history.pushState({ position: ++position }, '', href)
     scrollTo(0, 0)
   }
+  show()
+}
+
+function show(): void {
+  shown = location.href
   for (const notify of listeners) notify()
 }
 
+// Back and Forward cannot be cancelled, so a refused move is undone.
+addEventListener('popstate', () => {
+  const target = positionOfEntry()
+  if (target === position) return
+  // The browser created this entry, for a fragment of the same page.
+  if (target === undefined) return history.replaceState({ position: ++position }, '')
+  if (!mayLeave()) return history.go(position - target)
+  position = target
+  show()
+})
+
+addEventListener('beforeunload', (event) => {
+  if (hasUnsaved()) event.preventDefault()
+})
+
 export function useRoute(): Route {
-  const [route, setRoute] = useState(() => routeOf(new URL(location.href)))
-  useEffect(() => {
-    const update = () => setRoute(routeOf(new URL(location.href)))
+  const [href, setHref] = useState(shown)
+  useLayoutEffect(() => {
+    const update = () => setHref(shown)
     listeners.add(update)
-    addEventListener('popstate', update)
-    return () => {
-      listeners.delete(update)
-      removeEventListener('popstate', update)
-    }
+    // A child's effect runs first, and may have redirected.
+    update()
+    return () => void listeners.delete(update)
   }, [])
-  return route
+  return useMemo(() => routeOf(new URL(href)), [href])
 }
 
 /**
- * Asks for confirmation before leaving a page with unsaved changes.
+ * Asks for confirmation before leaving a page with unsaved changes: by a link, Back, Forward, reloading or closing.
  * @param question the prompt, or undefined if there are none
  */
 export function useUnsaved(question: string | undefined): void {
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (question === undefined) return
-    mayLeave = () => confirm(question)
-    const warn = (event: BeforeUnloadEvent) => event.preventDefault()
-    addEventListener('beforeunload', warn)
-    return () => {
-      mayLeave = undefined
-      removeEventListener('beforeunload', warn)
-    }
+    const form = { question }
+    unsaved.add(form)
+    return () => void unsaved.delete(form)
   }, [question])
 }
 
 /** Whether a form has unsaved changes. Such a form stays open even if its object changes or is deleted. */
 export function hasUnsaved(): boolean {
-  return mayLeave !== undefined
+  return unsaved.size > 0
 }
 
 /** Intercepts plain clicks on links to pages of this UI. */
