@@ -21,7 +21,17 @@ const allStyles: Plugin = {
 export async function buildUi(out: string): Promise<void> {
   rmSync(out, { recursive: true, force: true })
   mkdirSync(out, { recursive: true })
+  const worker = await build({
+    entryPoints: [join(ROOT, 'ui/live/worker.ts')],
+    outdir: out,
+    entryNames: '[name]-[hash]',
+    bundle: true,
+    target: 'es2022',
+    minify: true,
+    metafile: true,
+  })
   const { metafile } = await build({
+    define: { WORKER_FILE: JSON.stringify(basename(Object.keys(worker.metafile.outputs)[0]!)) },
     entryPoints: ['main.tsx', 'style.css', 'icon.svg'].map((name) => join(ROOT, 'ui', name)),
     outdir: out,
     entryNames: '[name]-[hash]',

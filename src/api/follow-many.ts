@@ -11,6 +11,8 @@ export interface FollowedRead {
    */
   Kind: 'value' | 'not-found' | 'failure' | 'too-large'
   Body: unknown
+  /** Set if ACLs removed some results, as the header `X-Consul-Results-Filtered-By-ACLs` is. */
+  Filtered?: true
   /** Position in the stream. Pass it as `after` to resume from here. */
   mark: string
 }

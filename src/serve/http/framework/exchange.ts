@@ -132,6 +132,10 @@ export function pushMeta(headers: string[], meta: QueryMeta, consistency = ''): 
 
 const FILTERED = ['X-Consul-Results-Filtered-By-Acls', 'true']
 
+export function isFiltered({ headers }: HttpResponse): boolean {
+  return headers.includes(FILTERED[0]!)
+}
+
 /** For agent-local reads: adds the header that reports ACL filtering, if the request has a token. */
 export function markFiltered(response: HttpResponse, isFiltered: boolean, token: string): HttpResponse {
   if (isFiltered && isAuthenticated(token)) response.headers.push(...FILTERED)

@@ -13,7 +13,7 @@ import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
 import type { Backend } from '../../backend.ts'
 import type { Route } from './endpoint.ts'
 import { failureOf, HttpError } from './errors.ts'
-import { Exchange, type Handler, type HttpContext } from './exchange.ts'
+import { Exchange, type Handler, type HttpContext, isFiltered } from './exchange.ts'
 import { openStream, type Stream } from './stream.ts'
 
 /** Keepalive interval: without a change, a comment is sent this often so that proxies keep the connection open. */
@@ -32,7 +32,7 @@ export const TOO_LARGE = 'the result is too large to be followed as events'
 
 /**
  * The `Accept` header that `/v1/follow` (follow-many.ts) sends in its subrequests. It makes the data of every result
- * single-line JSON, even with `?raw` or `?pretty`.
+ * single-line JSON, even with `?raw` or `?pretty`, and adds the field `filtered` if ACLs removed results.
  */
 export const JSON_EVENTS = 'text/event-stream;data=json'
 
@@ -151,7 +151,8 @@ async function push(
   const type = response.status === 404 ? 'event: not-found\n' : ''
   const text = await textOf(response)
   const data = source.wantsJson && response.status === 200 ? jsonOf(response, text) : text
-  const event = `${type}id: ${cursor}\n${dataLines(data)}\n\n`
+  const filtered = source.wantsJson && isFiltered(response) ? 'filtered: true\n' : ''
+  const event = `${type}${filtered}id: ${cursor}\n${dataLines(data)}\n\n`
   return stream.push(event) ? event.length : undefined
 }
 

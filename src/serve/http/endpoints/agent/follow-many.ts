@@ -11,7 +11,7 @@
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { Route } from '../../framework/endpoint.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'
-import type { Exchange, Handler } from '../../framework/exchange.ts'
+import { type Exchange, type Handler, isFiltered } from '../../framework/exchange.ts'
 import { requestToken } from '../../framework/options.ts'
 import { cleanPath, decodePath } from '../../framework/params.ts'
 import { onRevoked } from '../../framework/revocation.ts'
@@ -62,13 +62,13 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
   const reads = urls.map((url, at): Read => ({ url, mark: usable ? marks[at]! : '' }))
 
   const stream = openStream(exchange, EVENTS_MAX)
-  const emit = (at: number, kind: string, body: string): void => {
+  const emit = (at: number, kind: string, body: string, filtered = false): void => {
     const id = reads.map(({ mark }) => mark).join(',')
-    const data = `{"Url":${JSON.stringify(reads[at]!.url)},"Kind":"${kind}","Body":${body}}`
+    const data = `{"Url":${JSON.stringify(reads[at]!.url)},"Kind":"${kind}","Body":${body}${filtered ? ',"Filtered":true' : ''}}`
     // The send buffer is full: disconnect the slow client. It gets the current state when it reconnects.
     if (!stream.push(`id: ${id}\ndata: ${data}\n\n`)) stream.end()
   }
-  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (kind, body) => emit(at, kind, body))
+  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (...event) => emit(at, ...event))
   void sendKeepalives(exchange, stream)
   // If the token is invalid from the start, the reads fail but the stream stays open: ending it would make clients
   // reconnect in a loop.
@@ -101,16 +101,16 @@ function isFollowable(url: string, streaming: readonly Route[]): boolean {
 
 type Kind = 'value' | 'not-found' | 'failure' | 'too-large'
 /** @param body single-line JSON */
-type Emit = (kind: Kind, body: string) => void
+type Emit = (kind: Kind, body: string, filtered?: boolean) => void
 type Fail = (status: number, error: string) => void
 
 async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: Emit): Promise<void> {
   const { backend } = exchange
   const { self, stopping } = backend
-  let last: [Kind, string] | undefined
-  const emitIfChanged: Emit = (kind, body) => {
-    if (last?.[0] !== kind || last[1] !== body) emit(kind, body)
-    last = [kind, body]
+  let last: Parameters<Emit> | undefined
+  const emitIfChanged: Emit = (kind, body, filtered) => {
+    if (last?.[0] !== kind || last[1] !== body || last[2] !== filtered) emit(kind, body, filtered)
+    last = [kind, body, filtered]
   }
   const fail: Fail = (status, error) => {
     const maxMs = status >= 400 && status < 500 && status !== 429 ? REFUSED_BACKOFF_MS_MAX : OUTAGE_BACKOFF_MS_MAX
@@ -135,8 +135,8 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
         if (response.status === 200 || response.status === 404) {
           read.mark = ''
           read.failure = undefined
-          if (response.status === 200) emitIfChanged('value', jsonOf(response, text))
-          else emitIfChanged('not-found', JSON.stringify(text))
+          if (response.status === 200) emitIfChanged('value', jsonOf(response, text), isFiltered(response))
+          else emitIfChanged('not-found', JSON.stringify(text), isFiltered(response))
         } else fail(response.status, text)
       }
     } catch (error) {
@@ -187,8 +187,9 @@ async function forwardEvents({ body = '' }: HttpResponse, read: Read, emit: Emit
         continue
       }
       read.failure = undefined
-      if (kind === 'value') emit('value', content)
-      else emit('not-found', JSON.stringify(content))
+      const filtered = field('filtered').length > 0
+      if (kind === 'value') emit('value', content, filtered)
+      else emit('not-found', JSON.stringify(content), filtered)
     }
   }
   return true
