@@ -116,10 +116,10 @@ function receive(message: HubMessage): void {
   if (read !== undefined && message.token === token) apply(read, message.result)
 }
 
-function apply(read: Read, { Url, Kind, Body, Filtered = false }: FollowedRead): void {
+function apply(read: Read, { Url, Kind, Body, Filtered }: FollowedRead): void {
   read.download?.abort()
-  if (Kind === 'value') update(read, { ...NOTHING, value: Body, filtered: Filtered })
-  else if (Kind === 'not-found') update(read, { ...NOTHING, missing: true, filtered: Filtered })
+  if (Kind === 'value') update(read, { ...NOTHING, value: Body, filtered: Filtered === true })
+  else if (Kind === 'not-found') update(read, { ...NOTHING, missing: true, filtered: Filtered === true })
   else if (Kind === 'too-large') void download(Url, read)
   else update(read, failed(read, String(Body)))
 }
