@@ -10,6 +10,7 @@ export const useTexts = defineTexts({
     datacenter: (name: string) => `Datacenter: ${name}`,
     local: 'local',
     search: 'Search',
+    searchHelp: 'Search services, nodes and keys',
     groups: { mesh: 'Service mesh', acl: 'Access control' },
     links: {
       overview: 'Overview',
@@ -48,6 +49,7 @@ export const useTexts = defineTexts({
     datacenter: (name) => `数据中心：${name}`,
     local: '本地',
     search: '搜索',
+    searchHelp: '搜索服务、节点和键',
     groups: { mesh: '服务网格', acl: '访问控制' },
     links: {
       overview: '概览',
