@@ -2,17 +2,19 @@
  * Takes screenshots of the web UI on the sample datacenter, after `npm run build:ui` and with chromium on the PATH:
  *
  *     npx node --conditions=proconsul-source scripts/screenshots.ts            # those in docs/images
- *     npx node --conditions=proconsul-source scripts/screenshots.ts --out DIR [--view 375-dark-zh]... services nodes/app-1
+ *     npx node --conditions=proconsul-source scripts/screenshots.ts --out DIR [--view 375-dark-zh]... [PATH]...
  *
- * A view is a width, optionally followed by `dark`, `zh` and `anonymous`. In paths, `:token`, `:policy`, `:role` and
- * `:query` stand for the sample's IDs. `--consul` shows the same data in the UI of the binary in `REAL_CONSUL_1_16`.
+ * Without paths it takes every page. A view is a width, optionally followed by `dark`, `zh` and `anonymous`. In paths,
+ * `:token`, `:policy`, `:role` and `:query` stand for the sample's IDs.
+ * `--consul` shows the same data in the UI of the binary in `REAL_CONSUL_1_16`.
  */
 import { mkdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
-import { loadSample, type Sample } from '../test/system/ui/sample.ts'
+import { loadSample, samplePath } from '../test/system/ui/sample.ts'
+import { SAMPLE_PAGES } from '../test/system/ui/sample-pages.ts'
 import { type SecuredUi, startSecuredUi } from '../test/system/ui/secured.ts'
 import { pageSettled } from '../test/system/ui/settled.ts'
 
@@ -27,7 +29,7 @@ const DOCS_IMAGES = [
 const GRACE_MS = 500
 const LOAD_TIMEOUT_MS = 15_000
 
-const { values: flags, positionals: paths } = parseArgs({
+const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     out: { type: 'string' },
@@ -36,8 +38,9 @@ const { values: flags, positionals: paths } = parseArgs({
     consul: { type: 'boolean', default: false },
   },
 })
-const isForDocs = paths.length === 0
-if (!isForDocs && flags.out === undefined) throw new Error('paths need --out')
+const isForDocs = flags.out === undefined
+if (isForDocs && (positionals.length > 0 || flags.consul)) throw new Error('paths and --consul need --out')
+const paths = positionals.length > 0 ? positionals : SAMPLE_PAGES.map(([path]) => path)
 if (flags.consul && !process.env.REAL_CONSUL_1_16) throw new Error('--consul needs REAL_CONSUL_1_16')
 const out = resolve(flags.out ?? join(import.meta.dirname, '../docs/images'))
 const shots = isForDocs
@@ -75,7 +78,7 @@ try {
   for (const [view, ofView] of Map.groupBy(shots, ([, , view]) => view)) {
     const page = await openView(browser, ui, view)
     for (const [name, path] of ofView) {
-      await page.goto(ui.url(path.replace(/:(token|policy|role|query)\b/, (_, id: keyof Sample) => sample[id])))
+      await page.goto(ui.url(samplePath(path, sample)))
       if (flags.consul) await page.waitForTimeout(5 * GRACE_MS)
       else await Promise.race([pageSettled(page), page.waitForTimeout(LOAD_TIMEOUT_MS)]).catch(() => {})
       await page.waitForTimeout(GRACE_MS)

@@ -49,10 +49,9 @@ function SearchDialog({ datacenter, onClose }: { datacenter: string; onClose(): 
   return (
     // biome-ignore lint/a11y/useKeyWithClickEvents: a click on the backdrop closes it, as Escape does
     <dialog
-      ref={useModal()}
+      ref={useModal(onClose)}
       class="search"
       aria-label={texts.search}
-      onClose={onClose}
       onClick={(event) => event.target === event.currentTarget && onClose()}
     >
       <div class="search-field">

@@ -85,6 +85,11 @@ export interface Sample {
   query: string
 }
 
+/** Replaces `:token`, `:policy`, `:role` or `:query` in a page's path by the ID. */
+export function samplePath(path: string, sample: Sample): string {
+  return path.replace(/:(token|policy|role|query)\b/, (_, id: keyof Sample) => sample[id])
+}
+
 /** With the `consul` service, there are 30. */
 export async function loadSample(agent: Writer): Promise<Sample> {
   for (const entry of CONFIG_ENTRIES) await agent.must('PUT', '/v1/config', entry)

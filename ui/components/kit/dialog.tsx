@@ -6,13 +6,23 @@ import { Button } from './button.tsx'
 import { classes } from './icon.tsx'
 import { useCommonTexts } from './texts.ts'
 
-/** Shows the `dialog` element that gets the returned ref for as long as the component is mounted. */
-export function useModal() {
+/**
+ * Shows the `dialog` element that gets the returned ref for as long as the component is mounted.
+ * @param onClose called when the browser closes it, as for Escape
+ */
+export function useModal(onClose: () => void) {
   const ref = useRef<HTMLDialogElement>(null)
+  const latest = useRef(onClose)
+  latest.current = onClose
   useLayoutEffect(() => {
     const dialog = ref.current!
+    dialog.onclose = () => latest.current()
     dialog.showModal()
-    return () => dialog.close()
+    return () => {
+      // The event comes later, and would close a dialog that has been opened meanwhile.
+      dialog.onclose = null
+      dialog.close()
+    }
   }, [])
   return ref
 }
@@ -31,7 +41,7 @@ export function Dialog({ title, onClose, footer, wide, children }: DialogProps) 
   const texts = useCommonTexts()
   const id = useId()
   return (
-    <dialog ref={useModal()} class={classes('dialog', wide && 'wide')} aria-labelledby={id} onClose={onClose}>
+    <dialog ref={useModal(onClose)} class={classes('dialog', wide && 'wide')} aria-labelledby={id}>
       <h2 id={id}>{title}</h2>
       {children && <div class="dialog-body">{children}</div>}
       {footer && <div class="actions dialog-footer">{footer}</div>}
