@@ -118,7 +118,10 @@ try {
     const startedAt = performance.now()
     await put(`/v1/agent/check/${status}/service:aa`, undefined)
     const row = services.page.locator(ROW, { has: services.page.getByRole('link', { name: 'aa', exact: true }) })
-    await row.locator(status === 'fail' ? '.status-critical' : '.status-passing').first().waitFor()
+    await row
+      .locator(status === 'fail' ? '.status-critical' : '.status-passing')
+      .first()
+      .waitFor()
     seen.push(performance.now() - startedAt)
   }
   report('from a change of a check until it is on the screen, longest of 5', Math.max(...seen), 'ms')

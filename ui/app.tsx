@@ -3,7 +3,7 @@ import { Menu, Search } from 'lucide-preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Badge, Button, cancelConfirmation, Notice, Overlays, RouteContext } from './components/kit/index.ts'
 import { useConnected } from './live.ts'
-import { linkTo, type Route, useRoute } from './router.ts'
+import { linkTo, navigate, type Route, useRoute } from './router.ts'
 import { useSearch } from './search/use-search.tsx'
 import { CurrentPage } from './shell/current-page.tsx'
 import { Brand, Sidebar } from './shell/sidebar.tsx'
@@ -58,7 +58,7 @@ export function App() {
 function useLandingRoute(route: Route): Route {
   const isRoot = route.path.join('') === ''
   useLayoutEffect(() => {
-    if (isRoot) history.replaceState(history.state, '', linkTo(route.datacenter, ['overview']))
+    if (isRoot) navigate(linkTo(route.datacenter, ['overview']), { replace: true })
   }, [route])
   return isRoot ? { ...route, path: ['overview'] } : route
 }

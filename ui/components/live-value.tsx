@@ -9,7 +9,7 @@ import { Empty, Forbidden, Loading, Notice } from './kit/notice.tsx'
 import { useCommonTexts } from './kit/texts.ts'
 
 interface LiveValueProps<T> {
-  live: Live<T> & { forbidden?: boolean }
+  live: Live<T>
   /** Replaces the general not-found state. */
   missing?: ComponentChildren
   children(value: T): ComponentChildren
