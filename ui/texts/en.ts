@@ -14,18 +14,6 @@ export const en = {
     cluster: 'Cluster',
     datacenter: 'Datacenter',
   },
-  session: {
-    token: 'Token',
-    login: 'Log in',
-    logout: 'Log out',
-    tokenHelp: 'The secret ID of an ACL token. It is stored in this browser until you log out.',
-    theme: 'Theme',
-    auto: 'System',
-    light: 'Light',
-    dark: 'Dark',
-    language: 'Language',
-    away: 'The agent is not responding. The data shown may be out of date; this page reconnects automatically.',
-  },
   common: {
     loading: 'Loading…',
     search: 'Search',
@@ -186,16 +174,6 @@ export const en = {
     run: 'Run it',
     result: (count: number, datacenter: string, failovers: number) =>
       `${count} found in ${datacenter}${failovers > 0 ? `, after ${failovers} other datacenters` : ''}:`,
-  },
-  acl: {
-    tokens: 'Tokens',
-    policies: 'Policies',
-    roles: 'Roles',
-    'auth-methods': 'Auth methods',
-    rules: 'Rules',
-    example: 'An example',
-    off: 'Access control is disabled (acl.enabled), so all requests are allowed.',
-    denied: 'This needs a token with acl = "read". Log in with one.',
   },
   cluster: {
     healthy: (tolerance: number) => `All servers are healthy. Failure tolerance: ${tolerance}.`,

@@ -15,18 +15,6 @@ export const zhCN: Texts = {
     cluster: '集群',
     datacenter: '数据中心',
   },
-  session: {
-    token: '令牌',
-    login: '登录',
-    logout: '退出登录',
-    tokenHelp: 'ACL 令牌的密钥。浏览器会一直保存，直到您退出登录。',
-    theme: '配色',
-    auto: '跟随系统',
-    light: '浅色',
-    dark: '深色',
-    language: '语言',
-    away: 'agent 没有响应。当前显示的是之前的内容，恢复后页面会自动更新。',
-  },
   common: {
     loading: '正在加载…',
     search: '搜索',
@@ -180,16 +168,6 @@ export const zhCN: Texts = {
     run: '执行',
     result: (count, datacenter, failovers) =>
       `在 ${datacenter} 找到 ${count} 个${failovers > 0 ? `（此前尝试了 ${failovers} 个其他数据中心）` : ''}：`,
-  },
-  acl: {
-    tokens: '令牌',
-    policies: '策略',
-    roles: '角色',
-    'auth-methods': '认证方法',
-    rules: '规则',
-    example: '示例',
-    off: '访问控制已关闭：任何人都可以执行任何操作（acl.enabled）。',
-    denied: '需要具有 acl = "read" 权限的令牌，请先登录。',
   },
   cluster: {
     healthy: (tolerance) => `一切正常。还可以承受 ${tolerance} 台服务器故障。`,
