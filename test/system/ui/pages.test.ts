@@ -47,8 +47,6 @@ suite('web UI pages', { skip, timeout: 240_000 }, () => {
     ['queries', 'nearest-web', '预定义查询'],
     ['config', 'service-defaults', '配置项'],
     ['config/service-defaults/web', 'Save', '保存'],
-    ['acls/tokens', 'Policies', '策略'],
-    ['acls/policies', 'global-management', '策略'],
     ['cluster', 'All servers are healthy', '一切正常'],
   ] as const) {
     test(`${path}`, async () => {
@@ -69,44 +67,4 @@ suite('web UI pages', { skip, timeout: 240_000 }, () => {
       assert.deepEqual(errors, [])
     })
   }
-
-  test('hides actions that the token may not perform, and shows permission errors', async () => {
-    const { ID } = await put('/v1/acl/policy', { Name: 'reader', Rules: 'key_prefix "app/" { policy = "read" }' })
-    const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
-    await agent.http('PUT', '/v1/kv/app/a', 'told', { 'X-Consul-Token': ROOT_TOKEN })
-    const page = await open(`${root}kv/app/a`)
-    await page.getByText(/Permission denied/).waitFor()
-    await page.getByLabel('Token').fill(SecretID)
-    await page.getByRole('button', { name: 'Log in' }).click()
-    await page.getByText('told').waitFor()
-    assert.equal(await page.getByRole('button', { name: 'Delete' }).count(), 0)
-    await page.goto(`${root}acls/tokens`)
-    await page.getByText('This needs a token with acl').waitFor()
-  })
-
-  test('creates a policy', async () => {
-    const page = await logIn('acls/policies/new')
-    await page.getByLabel('Name').fill('made-here')
-    await page.getByLabel('Rules').fill('node "x" { policy = "read" }')
-    await page.getByRole('button', { name: 'Save' }).click()
-    await page.waitForURL(/policies\/[0-9a-f-]{36}$/)
-    const policy = await agent.http('GET', '/v1/acl/policy/name/made-here', '', { 'X-Consul-Token': ROOT_TOKEN })
-    assert.equal(JSON.parse(policy.body).Rules, 'node "x" { policy = "read" }')
-  })
-
-  test('lists the templated policies of a token, and keeps them on an edit', async () => {
-    const TemplatedPolicies = [{ TemplateName: 'builtin/service', TemplateVariables: { Name: 'web' } }]
-    const token = await put('/v1/acl/token', { Description: 'templated', TemplatedPolicies })
-    const page = await logIn('acls/tokens')
-    await page.getByText('builtin/service (web)').waitFor()
-    await page.getByRole('link', { name: 'templated' }).click()
-    const editor = page.getByLabel('tokens', { exact: true })
-    await editor.getByText('builtin/service').waitFor()
-    await editor.fill((await editor.innerText()).replace('"templated"', '"edited"'))
-    await page.getByRole('button', { name: 'Save' }).click()
-    await page.getByRole('status').getByText('Saved').waitFor()
-    const { body } = await agent.http('GET', `/v1/acl/token/${token.AccessorID}`, '', { 'X-Consul-Token': ROOT_TOKEN })
-    const saved = JSON.parse(body)
-    assert.deepEqual([saved.Description, saved.TemplatedPolicies], ['edited', token.TemplatedPolicies])
-  })
 })

@@ -123,6 +123,12 @@ function Combobox({ control, text, offered, placeholder, disabled, picksFirst, o
   useLayoutEffect(() => {
     if (activeId) document.getElementById(activeId)?.scrollIntoView({ block: 'nearest' })
   }, [activeId])
+  // A form must not be saved without an entry that has been typed but not picked.
+  const unpicked = picksFirst && text.trim() !== '' ? texts.unpicked : ''
+  useLayoutEffect(
+    () => (document.getElementById(control.id) as HTMLInputElement).setCustomValidity(unpicked),
+    [unpicked],
+  )
   const close = () => {
     setOpen(false)
     setActive(-1)

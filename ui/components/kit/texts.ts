@@ -41,6 +41,7 @@ export const useCommonTexts = defineTexts({
         ? `${all.toLocaleString('en')} total`
         : `${shown.toLocaleString('en')} of ${all.toLocaleString('en')}`,
     noMatch: 'No matches',
+    unpicked: 'Pick an entry from the list, or clear this text.',
     noMatchHelp: 'Try another search, or remove a filter.',
     copy: (what: string) => `Copy ${what}`,
     copied: 'Copied',
@@ -101,6 +102,7 @@ export const useCommonTexts = defineTexts({
         ? `共 ${all.toLocaleString('en')} 项`
         : `${shown.toLocaleString('en')} / ${all.toLocaleString('en')} 项`,
     noMatch: '没有匹配项',
+    unpicked: '请从列表中选择一项，或清除此文本。',
     noMatchHelp: '请更换搜索词，或移除筛选条件。',
     copy: (what) => `复制${what}`,
     copied: '已复制',
