@@ -115,6 +115,8 @@ function extensionsOf({ label, language, readOnly, isInvalid }: CodeOptions): Ex
     LANGUAGES[language],
     EditorState.readOnly.of(readOnly),
     EditorView.contentAttributes.of({
+      // Keeps a scrollable editor reachable by keyboard when it is read-only.
+      tabindex: '0',
       'aria-label': label,
       'aria-invalid': String(isInvalid),
       'aria-readonly': String(readOnly),
