@@ -7,11 +7,11 @@ import { LiveValue } from '../components/live-value.tsx'
 import { Tags } from '../components/pairs.tsx'
 import { Rows } from '../components/rows.tsx'
 import { Search } from '../components/search.tsx'
-import { Topology } from '../components/topology.tsx'
 import { useLive } from '../live.ts'
 import type { Route } from '../router.ts'
 import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
+import { Topology } from './mesh/topology.tsx'
 
 const ROW_PX = 56
 /** The servers' own service, which is never part of the mesh. */

@@ -1,14 +1,14 @@
 /** Intentions page: which mesh services may connect to each other. */
 import { useState } from 'preact/hooks'
-import type { Intention } from '../../src/api/index.ts'
-import { agentOf } from '../agent.ts'
-import { ActionButton, ActionError, useAction } from '../components/action.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { Search } from '../components/search.tsx'
-import { useLive } from '../live.ts'
-import { usePermission } from '../permissions.ts'
-import { linkTo, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
+import type { Intention } from '../../../src/api/index.ts'
+import { agentOf } from '../../agent.ts'
+import { ActionButton, ActionError, useAction } from '../../components/action.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { Search } from '../../components/search.tsx'
+import { useLive } from '../../live.ts'
+import { usePermission } from '../../permissions.ts'
+import { linkTo, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 type Action = 'allow' | 'deny'
 

@@ -1,6 +1,6 @@
 /** Proxy metrics: summary stats, and a chart of the last minutes. */
-import type { Series, Stat } from '../metrics/provider.ts'
-import { useTexts } from '../texts/index.ts'
+import type { Series, Stat } from '../../metrics/provider.ts'
+import { useTexts } from '../../texts/index.ts'
 
 const WIDTH = 320
 const HEIGHT = 72

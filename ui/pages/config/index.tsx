@@ -1,14 +1,14 @@
 /** Config entry pages. */
-import type { ConfigEntry } from '../../src/api/index.ts'
-import { CONFIG_KINDS } from '../../src/model/config-entries/config-entry.ts'
-import { agentOf } from '../agent.ts'
-import { Document } from '../components/document.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { Search } from '../components/search.tsx'
-import { useLive } from '../live.ts'
-import { usePermission } from '../permissions.ts'
-import { linkTo, navigate, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
+import type { ConfigEntry } from '../../../src/api/index.ts'
+import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
+import { agentOf } from '../../agent.ts'
+import { Document } from '../../components/document.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { Search } from '../../components/search.tsx'
+import { useLive } from '../../live.ts'
+import { usePermission } from '../../permissions.ts'
+import { linkTo, navigate, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 /** `config`, `config/new` and `config/KIND/NAME`. */
 export default function Config({ route }: { route: Route }) {
