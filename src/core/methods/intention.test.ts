@@ -71,6 +71,29 @@ suite('intentions', () => {
     )
   })
 
+  for (const [removal, Op, fields] of [
+    ['deleted', 'delete', {}],
+    ['moved to another destination', 'update', { DestinationName: 'cache', Action: 'allow' }],
+  ] as const) {
+    test(`are not brought back by a check-and-set from before they were ${removal}`, () => {
+      const { apply, entry, call, list } = cluster()
+      const ID = apply('create', { Action: 'allow' })
+      apply('create', { SourceName: 'api', Action: 'allow' })
+      const seen = entry()!
+      apply(Op, { ID, ...fields })
+      assert.equal(call('ConfigEntry.Apply', { Op: 'upsert-cas', Entry: seen }), false)
+      assert.equal(call('ConfigEntry.Delete', { Op: 'delete-cas', Entry: seen }).Deleted, false)
+      assert.deepEqual(
+        list().flatMap((each) => (each.DestinationName === 'db' ? each.SourceName : [])),
+        ['api'],
+      )
+      // A change for another destination is no conflict.
+      const current = entry()!
+      apply('delete', { ID: apply('create', { DestinationName: 'other', Action: 'deny' }) })
+      assert.equal(call('ConfigEntry.Apply', { Op: 'upsert-cas', Entry: { ...current, Meta: { a: 'b' } } }), true)
+    })
+  }
+
   test('get stable IDs for legacy replication', () => {
     const { apply, list, call, setEntry } = cluster()
     const legacyList = () =>

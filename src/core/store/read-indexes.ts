@@ -27,6 +27,8 @@ export type ReadSubject =
   /** A mapping of the service to a gateway of that kind was added, changed or removed. */
   | `gateway ${string}`
   | 'virtual IP'
+  /** A legacy intention to the service was deleted, or given another destination. */
+  | 'legacy intentions'
   /** A service name has got its first instance of some kind, or lost its last. Its name is "". */
   | 'service names'
   /** The cluster ID has changed. Its name is "". */
@@ -63,6 +65,10 @@ const SUBJECTS: { [T in TableName]?: Subjects<Tables[T]> } = {
   'gateway-services': (before, after) =>
     [before, after].flatMap((row) => (row ? [keyOf(`gateway ${row.GatewayKind}`, row.Service.Name)] : [])),
   'service-virtual-ips': (before, after) => [keyOf('virtual IP', (after ?? before)!.Service.ServiceName.Name)],
+  intentions: (before, after) =>
+    before === undefined || before.fromEntry || before.DestinationName === after?.DestinationName
+      ? []
+      : [keyOf('legacy intentions', before.DestinationName)],
   'ca-config': (before, after) => (before?.ClusterID === after?.ClusterID ? [] : [keyOf('trust domain', '')]),
 }
 

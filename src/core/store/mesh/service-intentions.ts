@@ -30,6 +30,7 @@ import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { configKey, fold, intentionEndPrefix, TABLES } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 import { setSystemMetadata, systemMetadata } from '../system-metadata.ts'
 
 const KIND = 'service-intentions'
@@ -58,11 +59,13 @@ export function serviceIntentions(txn: ReadTxn, destination: string): ServiceInt
   // Sources in other namespaces are ignored, since Consul's community edition has no namespaces.
   const rows = intentionsTo(txn, destination).filter(({ SourceNS }) => [NAMESPACE, WILDCARD].includes(SourceNS))
   if (rows.length === 0) return undefined
+  // A removal changes no remaining row, yet must fail a check-and-set that would bring the intention back.
+  const removedAt = readIndex(txn, 'legacy intentions', destination)
   const entry = completeEntry({
     Kind: KIND,
     Name: rows[0]!.DestinationName,
     CreateIndex: rows.reduce((index, row) => Math.min(index, row.CreateIndex), Number.POSITIVE_INFINITY),
-    ModifyIndex: rows.reduce((index, row) => Math.max(index, row.ModifyIndex), 0),
+    ModifyIndex: rows.reduce((index, row) => Math.max(index, row.ModifyIndex), removedAt),
   })
   const sources = new Map(rows.map((row) => [fold(row.SourceName), sourceOf(row)]))
   return { ...entry, Sources: normalizedSources({ ...entry, Sources: [...sources.values()] }) }
