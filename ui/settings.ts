@@ -3,6 +3,8 @@ export interface Settings {
   version: string
   /** The agent's datacenter. */
   datacenter: string
+  /** Where config entries and intentions are written. */
+  primaryDatacenter: string
   acl: boolean
   /** URL templates of external service dashboards, by name. */
   dashboards: Record<string, string>

@@ -130,6 +130,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
   const settings = () => ({
     version: PROCONSUL_VERSION,
     datacenter: config.datacenter,
+    primaryDatacenter: config.primaryDatacenter,
     acl: config.acl.enabled,
     dashboards: ui.dashboards,
     metrics: {

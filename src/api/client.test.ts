@@ -36,6 +36,13 @@ suite('requests', () => {
     ['kv unlock', (c) => c.kv.put('a', 'v', { release: 's' }), 'PUT /v1/kv/a?release=s'],
     ['kv delete', (c) => c.kv.delete('a', { cas: 7n }), 'DELETE /v1/kv/a?cas=7'],
     ['kv delete a tree', (c) => c.kv.delete('a', { recurse: true }), 'DELETE /v1/kv/a?recurse='],
+    ['config get', (c) => c.config.get('service-defaults', 'a?b#c'), 'GET /v1/config/service-defaults/a%3Fb%23c'],
+    [
+      'config delete',
+      (c) => c.config.delete('service-defaults', 'web?%', { cas: 7 }),
+      'DELETE /v1/config/service-defaults/web%3F%25?cas=7',
+    ],
+    ['intention delete', (c) => c.intention.delete('a#b'), 'DELETE /v1/connect/intentions/a%23b'],
     ['datacenters', (c) => c.catalog.datacenters(), 'GET /v1/catalog/datacenters', []],
     [
       'nodes',

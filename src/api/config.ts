@@ -5,6 +5,7 @@ import {
   bodyText,
   type Caller,
   decodeJson,
+  escapePath,
   expectOk,
   type ReadOptions,
   type Reply,
@@ -42,16 +43,20 @@ export interface ConfigEntries {
 
 export function makeConfigEntries(caller: Caller): ConfigEntries {
   return {
-    get: (kind, name, options) => caller.read<ConfigEntry>(`/v1/config/${kind}/${name}`, options),
-    list: (kind, options) => caller.read<ConfigEntry[]>(`/v1/config/${kind}`, options),
+    get: (kind, name, options) => caller.read<ConfigEntry>(entryPath(kind, name), options),
+    list: (kind, options) => caller.read<ConfigEntry[]>(`/v1/config/${escapePath(kind)}`, options),
     async set(entry, { cas, ...options } = {}) {
       const body = typeof entry === 'string' ? entry : JSON.stringify(entry)
       const response = expectOk(await caller.send('PUT', '/v1/config', options, { cas }, body))
       return bodyText(response).trim() === 'true'
     },
     async delete(kind, name, { cas, ...options } = {}) {
-      const response = expectOk(await caller.send('DELETE', `/v1/config/${kind}/${name}`, options, { cas }))
+      const response = expectOk(await caller.send('DELETE', entryPath(kind, name), options, { cas }))
       return decodeJson(response) !== false
     },
   }
+}
+
+function entryPath(kind: string, name: string): string {
+  return `/v1/config/${escapePath(kind)}/${escapePath(name)}`
 }

@@ -92,7 +92,7 @@ export { UnsupportedFeatureError } from './features.ts'
 export type { FollowedRead, FollowOptions } from './follow-many.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './health.ts'
 export type { HeldSession } from './held-session.ts'
-export type { Intention, IntentionInput, Intentions } from './intention.ts'
+export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Intentions } from './intention.ts'
 export type {
   Federation,
   FederationState,

@@ -5,6 +5,7 @@ import {
   bodyText,
   type Caller,
   decodeJson,
+  escapePath,
   expectOk,
   type ReadOptions,
   type Reply,
@@ -29,6 +30,12 @@ export interface IntentionPermission {
     }[]
     Methods?: string[]
   }
+  JWT?: IntentionJwt
+}
+
+/** Requests must carry a JWT of one of these providers (`jwt-provider` config entries), with these claims. */
+export interface IntentionJwt {
+  Providers?: { Name: string; VerifyClaims?: { Path?: string[]; Value?: string }[] }[]
 }
 
 export interface Intention {
@@ -37,12 +44,16 @@ export interface Intention {
   Description: string
   SourceNS: string
   SourceName: string
+  /** The cluster peer of the source; absent for a local one. */
+  SourcePeer?: string
   DestinationNS: string
   DestinationName: string
   SourceType: string
   /** Absent if `Permissions` decide per request. */
   Action: 'allow' | 'deny'
   Permissions?: IntentionPermission[]
+  /** The requirement of the destination's config entry, which applies to all its sources. */
+  JWT?: IntentionJwt
   Meta: Record<string, string> | null
   /** From 1 to 9; the highest wins. */
   Precedence: number
@@ -85,7 +96,7 @@ export function makeIntentions(caller: Caller): Intentions {
   return {
     list: (options) => caller.read<Intention[]>(PATH, options),
     async get(id, options) {
-      const response = await caller.send('GET', `${PATH}/${id}`, options)
+      const response = await caller.send('GET', `${PATH}/${escapePath(id)}`, options)
       return response.status === 404 ? undefined : decodeJson<Intention>(ok(response))
     },
     async create(intention, options) {
@@ -93,10 +104,10 @@ export function makeIntentions(caller: Caller): Intentions {
       return decodeJson<{ ID: string }>(expectOk(response)).ID
     },
     async update(id, intention, options) {
-      expectOk(await caller.send('PUT', `${PATH}/${id}`, options, {}, JSON.stringify(intention)))
+      expectOk(await caller.send('PUT', `${PATH}/${escapePath(id)}`, options, {}, JSON.stringify(intention)))
     },
     async delete(id, options) {
-      expectOk(await caller.send('DELETE', `${PATH}/${id}`, options))
+      expectOk(await caller.send('DELETE', `${PATH}/${escapePath(id)}`, options))
     },
     async getExact(source, destination, options) {
       const response = await caller.send('GET', EXACT, options, { source, destination })
