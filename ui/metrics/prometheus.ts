@@ -2,7 +2,6 @@
  * Prometheus metrics provider for Envoy proxies, using Envoy's metric names and the labels that Consul configures. One
  * query fetches all stats of a kind; a label identifies each result.
  */
-import { en } from '../texts/en.ts'
 import type { MetricsProvider, Series, Stat, StatsByName } from './provider.ts'
 
 const PERIOD_S = 15 * 60
@@ -10,7 +9,8 @@ const STEP_S = 15
 const WINDOW = '[15m]'
 /** Range for `irate`, which uses only the last two samples. */
 const LATEST = '[10m]'
-const { short } = en.metrics
+/** Three significant digits, with a suffix for thousands, millions and so on. */
+const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 }).format
 const HTTP = new Set(['http', 'http2', 'grpc'])
 
 interface Result {

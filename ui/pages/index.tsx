@@ -39,6 +39,8 @@ const kv = lazy(() => import('./kv.tsx'))
 const intentions = lazy(() => import('./intentions/index.tsx'))
 const queries = lazy(() => import('./queries.tsx'))
 const config = lazy(() => import('./config/index.tsx'))
+const peers = lazy(() => import('./peers/index.tsx'))
+const routingConfig = lazy(() => import('./mesh/routing-config.tsx'))
 const acl = lazy(() => import('./acl/index.tsx'))
 const cluster = lazy(() => import('./cluster.tsx'))
 
@@ -50,6 +52,8 @@ export const SECTIONS: readonly Section[] = [
   { path: 'intentions', page: intentions },
   { path: 'queries', page: queries },
   { path: 'config', page: config },
+  { path: 'peers', page: peers },
+  { path: 'routing-config', page: (rest) => (rest[0] ? routingConfig() : undefined) },
   { path: 'acls', page: acl },
   { path: 'cluster', page: cluster },
 ]

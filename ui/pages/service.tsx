@@ -1,5 +1,5 @@
 /** Service page: its instances and their details. */
-import type { CheckServiceNode, TopologyKind } from '../../src/api/index.ts'
+import type { CheckServiceNode } from '../../src/api/index.ts'
 import { countsOf } from '../components/checks.tsx'
 import { HealthOf } from '../components/health.tsx'
 import { addressOf, checksWithProxy, Instance, instanceLink } from '../components/instance.tsx'
@@ -11,8 +11,18 @@ import { useLive } from '../live.ts'
 import type { Route } from '../router.ts'
 import { settings } from '../settings.ts'
 import { useTexts } from '../texts/index.ts'
-import { Topology } from './mesh/topology.tsx'
+import IntentionsTab from './intentions/service-tab.tsx'
+import GatewayServices from './mesh/gateway-services.tsx'
+import Routing from './mesh/routing.tsx'
+import Topology from './mesh/topology.tsx'
 
+const TABS: Record<string, typeof Topology> = {
+  topology: Topology,
+  intentions: IntentionsTab,
+  routing: Routing,
+  upstreams: GatewayServices,
+  services: GatewayServices,
+}
 const ROW_PX = 56
 /** The servers' own service, which is never part of the mesh. */
 const CONSUL = 'consul'
@@ -29,6 +39,15 @@ export default function Service({ route }: { route: Route }) {
       {(instances) => {
         const one = instances.find((each) => each.Node.Node === node && each.Service.ID === id)
         if (one !== undefined) return <Instance route={route} instance={one} proxies={proxies ?? []} />
+        const Tab = TABS[route.path[2] ?? '']
+        if (Tab !== undefined) {
+          return (
+            <>
+              <h1>{name}</h1>
+              <Tab route={route} name={name} kind={instances[0]?.Service.Kind ?? ''} rest={route.path.slice(3)} />
+            </>
+          )
+        }
         return <Instances route={route} name={name} instances={instances} proxies={proxies} />
       }}
     </LiveValue>
@@ -57,7 +76,7 @@ function Instances({ route, name, instances, proxies }: InstancesProps) {
     <>
       <h1>{name}</h1>
       <Dashboards route={route} name={name} />
-      {isInMesh ? <Topology route={route} name={name} kind={kind as TopologyKind} /> : null}
+      {isInMesh ? <Topology route={route} name={name} kind={kind} rest={[]} /> : null}
       <div class="tools">
         <Search value={route.query.get('filter') ?? ''} help={texts.services.instanceHelp} />
       </div>

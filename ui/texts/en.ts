@@ -73,48 +73,11 @@ export const en = {
     instanceHelp: 'Name, node, address or tag',
   },
   topology: {
-    title: 'Service mesh',
     proxy: 'Proxy',
     proxyOf: 'Proxy of',
     outside:
       'This service has no proxy, so its mesh topology is unknown. Register it with "connect": { "sidecar_service": {} } to see the topology here.',
-    callers: 'Called by',
     called: 'Calls',
-    noCallers: 'No known service calls it.',
-    noneCalled: 'It calls no other service.',
-    transparent: 'all traffic goes through its proxies',
-    allowed: 'Allowed',
-    denied: 'Denied',
-    allow: (source: string, destination: string) => `Allow ${source} → ${destination}`,
-    /** How a relationship was inferred, if no proxy declares it. */
-    sources: {
-      'specific-intention': 'by its intention',
-      'wildcard-intention': 'by a wildcard intention',
-      'default-allow': 'by default',
-      'routing-config': 'routes to other services',
-    },
-    showAll: (count: number) => `Show all ${count}`,
-    filtered: 'Some services are hidden by ACLs.',
-  },
-  metrics: {
-    period: 'The last 15 minutes',
-    none: 'There was no traffic in the last 15 minutes.',
-    failed: 'Failed to load metrics:',
-    /** Three significant digits with a suffix for thousands, millions and so on. */
-    short: (value: number) =>
-      new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 }).format(value),
-    series: { Successes: 'Successes', Errors: 'Errors', Inbound: 'Received', Outbound: 'Sent' },
-    /** Label and description of each stat, by Consul's abbreviation. */
-    known: {
-      RPS: ['Requests', 'Requests per second, averaged over 15 minutes'],
-      ER: ['Errors', 'Share of requests with a 5xx response in the last 15 minutes'],
-      P50: ['Median', 'Median request duration over the last 15 minutes'],
-      P99: ['99% within', '99th percentile of request duration over the last 15 minutes'],
-      CR: ['Connections', 'New connections per second, averaged over 15 minutes'],
-      RX: ['Received', 'Bits received per second, averaged over 15 minutes'],
-      TX: ['Sent', 'Bits sent per second, averaged over 15 minutes'],
-      NR: ['Failed', 'Failed connections per second, averaged over 15 minutes'],
-    } as Record<'RPS' | 'ER' | 'P50' | 'P99' | 'CR' | 'RX' | 'TX' | 'NR', [short: string, long: string]>,
   },
   kv: {
     title: 'Key/Value',
@@ -159,16 +122,6 @@ export const en = {
     sessions: 'Sessions',
     end: 'End',
     endSession: 'End this session? Its locks will be released, or its keys deleted.',
-  },
-  intentions: {
-    searchHelp: 'Source or destination',
-    source: 'Source',
-    destination: 'Destination',
-    action: 'Action',
-    precedence: 'Precedence',
-    allow: 'Allow',
-    deny: 'Deny',
-    byRequest: 'By request',
   },
   queries: {
     run: 'Run it',

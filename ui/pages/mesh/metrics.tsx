@@ -1,6 +1,6 @@
 /** Proxy metrics: summary stats, and a chart of the last minutes. */
 import type { Series, Stat } from '../../metrics/provider.ts'
-import { useTexts } from '../../texts/index.ts'
+import { useTexts } from './texts.ts'
 
 const WIDTH = 320
 const HEIGHT = 72
@@ -11,8 +11,9 @@ const IS_BAD = /error|fail/i
 
 export function Stats({ stats }: { stats: readonly Stat[] }) {
   const known: Readonly<Record<string, readonly [short: string, long: string] | undefined>> = useTexts().metrics.known
+  if (stats.length === 0) return null
   return (
-    <dl class="stats">
+    <dl class="topology-stats">
       {stats.slice(0, STATS_MAX).map(({ label, desc, value }) => {
         const [short, long] = (desc === '' ? known[label] : undefined) ?? [label, textOf(desc)]
         return (
@@ -47,7 +48,7 @@ export function SeriesChart({ series }: { series: Series }) {
   const nameOf = (label: string) => (texts.metrics.series as Record<string, string | undefined>)[label] ?? label
   const summary = labels.map((label) => `${nameOf(label)} ${now(label)}`).join(', ')
   return (
-    <figure class="series">
+    <figure class="topology-series">
       <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${texts.metrics.period}: ${summary}`}>
         <title>{texts.metrics.period}</title>
         {labels.map((label, layer) => (

@@ -1,173 +1,148 @@
-/** Mesh topology of a service: its downstreams and upstreams, with their health, intentions and traffic. */
+/** The Topology tab of a service: its downstreams and upstreams, with their health, intentions and traffic. */
+import { Network } from 'lucide-preact'
 import { useState } from 'preact/hooks'
-import type { ServiceTopology, TopologyEnd, TopologyKind } from '../../../src/api/index.ts'
-import { agentOf } from '../../agent.ts'
-import { ActionButton } from '../../components/action.tsx'
-import { HealthOf } from '../../components/health.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
+import type { ServiceTopology, TopologyEnd } from '../../../src/api/index.ts'
+import { Badge, Button, LiveValue, Notice, Status } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { hasMetrics, type Stat, type StatsByName } from '../../metrics/provider.ts'
 import { type ServiceMetrics, useServiceMetrics } from '../../metrics/use-service-metrics.ts'
-import { usePermission } from '../../permissions.ts'
-import { linkTo, type Route } from '../../router.ts'
-import { useTexts } from '../../texts/index.ts'
+import { linkTo } from '../../router.ts'
+import { healthOfService, serviceLink } from '../mesh/catalog.ts'
+import { Decision } from './decision.tsx'
 import { SeriesChart, Stats } from './metrics.tsx'
+import type { ServiceTabProps } from './service-tabs.ts'
+import { useTexts } from './texts.ts'
 
 /** Number of services shown initially. With a default allow policy there can be thousands. */
-const NEIGHBOURS_SHOWN = 12
+const NEIGHBORS_SHOWN = 12
+const HEALTH_ORDER = ['critical', 'warning', 'passing', 'none']
 
-interface Props {
-  route: Route
-  name: string
-  kind: TopologyKind
-}
-
-export function Topology({ route, name, kind }: Props) {
+export default function Topology({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const texts = useTexts()
-  const dc = encodeURIComponent(route.datacenter)
   const live = useLive<ServiceTopology>(
-    `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&dc=${dc}`,
+    `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&dc=${encodeURIComponent(datacenter)}`,
   )
-  const { metrics, failure } = useServiceMetrics(name, route.datacenter, live.value?.Protocol)
+  const { metrics, failure } = useServiceMetrics(name, datacenter, live.value?.Protocol)
+  const own = { datacenter, name }
   return (
-    <section aria-labelledby="mesh">
-      <h2 id="mesh">{texts.topology.title}</h2>
-      <LiveValue live={live}>
-        {({ Protocol, TransparentProxy, Upstreams, Downstreams, FilteredByACLs }) => (
-          <>
-            <div class="mesh">
-              <Neighbours route={route} name={name} ends={Downstreams} isCaller stats={metrics?.downstreams} />
-              <div class="self">
-                <h3>{name}</h3>
-                <p class="quiet">
-                  {[Protocol, TransparentProxy ? texts.topology.transparent : ''].filter(Boolean).join(' · ')}
-                </p>
-                {hasMetrics ? <OwnMetrics metrics={metrics} failure={failure} /> : null}
+    <LiveValue live={live}>
+      {({ Protocol, TransparentProxy, Upstreams, Downstreams, FilteredByACLs }) => (
+        <>
+          <div class="topology">
+            <Neighbors {...own} ends={Downstreams} isCaller stats={metrics?.downstreams} />
+            <section class="topology-self card" aria-label={name}>
+              <div class="cluster">
+                <h2>{name}</h2>
+                {Protocol && <Badge title={texts.protocol}>{Protocol}</Badge>}
+                {TransparentProxy && <Badge>{texts.topology.transparent}</Badge>}
               </div>
-              <Neighbours route={route} name={name} ends={Upstreams} stats={metrics?.upstreams} />
-            </div>
-            {FilteredByACLs ? <p class="quiet">{texts.topology.filtered}</p> : null}
-          </>
-        )}
-      </LiveValue>
-    </section>
+              {hasMetrics && <OwnMetrics metrics={metrics} failure={failure} />}
+            </section>
+            <Neighbors {...own} ends={Upstreams} isCaller={false} stats={metrics?.upstreams} />
+          </div>
+          {[...Upstreams, ...Downstreams].some(({ Source }) => Source === 'default-allow') && (
+            <Notice tone="warning">{texts.topology.defaultAllow}</Notice>
+          )}
+          {FilteredByACLs && <p class="quiet small">{texts.topology.filtered}</p>}
+        </>
+      )}
+    </LiveValue>
   )
 }
 
 function OwnMetrics({ metrics, failure }: { metrics: ServiceMetrics | undefined; failure: string | undefined }) {
-  const texts = useTexts()
+  const texts = useTexts().metrics
+  const hasSeries = metrics !== undefined && metrics.series.data.length > 0
   return (
     <>
-      {metrics === undefined ? null : metrics.stats.length === 0 && metrics.series.data.length === 0 ? (
-        <p class="quiet">{texts.metrics.none}</p>
-      ) : (
-        <>
-          <Stats stats={metrics.stats} />
-          {metrics.series.data.length === 0 ? null : <SeriesChart series={metrics.series} />}
-        </>
-      )}
-      {failure === undefined ? null : (
-        <p class="notice warning" role="status">
-          {texts.metrics.failed} {failure}
-        </p>
+      {metrics?.stats.length === 0 && !hasSeries && <p class="quiet">{texts.none}</p>}
+      <Stats stats={metrics?.stats ?? []} />
+      {hasSeries && <SeriesChart series={metrics.series} />}
+      {failure !== undefined && (
+        <Notice tone="warning" title={texts.failed}>
+          {failure}
+        </Notice>
       )}
     </>
   )
 }
 
-interface NeighboursProps {
-  route: Route
+interface SideProps {
+  datacenter: string
   name: string
-  ends: readonly TopologyEnd[]
-  isCaller?: boolean
-  stats: StatsByName | undefined
-}
-
-function Neighbours({ route, name, ends, isCaller = false, stats }: NeighboursProps) {
-  const texts = useTexts()
-  const [showsAll, showAll] = useState(false)
-  const shown = showsAll ? ends : ends.slice(0, NEIGHBOURS_SHOWN)
-  return (
-    <div class={isCaller ? 'callers' : 'called'}>
-      <h3>{isCaller ? texts.topology.callers : texts.topology.called}</h3>
-      {ends.length === 0 ? <p class="quiet">{texts.topology[isCaller ? 'noCallers' : 'noneCalled']}</p> : null}
-      <ul class="plain">
-        {shown.map((end) => (
-          <li key={`${end.Name} ${end.Source}`}>
-            <Neighbour route={route} name={name} end={end} isCaller={isCaller} stats={statsFor(end, route, stats)} />
-          </li>
-        ))}
-      </ul>
-      {shown.length < ends.length ? (
-        <button type="button" onClick={() => showAll(true)}>
-          {texts.topology.showAll(ends.length)}
-        </button>
-      ) : null}
-    </div>
-  )
-}
-
-function statsFor({ Name, Datacenter }: TopologyEnd, route: Route, stats: StatsByName | undefined): readonly Stat[] {
-  return stats?.[`${Name}.default.${Datacenter || route.datacenter}`] ?? stats?.[Name] ?? []
-}
-
-interface NeighbourProps {
-  route: Route
-  name: string
-  end: TopologyEnd
   isCaller: boolean
-  stats: readonly Stat[]
 }
 
-function Neighbour({ route, name, end, isCaller, stats }: NeighbourProps) {
-  const texts = useTexts()
-  const [source, destination] = isCaller ? [end.Name, name] : [name, end.Name]
-  const counts = { passing: end.ChecksPassing, warning: end.ChecksWarning, critical: end.ChecksCritical }
-  const sourceText = texts.topology.sources[end.Source as keyof typeof texts.topology.sources]
+function Neighbors({
+  ends,
+  stats,
+  ...side
+}: SideProps & { ends: readonly TopologyEnd[]; stats: StatsByName | undefined }) {
+  const texts = useTexts().topology
+  const [showsAll, showAll] = useState(false)
+  const title = side.isCaller ? texts.callers : texts.called
+  // What is denied or failing comes first, so that it is never among the hidden.
+  const isDenied = ({ Intention }: TopologyEnd) => Number(!Intention.Allowed && !Intention.HasPermissions)
+  const rank = (end: TopologyEnd) => HEALTH_ORDER.indexOf(healthOfService(end))
+  const sorted = ends.toSorted((a, b) => isDenied(b) - isDenied(a) || rank(a) - rank(b))
+  const shown = showsAll ? sorted : sorted.slice(0, NEIGHBORS_SHOWN)
+  const statsOf = ({ Name, Datacenter }: TopologyEnd) =>
+    [`${Name}.default.${Datacenter || side.datacenter}`, Name].map((key) => stats?.[key]).find(Array.isArray) ?? []
   return (
-    <>
-      <a class="end" href={linkTo(end.Datacenter || route.datacenter, ['services', end.Name])}>
-        <HealthOf counts={counts} />
-        <strong>{end.Name}</strong>
-        {end.InstanceCount > 0 ? <span class="quiet">{texts.services.instances(end.InstanceCount)}</span> : null}
-      </a>
-      <p>
-        <Decision route={route} source={source} destination={destination} intention={end.Intention} />
-        {sourceText === undefined ? null : <span class="quiet"> {sourceText}</span>}
-      </p>
-      {stats.length === 0 ? null : <Stats stats={stats} />}
-    </>
+    <section class={side.isCaller ? 'topology-callers' : 'topology-called'} aria-label={title}>
+      <h2>{title}</h2>
+      {ends.length === 0 ? (
+        <p class="topology-none quiet">{side.isCaller ? texts.noCallers : texts.noneCalled}</p>
+      ) : (
+        <ul>
+          {shown.map((end) => (
+            <li key={`${end.Name} ${end.PeerName} ${end.Source}`} class="card" data-denied={isDenied(end) === 1}>
+              <Neighbor {...side} end={end} stats={statsOf(end)} />
+            </li>
+          ))}
+        </ul>
+      )}
+      {shown.length < ends.length && <Button onClick={() => showAll(true)}>{texts.showAll(ends.length)}</Button>}
+    </section>
   )
 }
 
-interface DecisionProps {
-  route: Route
-  source: string
-  destination: string
-  intention: TopologyEnd['Intention']
-}
-
-function Decision({ route, source, destination, intention }: DecisionProps) {
+function Neighbor({
+  datacenter,
+  name,
+  isCaller,
+  end,
+  stats,
+}: SideProps & { end: TopologyEnd; stats: readonly Stat[] }) {
   const texts = useTexts()
-  if (intention.HasPermissions) {
-    const entry = linkTo(route.datacenter, ['config', 'service-intentions', destination])
-    return <a href={entry}>{texts.intentions.byRequest}</a>
-  }
-  if (intention.Allowed) return <span class="passing">✓ {texts.topology.allowed}</span>
+  const { Name, PeerName = '', Datacenter, Source, InstanceCount } = end
+  const origin = texts.topology.sources[Source as keyof typeof texts.topology.sources]
+  const isRemote = PeerName === '' && Datacenter !== '' && Datacenter !== datacenter
+  const href =
+    Source === 'routing-config'
+      ? linkTo(datacenter, ['routing-config', Name])
+      : serviceLink(isRemote ? Datacenter : datacenter, Name, PeerName)
+  const pair = isCaller
+    ? { source: Name, peer: PeerName, group: '', destination: name }
+    : { source: name, peer: '', group: '', destination: Name }
   return (
     <>
-      <a class="critical" href={linkTo(route.datacenter, ['intentions'], { filter: destination })}>
-        ✕ {texts.topology.denied}
-      </a>{' '}
-      {/* An exact deny intention is deliberate, so do not offer to override it. */}
-      {intention.HasExact ? null : <AllowButton route={route} source={source} destination={destination} />}
+      <div class="topology-name">
+        <Status health={healthOfService(end)} compact />
+        <a href={href}>{Name}</a>
+        {InstanceCount > 0 && <span class="quiet small">{texts.instances(InstanceCount)}</span>}
+      </div>
+      <div class="cluster">
+        {PeerName !== '' && <Badge icon={Network}>{texts.peer(PeerName)}</Badge>}
+        {isRemote && <Badge>{texts.routing.datacenter(Datacenter)}</Badge>}
+        {PeerName !== '' && !isCaller ? (
+          <Badge>{texts.topology.byPeer}</Badge>
+        ) : (
+          <Decision datacenter={datacenter} service={name} pair={pair} intention={end.Intention} />
+        )}
+        {origin && <span class="quiet small">{origin}</span>}
+      </div>
+      <Stats stats={stats} />
     </>
   )
-}
-
-function AllowButton({ route, source, destination }: Omit<DecisionProps, 'intention'>) {
-  const texts = useTexts()
-  if (!usePermission(route.datacenter, 'intention', 'write', destination)) return null
-  const allow = () => agentOf(route.datacenter).intention.upsert(source, destination, { Action: 'allow' })
-  return <ActionButton perform={allow}>{texts.topology.allow(source, destination)}</ActionButton>
 }

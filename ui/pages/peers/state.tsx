@@ -1,0 +1,11 @@
+/** The state of a peering, as a status. */
+import type { Peering } from '../../../src/api/index.ts'
+import { Status } from '../../components/kit/index.ts'
+import { healthOf, isState } from './model.ts'
+import { useTexts } from './texts.ts'
+
+export function PeerState({ peering }: { peering: Peering }) {
+  const { State } = peering
+  const texts = useTexts()
+  return <Status health={healthOf(peering)}>{isState(State) ? texts.states[State] : State}</Status>
+}
