@@ -56,6 +56,7 @@ const RECIPES: Record<Program, Recipe> = {
   'python-consul': debian(PYTHON_CONSUL),
   'vault-nomad': conda(['vault=2.0', 'nomad=1.11']),
   opentofu: conda(['opentofu=1.11', 'terraform-provider-consul=2.23']),
+  coredns: conda(['coredns=1.8.4']),
   minio: conda(['minio-server=2025.01.20.14.49.07']),
   envoy: {
     contents: Object.values(ENVOY_RELEASES),

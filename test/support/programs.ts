@@ -17,6 +17,7 @@ export type Program =
   | 'envoy'
   | 'moto'
   | 'minio'
+  | 'coredns'
   | 'go'
   | 'h2spec'
   | 'image'
