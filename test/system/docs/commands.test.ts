@@ -15,7 +15,6 @@ import { freePorts, ROOT, runCommand } from '../../support/process.ts'
 const PAGES = {
   'README.md': false,
   'docs/guides/quick-start.md': false,
-  'docs/zh-CN/quick-start.md': false,
   'docs/guides/access-control.md': false,
   'docs/guides/services.md': true,
   'docs/guides/kv.md': true,
@@ -25,6 +24,7 @@ const PAGES = {
   'docs/guides/service-mesh.md': true,
   'docs/guides/operations.md': true,
   'docs/guides/backups.md': true,
+  'docs/guides/sizing.md': true,
 }
 
 /** Prefixes of commands that are not run, with the reason. */
@@ -118,7 +118,8 @@ async function startSession(context: TestContext) {
   async function until(shown: string, what: string, printed: () => Promise<string> | string): Promise<void> {
     for (const end = Date.now() + RETRY_TIMEOUT_MS; ; await new Promise((done) => setTimeout(done, PAUSE_MS))) {
       const text = toUsual(await printed())
-      if (matchesOutput(shown, text)) return
+      // A command whose output the page omits must still succeed.
+      if (shown === '' ? !/\(exit code -?\d+\)$/.test(text) : matchesOutput(shown, text)) return
       if (Date.now() > end) assert.equal(text, shown, `$ ${what}`)
     }
   }

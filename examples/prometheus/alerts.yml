@@ -1,0 +1,116 @@
+# Alert rules for Proconsul. docs/guides/alerts.md has the reason for each, and what to do.
+# They expect the job `consul`, and the target labels `cluster` and `role` of prometheus.yml.
+groups:
+  - name: consul-quorum
+    rules:
+      - alert: ConsulNoLeader
+        # Also true when no server can be scraped.
+        expr: count by (cluster) (up{job="consul", role="server"}) unless on (cluster) consul_server_isLeader == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.cluster }} has no leader' }
+
+      - alert: ConsulNoFailureTolerance
+        expr: max by (cluster) (consul_autopilot_failure_tolerance) < 1
+        for: 5m
+        labels: { severity: critical }
+        annotations: { summary: 'The next server failure stops {{ $labels.cluster }}' }
+
+      - alert: ConsulServerUnhealthy
+        expr: max by (cluster) (consul_autopilot_healthy) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: 'A server of {{ $labels.cluster }} is down or lags behind the leader' }
+
+      - alert: ConsulFrequentElections
+        expr: sum by (cluster) (increase(consul_raft_state_leader[30m])) > 3.5
+        labels: { severity: warning }
+        annotations: { summary: 'The leader of {{ $labels.cluster }} keeps changing' }
+
+      - alert: ConsulSlowWrites
+        expr: rate(consul_raft_commitTime_sum[5m]) / rate(consul_raft_commitTime_count[5m]) > 100
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'Writes take over 100 ms on {{ $labels.instance }}' }
+
+  - name: consul-agents
+    rules:
+      - alert: ConsulAgentDown
+        expr: up{job="consul"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} cannot be scraped' }
+
+      - alert: ConsulMemoryHigh
+        expr: consul_runtime_memory_utilization > 0.65
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} is near its memory limit' }
+
+      - alert: ConsulMemoryFull
+        expr: consul_runtime_memory_utilization{role="server"} >= 0.77
+        for: 1m
+        labels: { severity: critical }
+        annotations: { summary: '{{ $labels.instance }} refuses new data as leader, or is about to' }
+
+      - alert: ConsulDiskFilling
+        expr: consul_host_disk_used_percent > 85
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'The data disk of {{ $labels.instance }} is over 85% full' }
+
+      - alert: ConsulAgentBusy
+        expr: avg_over_time(consul_runtime_event_loop_utilization[5m]) > 0.8
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'The main thread of {{ $labels.instance }} is nearly saturated' }
+
+      - alert: ConsulLimitReached
+        # A limit's series appears with its first occurrence, which increase() does not see.
+        expr: >-
+          increase(consul_limit_reached[10m]) > 0
+          or (consul_limit_reached > 0 unless consul_limit_reached offset 10m)
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.instance }} has reached the limit {{ $labels.limit }}' }
+
+      - alert: ConsulRegistrationsDenied
+        expr: >-
+          increase(consul_acl_blocked_service_registration[10m]) > 0
+          or increase(consul_acl_blocked_node_registration[10m]) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: 'ACLs keep the node or services of {{ $labels.instance }} out of the catalog' }
+
+  - name: consul-expiry
+    rules:
+      - alert: ConsulCertificateExpiring
+        # Certificates from auto_encrypt last three days. If yours are issued by hand, use 30 days for client agents too.
+        expr: >-
+          consul_agent_tls_cert_expiry{role="server"} < 30 * 86400
+          or consul_agent_tls_cert_expiry{role="client"} < 3 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'The certificate of {{ $labels.instance }} expires soon' }
+
+      - alert: ConsulMeshRootExpiring
+        expr: min by (cluster) (consul_mesh_active_root_ca_expiry) < 90 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations: { summary: 'The mesh root certificate of {{ $labels.cluster }} expires within 90 days' }
+
+      - alert: ConsulNoRecentBackup
+        # For hourly backups. Also true when none are scheduled: the series is then 0, without a source.
+        expr: >-
+          count by (cluster) (up{job="consul", role="server"})
+          unless on (cluster) consul_backup_age{source!=""} < 3 * 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.cluster }} has no backup from the last three hours' }
+
+  - name: consul-datacenters
+    rules:
+      - alert: ConsulPeeringDown
+        expr: consul_peering_healthy{peer_name!=""} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations: { summary: '{{ $labels.cluster }} is disconnected from its peer {{ $labels.peer_name }}' }

@@ -1,0 +1,2 @@
+# What Prometheus needs to read the metrics of every agent.
+agent_prefix "" { policy = "read" }

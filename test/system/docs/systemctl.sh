@@ -1,0 +1,30 @@
+#!/bin/sh
+# Replaces systemctl on a machine without systemd: starts the packaged unit's command as the unit's user.
+set -eu
+unit=/usr/lib/systemd/system/consul.service
+log=/var/log/consul.log
+
+case "$*" in
+  'enable --now consul') ;;
+  'restart consul')
+    pid=$(cat /run/consul.pid)
+    kill "$pid"
+    while kill -0 "$pid" 2>/dev/null; do sleep 0.1; done
+    ;;
+  *) exec /usr/bin/systemctl "$@" ;;
+esac
+
+setting() { sed -n "s/^$1=//p" $unit; }
+eval "$(setting Environment)"
+PROCONSUL_ARGS=''
+export PROCONSUL_ARGS
+eval "set -- $(setting ExecStart)"
+: >$log
+env -i -C / PATH="$PATH" setpriv --reuid="$(setting User)" --regid="$(setting Group)" --clear-groups "$@" </dev/null >>$log 2>&1 &
+echo $! >/run/consul.pid
+
+# The unit has Type=notify, and the agent notifies systemd when it has joined.
+until grep -q '(LAN) joined' $log; do
+  kill -0 $! 2>/dev/null || { cat $log >&2; exit 1; }
+  sleep 0.1
+done
