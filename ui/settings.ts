@@ -6,6 +6,8 @@ export interface Settings {
   /** Where config entries and intentions are written. */
   primaryDatacenter: string
   acl: boolean
+  /** Whether the agent runs in dev mode. */
+  dev: boolean
   /** URL templates of external service dashboards, by name. */
   dashboards: Record<string, string>
   /** Source of proxy metrics; `provider` is "" if there is none. */

@@ -132,6 +132,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
     datacenter: config.datacenter,
     primaryDatacenter: config.primaryDatacenter,
     acl: config.acl.enabled,
+    dev: config.dev,
     dashboards: ui.dashboards,
     metrics: {
       provider: ui.metrics.provider,

@@ -96,7 +96,11 @@ export type { Intention, IntentionInput, IntentionJwt, IntentionPermission, Inte
 export type {
   Federation,
   FederationState,
+  HealthChange,
+  HealthHistory,
+  HealthHistoryFilters,
   ServiceTopology,
+  TimedCheck,
   TopologyEnd,
   TopologyKind,
   Ui,

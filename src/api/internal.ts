@@ -5,6 +5,7 @@
 import type { Index } from '../base/units.ts'
 import type { NodeService } from '../model/catalog.ts'
 import type { HealthCheck } from '../model/health.ts'
+import type { HealthHistory } from '../model/health-history.ts'
 import type { CheckServiceNode } from '../model/health-methods.ts'
 import type { AssignVirtualIpsResponse } from '../model/virtual-ip.ts'
 import {
@@ -17,6 +18,8 @@ import {
   type RequestOptions,
 } from './client.ts'
 import type { Intention } from './intention.ts'
+
+export type { HealthChange, HealthHistory, TimedCheck } from '../model/health-history.ts'
 
 /** A node with its services and checks. */
 export interface UiNode {
@@ -48,7 +51,12 @@ export interface UiService {
   ChecksCritical: number
   /** External systems that registered it, such as `nomad`. */
   ExternalSources: string[] | null
-  GatewayConfig: { Addresses?: string[] }
+  GatewayConfig: { Addresses?: string[]; AssociatedServiceCount?: number }
+  /** Has a sidecar proxy. Only in the list of all services, like `ConnectedWithGateway`. */
+  ConnectedWithProxy?: boolean
+  /** Is linked to a gateway. */
+  ConnectedWithGateway?: boolean
+  ConnectNative?: boolean
 }
 
 /** Counts by health status. */
@@ -93,7 +101,18 @@ export interface ServiceTopology {
   FilteredByACLs: boolean
 }
 
+export interface HealthHistoryFilters {
+  /** Only the checks of this node and its services. */
+  node?: string
+  /** Only the checks of this service, of its proxies and of their nodes. */
+  service?: string
+  /** The cluster peer that the node or service was imported from. */
+  peer?: string
+}
+
 export interface Ui {
+  /** What is failing and since when, and the latest health changes. Times are RFC 3339. Needs Proconsul servers. */
+  healthHistory(options?: ReadOptions & HealthHistoryFilters): Promise<Reply<HealthHistory<string>>>
   overview(options?: RequestOptions): Promise<CatalogOverview>
   nodes(options?: ReadOptions): Promise<Reply<UiNode[]>>
   /** null if the node does not exist. */
@@ -138,6 +157,12 @@ export interface Federation {
 export function makeUi(caller: Caller): Ui {
   const path = '/v1/internal/ui'
   return {
+    healthHistory: (options) =>
+      caller.read(`${path}/health-history`, options, {
+        node: options?.node,
+        service: options?.service,
+        peer: options?.peer,
+      }),
     nodes: (options) => caller.read(`${path}/nodes`, options),
     async node(name, options) {
       const response = await caller.send('GET', `${path}/node/${escapePath(name)}`, options)

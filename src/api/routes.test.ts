@@ -238,6 +238,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'ui.topology': ({ ui }) => ui.topology('s'),
   'ui.metrics': ({ ui }) => ui.metrics('api/v1/query'),
   'ui.assignVirtualIps': ({ ui }) => ui.assignVirtualIps('s', ['240.0.0.1']),
+  'ui.healthHistory': ({ ui }) => ui.healthHistory({ node: 'n', service: 's', peer: 'p' }),
   'ui.nodes': ({ ui }) => ui.nodes(),
   'ui.node': ({ ui }) => ui.node('n'),
   'ui.services': ({ ui }) => ui.services(),

@@ -9,6 +9,7 @@ import type {
 } from './catalog.ts'
 import type { GatewayService } from './gateway.ts'
 import type { HealthCheck } from './health.ts'
+import type { HealthHistoryRequest, IndexedHealthHistory } from './health-history.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from './health-methods.ts'
 import type { IndexedIntentions, IntentionQueryRequest } from './intention.ts'
 import type { Imported, QueryMeta, QueryOptions, QuerySource, ToDatacenter } from './query.ts'
@@ -118,6 +119,7 @@ export interface InternalMethods {
   'Internal.NodeInfo': { args: NodeSpecificRequest; reply: IndexedNodeDump }
   'Internal.NodeDump': { args: CatalogRequest; reply: IndexedNodeDump }
   'Internal.CatalogOverview': { args: DCSpecificRequest; reply: CatalogSummary }
+  'Internal.HealthHistory': { args: HealthHistoryRequest; reply: IndexedHealthHistory }
   /** Intentions for all services behind a gateway, which is passed as the destination. */
   'Internal.GatewayIntentions': { args: IntentionQueryRequest; reply: IndexedIntentions }
   'Internal.ServiceTopology': { args: ServiceTopologyRequest; reply: IndexedServiceTopology }

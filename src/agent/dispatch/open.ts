@@ -7,6 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { uuid } from '../../base/random.ts'
 import { olderServer, serverCrashingOnUnknown } from '../../core/gossip/older-server.ts'
 import { makeLockDelays } from '../../core/leader/lock-delay.ts'
+import { healthHistoryMethods } from '../../core/methods/health-history.ts'
 import { peeringReads, type StreamLookup } from '../../core/methods/peering.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -38,6 +39,7 @@ import type { LeaderCa } from './ca-handlers.ts'
 import { type Dispatch, makeDispatch } from './dispatch.ts'
 import { type FeatureGate, makeFeatureGate } from './feature-gate.ts'
 import { type HandlersDeps, serverHandlers } from './handlers.ts'
+import { recordStatusChanges } from './health-history.ts'
 import { makeKvRestores } from './kv-restore.ts'
 import { measuredCaller } from './measured-calls.ts'
 import { methodTable } from './method-table.ts'
@@ -100,7 +102,11 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const { config, host, disk, tokens, tls, raft, pools, onReload, leader, gateways, log, disposables } = deps
   const { store, replica } = raft
   const { datacenter } = config
-  const methods = { ...methodTable(config, host), ...peeringReads(deps.peeringStatus) }
+  const methods = {
+    ...methodTable(config, host),
+    ...peeringReads(deps.peeringStatus),
+    ...healthHistoryMethods(recordStatusChanges({ host, store, replica, disposables })),
+  }
   const pool = disposables.adopt(withGrpcMethods(makePool(host), host), stop)
   const router = disposables.adopt(
     runRouter({ host, pools, area: 'wan', pool, gateways, log: log.named('manager') }),

@@ -74,8 +74,8 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     const { kind } = methods[method]
     // ACL methods have routing rules of their own.
     if ((kind !== 'read' && kind !== 'once') || method.startsWith('ACL.')) return false
-    // The status of the streams is in the main thread's memory.
-    if (method === 'Peering.List' || method === 'Peering.Read') return false
+    // The status of the streams and the times of health changes are in the main thread's memory.
+    if (method === 'Peering.List' || method === 'Peering.Read' || method === 'Internal.HealthHistory') return false
     const datacenter = datacenterOf(args as ToDatacenter)
     if (datacenter && datacenter !== config.datacenter) return false
     return status.isReady() || freshness.canServeStale(args as QueryOptions)

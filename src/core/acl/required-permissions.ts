@@ -195,6 +195,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Internal.NodeInfo': INSTANCES,
   'Internal.NodeDump': INSTANCES,
   'Internal.ServiceDump': INSTANCES,
+  'Internal.HealthHistory': INSTANCES,
   'Internal.CatalogOverview': OPERATOR_READ,
   'Internal.GatewayIntentions': { ...requires('service:read'), ...filters('intention:read') },
   'Internal.ServiceTopology': { ...requires('service:read'), ...INSTANCES },

@@ -57,7 +57,7 @@ function withData() {
     cluster.call('Catalog.Register', {
       ...aRegistration({ Node: SECRET, Address: '10.0.0.1' }),
       Service: aService({ ID: Kind || SECRET, Service: Kind ? GATEWAY : SECRET, Kind, Port: 1 }),
-      Check: aCheck({ CheckID: Kind || SECRET, Name: SECRET, ServiceID: Kind || SECRET, Status: 'passing' }),
+      Check: aCheck({ CheckID: Kind || SECRET, Name: SECRET, ServiceID: Kind || SECRET, Status: 'warning' }),
     })
   }
   const { Nodes: MeshGateways } = cluster.call('Health.ServiceNodes', { ServiceName: SECRET })

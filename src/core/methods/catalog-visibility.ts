@@ -61,7 +61,10 @@ export function serviceRowReader(txn: ReadTxn, authorizer: Authorizer): (row: Se
   return ({ Node, Service }) => mayReadNode(Node) && authorizer.allowed('service', 'read', Service.Service)
 }
 
-export function checkReader(txn: ReadTxn, authorizer: Authorizer): (check: HealthCheck) => boolean {
+export function checkReader(
+  txn: ReadTxn,
+  authorizer: Authorizer,
+): (check: Pick<HealthCheck, 'Node' | 'ServiceName'>) => boolean {
   const mayReadNode = nodeReader(txn, authorizer)
   return ({ Node, ServiceName }) =>
     mayReadNode(Node) && (ServiceName === '' || authorizer.allowed('service', 'read', ServiceName))

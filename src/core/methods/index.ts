@@ -10,6 +10,7 @@ import { eventMethods } from './event.ts'
 import { exportedServicesMethods } from './exported-services.ts'
 import { federationStateMethods } from './federation-state.ts'
 import { healthMethods } from './health.ts'
+import { healthHistoryMethods } from './health-history.ts'
 import { intentionMethods } from './intention.ts'
 import { internalMethods } from './internal.ts'
 import { kvMethods } from './kv.ts'
@@ -35,6 +36,7 @@ export const methods: MethodTable = {
   ...kvChangesMethods(),
   ...catalogMethods,
   ...healthMethods,
+  ...healthHistoryMethods(),
   ...sessionMethods,
   ...statusMethods,
   ...eventMethods,

@@ -81,6 +81,8 @@ import {
 } from '../structs/intention.ts'
 import {
   catalogSummary,
+  healthHistoryRequest,
+  indexedHealthHistory,
   indexedInstances,
   indexedNodeDump,
   indexedServiceTopology,
@@ -302,6 +304,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Internal.GatewayServiceDump': { args: serviceSpecific, reply: indexedServiceDump },
   'Internal.NodeInfo': { args: nodeSpecific, reply: indexedNodeDump },
   'Internal.NodeDump': { args: catalogRequest, reply: indexedNodeDump },
+  'Internal.HealthHistory': { args: healthHistoryRequest, reply: indexedHealthHistory },
   'Internal.CatalogOverview': { args: dcSpecific, reply: catalogSummary },
   'Internal.GatewayIntentions': { args: intentionQuery, reply: indexedIntentions },
   'Internal.ServiceTopology': { args: serviceOfKind, reply: indexedServiceTopology },

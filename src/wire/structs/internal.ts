@@ -1,6 +1,12 @@
 /** Wire structs of the internal methods for the web UI (docs/internals/rpc.md). */
 import type { ServiceKind } from '../../model/catalog.ts'
 import type {
+  HealthChange,
+  HealthHistoryRequest,
+  IndexedHealthHistory,
+  TimedCheck,
+} from '../../model/health-history.ts'
+import type {
   CatalogSummary,
   HealthSummary,
   IndexedInstances,
@@ -92,4 +98,26 @@ export const indexedServiceTopology = struct<IndexedServiceTopology & Consistenc
     }),
   ),
   FilteredByACLs: bool,
+})
+
+export const healthHistoryRequest = struct<HealthHistoryRequest>({
+  ...IMPORTED,
+  ...QUERY_OPTIONS,
+  ...TO_DATACENTER,
+  Node: text,
+  ServiceName: text,
+})
+
+const TIMED_CHECK = {
+  ...{ Node: text, CheckID: text, Name: text, ServiceID: text, ServiceName: text, PeerName: text },
+  ...{ Status: text, Output: text, Time: int, Exact: bool },
+}
+
+export const indexedHealthHistory = struct<IndexedHealthHistory & Consistency>({
+  ...QUERY_META,
+  Failing: filled(list(struct<TimedCheck>(TIMED_CHECK)), () => []),
+  FailingCount: int,
+  Changes: filled(list(struct<HealthChange>({ ...TIMED_CHECK, Previous: text })), () => []),
+  RecordedSince: int,
+  Complete: bool,
 })

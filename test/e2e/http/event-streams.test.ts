@@ -163,6 +163,7 @@ suite('event streams of all blocking endpoints', () => {
       Name: 'default',
       Services: [{ Name: 'es-own', Consumers: [{ Peer: 'es-peer' }] }],
     })
+    await put('/v1/catalog/register', { ...node, Check: { CheckID: 'es-failing', Name: 'es', Status: 'warning' } })
     await put('/v1/kv/es/key', 'v')
     await put(`/v1/connect/intentions/${names.intention}`, {
       ...{ ID: names.intention, SourceName: 'es-a', DestinationName: 'es-b', Action: 'deny' },

@@ -37,6 +37,7 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/kv-retention': "is Proconsul's own",
   'PUT /v1/kv-retention/': "is Proconsul's own",
   'DELETE /v1/kv-retention/': "is Proconsul's own",
+  'GET /v1/internal/ui/health-history': "is Proconsul's own",
   'GET /v1/features': "is Proconsul's own",
   'GET /v1/openapi.json': "is Proconsul's own",
   'GET /debug/pprof/profile': 'too slow; covered once by the path tests',

@@ -167,6 +167,9 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     'GET /v1/catalog/gateway-services/',
     ...['GET /v1/internal/ui/gateway-services-nodes/', 'GET /v1/internal/ui/gateway-intentions/'],
   ),
+  'GET /v1/internal/ui/health-history': (i) => ({
+    query: { node: i.pick(['', i.node()]), service: i.pick(['', i.service()]) },
+  }),
   'GET /v1/internal/ui/nodes': (i) => ({ query: { filter: i.filter('Meta.k', 'Services.Meta.k', 'Checks.Output') } }),
   'GET /v1/internal/ui/services': (i) => ({ query: { filter: i.filter('Service.Meta.k', 'Node.Meta.k') } }),
   'GET /v1/internal/ui/service-topology/': (i) => ({ rest: `${i.service()}?kind=` }),

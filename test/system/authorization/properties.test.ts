@@ -100,7 +100,7 @@ function plan(seed: number, favored: readonly string[], times: number): [operati
 }
 
 const UUID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/gi
-const VOLATILE_FIELD = /Index$|^(index|LastContact|LTime|Hash|ContentHash)$|(Time|At)$/
+const VOLATILE_FIELD = /Index$|^(index|LastContact|LTime|Hash|ContentHash|RecordedSince)$|(Time|At)$/
 
 /** Without indexes, times, ephemeral ports and generated IDs; lists sorted, since such IDs order some of them. */
 function comparable({ status, body }: Exchange, operation: string): unknown {
@@ -109,6 +109,7 @@ function comparable({ status, body }: Exchange, operation: string): unknown {
     .replace(UUID, (id) => (id.toLowerCase().endsWith(FIXED_UUID_SUFFIX) ? id : 'generated'))
     .replace(/\b\d{5}\b/g, '0')
     .replace(/reset index: \d+/, '')
+    .replace(/oldest point is index \d+, [\d:.TZ-]+/, '')
   if (!/^[[{]/.test(text)) return { status, body: text }
   const stable = (name: string, value: unknown) => {
     if (VOLATILE_FIELD.test(name)) return undefined

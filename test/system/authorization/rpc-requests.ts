@@ -212,6 +212,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Internal.EventFire': (i) => ({ Name: i.recased(i.pick(EVENTS)), Payload: null }),
   'Internal.KeyringOperation': () => ({ Operation: 'list' }) as Args<'Internal.KeyringOperation'>,
   'Internal.NodeInfo': byNode,
+  'Internal.HealthHistory': (i) => i.pick([{}, { Node: i.node() }, { ServiceName: i.service() }]),
   'Internal.NodeDump': (i) => ({ Filter: i.filter('Meta.k', 'Services.Meta.k', 'Checks.Output') }),
   'Internal.ServiceDump': (i) => ({ Filter: i.filter('Service.Meta.k', 'Node.Meta.k') }),
   'Internal.CatalogOverview': none,

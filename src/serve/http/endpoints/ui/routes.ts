@@ -2,6 +2,7 @@
 
 import { type Endpoint, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, LIST_PARAMS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { uiHealthHistory } from './health-history.ts'
 import { uiCatalogOverview, uiExportedServices, uiGatewayIntentions } from './mesh.ts'
 import { uiMetricsProxy } from './metrics.ts'
 import { uiServiceTopology } from './topology.ts'
@@ -74,6 +75,20 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
         permission: viaRpc('Internal.CatalogOverview'),
         parameters: READ_PARAMS,
         response: 'CatalogOverview',
+      },
+    },
+  },
+  {
+    path: '/v1/internal/ui/health-history',
+    handler: uiHealthHistory,
+    methods: {
+      GET: {
+        summary: 'List failing checks with the time they began to fail, and the latest health changes',
+        permission: viaRpc('Internal.HealthHistory'),
+        parameters: [...BLOCKING_PARAMS, 'node', 'service', 'peer'],
+        response: 'HealthHistory',
+        headers: QUERY_HEADERS,
+        blocking: true,
       },
     },
   },

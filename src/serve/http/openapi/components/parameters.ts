@@ -70,8 +70,12 @@ export const PARAMETERS = {
   authmethod: parameter('Return only items that belong to the auth method with this name'),
   debug: parameter('Any value other than 0 returns text instead of the binary format', integer),
   seconds: parameter('Duration of the profile in seconds', integer),
-  node: parameter('Regular expression that selects the nodes that receive an event'),
-  service: parameter('Regular expression on service names that selects the nodes that receive an event'),
+  node: parameter(
+    'Regular expression that selects the nodes that receive an event; in the health history, a node name',
+  ),
+  service: parameter(
+    'Regular expression on service names that selects the nodes that receive an event; in the health history, a service name',
+  ),
   recurse: present('Treat the key as a prefix'),
   keys: present('Return only the key names with this prefix'),
   separator: parameter('With keys: list names only up to this separator'),

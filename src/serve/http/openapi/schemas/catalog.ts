@@ -25,12 +25,18 @@ import {
   requestDuration,
   row,
   string,
+  time,
 } from './schema.ts'
 
 const services = list(ref('NodeService'))
 const checks = list(ref('HealthCheck'))
 const DURATIONS = ['Interval', 'Timeout', 'DeregisterCriticalServiceAfter'] as const
 const durations = (as: typeof goDuration) => Object.fromEntries(DURATIONS.map((name) => [name, as]))
+
+const TIMED_CHECK = {
+  ...{ Node: string, CheckID: string, Name: string, ServiceID: string, ServiceName: string, PeerName: string },
+  ...{ Status: string, Output: string, Time: time, Exact: boolean },
+}
 
 const SUMMARY = {
   ...{ Kind: string, Name: string, Datacenter: string, Tags: listOrNull(string), Nodes: listOrNull(string) },
@@ -98,6 +104,10 @@ export const CATALOG_SCHEMAS = {
   ServiceTags: map(list(string)),
   GatewayService: row(gatewayService, {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
+  }),
+  HealthHistory: object({
+    ...{ Failing: list(object(TIMED_CHECK)), FailingCount: integer },
+    ...{ Changes: list(object({ ...TIMED_CHECK, Previous: string })), RecordedSince: time, Complete: boolean },
   }),
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
   UiService: object({ ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean }, [
