@@ -1,7 +1,7 @@
 /** Maps URLs to pages. All but the landing page are loaded on demand. */
 import type { ComponentType } from 'preact'
 import type { Route } from '../router.ts'
-import { Services } from './services.tsx'
+import { Services } from './catalog/services.tsx'
 
 export type Page = ComponentType<{ route: Route }>
 
@@ -32,9 +32,9 @@ function lazy(load: () => Promise<{ default: Page }>): () => Page | Promise<Page
   }
 }
 
-const service = lazy(() => import('./service.tsx'))
-const nodes = lazy(() => import('./nodes.tsx'))
-const node = lazy(() => import('./node.tsx'))
+const service = lazy(() => import('./catalog/service.tsx'))
+const nodes = lazy(() => import('./catalog/nodes.tsx'))
+const node = lazy(() => import('./catalog/node.tsx'))
 const kv = lazy(() => import('./kv.tsx'))
 const intentions = lazy(() => import('./intentions/index.tsx'))
 const queries = lazy(() => import('./queries.tsx'))
@@ -42,7 +42,7 @@ const config = lazy(() => import('./config/index.tsx'))
 const peers = lazy(() => import('./peers/index.tsx'))
 const routingConfig = lazy(() => import('./mesh/routing-config.tsx'))
 const acl = lazy(() => import('./acl/index.tsx'))
-const cluster = lazy(() => import('./cluster.tsx'))
+const cluster = lazy(() => import('./overview/servers.tsx'))
 
 export const SECTIONS: readonly Section[] = [
   { path: 'overview', page: cluster },

@@ -1,13 +1,13 @@
 /** Lists the nodes of a datacenter with their health and server role. */
-import type { RaftServer, UiNode } from '../../src/api/index.ts'
-import { countsOf } from '../components/checks.tsx'
-import { HEALTHS, HealthOf, worst } from '../components/health.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { Rows } from '../components/rows.tsx'
-import { Choice, Search } from '../components/search.tsx'
-import { useLive } from '../live.ts'
-import { linkTo, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
+import type { RaftServer, UiNode } from '../../../src/api/index.ts'
+import { countsOf } from '../../components/checks.tsx'
+import { HEALTHS, HealthOf, worst } from '../../components/health.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { Rows } from '../../components/rows.tsx'
+import { Choice, Search } from '../../components/search.tsx'
+import { useLive } from '../../live.ts'
+import { linkTo, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 const ROW_PX = 56
 

@@ -1,11 +1,11 @@
 /** A service instance: its address, health and sidecar proxy. */
-import type { CheckServiceNode } from '../../src/api/index.ts'
-import type { HealthCheck } from '../../src/model/health.ts'
-import { linkTo, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
-import { Checks, countsOf } from './checks.tsx'
-import { HealthOf } from './health.tsx'
-import { Pairs, Tags } from './pairs.tsx'
+import type { CheckServiceNode } from '../../../src/api/index.ts'
+import type { HealthCheck } from '../../../src/model/health.ts'
+import { Checks, countsOf } from '../../components/checks.tsx'
+import { HealthOf } from '../../components/health.tsx'
+import { Pairs, Tags } from '../../components/pairs.tsx'
+import { linkTo, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 interface Props {
   route: Route

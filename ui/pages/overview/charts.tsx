@@ -1,8 +1,8 @@
 /** Charts of a few of the serving agent's metrics over the last minutes. Each metrics interval adds a point. */
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { AgentMetrics } from '../../src/api/agent.ts'
-import { useLive } from '../live.ts'
-import { useTexts } from '../texts/index.ts'
+import type { AgentMetrics } from '../../../src/api/agent.ts'
+import { useLive } from '../../live.ts'
+import { useTexts } from '../../texts/index.ts'
 
 const POINTS_MAX = 60
 const WIDTH = 240

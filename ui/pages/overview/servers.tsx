@@ -1,15 +1,15 @@
 /** Cluster page: the servers and their health, all members, and this agent's metrics. */
-import type { AgentMember, RaftServer } from '../../src/api/index.ts'
-import type { AutopilotState } from '../../src/api/operator.ts'
-import { agentOf } from '../agent.ts'
-import { ActionButton } from '../components/action.tsx'
-import { Charts } from '../components/charts.tsx'
-import { HealthMark } from '../components/health.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { useLive } from '../live.ts'
-import { usePermission } from '../permissions.ts'
-import { linkTo, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
+import type { AgentMember, RaftServer } from '../../../src/api/index.ts'
+import type { AutopilotState } from '../../../src/api/operator.ts'
+import { agentOf } from '../../agent.ts'
+import { ActionButton } from '../../components/action.tsx'
+import { HealthMark } from '../../components/health.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { useLive } from '../../live.ts'
+import { usePermission } from '../../permissions.ts'
+import { linkTo, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
+import { Charts } from './charts.tsx'
 
 /** Serf member statuses. */
 const ALIVE = 1

@@ -1,12 +1,12 @@
 /** Lists the services of a datacenter with a health summary. */
-import type { UiService } from '../../src/api/index.ts'
-import { HEALTHS, type HealthCounts, HealthOf, worst } from '../components/health.tsx'
-import { LiveValue } from '../components/live-value.tsx'
-import { Rows } from '../components/rows.tsx'
-import { Choice, Search } from '../components/search.tsx'
-import { useLive } from '../live.ts'
-import { linkTo, type Route } from '../router.ts'
-import { useTexts } from '../texts/index.ts'
+import type { UiService } from '../../../src/api/index.ts'
+import { HEALTHS, type HealthCounts, HealthOf, worst } from '../../components/health.tsx'
+import { LiveValue } from '../../components/live-value.tsx'
+import { Rows } from '../../components/rows.tsx'
+import { Choice, Search } from '../../components/search.tsx'
+import { useLive } from '../../live.ts'
+import { linkTo, type Route } from '../../router.ts'
+import { useTexts } from '../../texts/index.ts'
 
 const ROW_PX = 56
 
