@@ -14,8 +14,12 @@ export interface Route {
 
 export function routeOf(url: URL): Route {
   const below = url.pathname.slice(UI_ROOT.pathname.length)
-  const [datacenter = '', ...path] = below.split('/').map(decode)
-  return { datacenter: datacenter || settings.datacenter, path, query: url.searchParams }
+  const segments = below.split('/').map(decode)
+  const query = new URLSearchParams(url.search)
+  // Consul's URLs of what was imported start with the peer: `/ui/:east/dc1/services/web`.
+  if (segments[0]?.startsWith(':')) query.set('peer', segments.shift()!.slice(1))
+  const [datacenter = '', ...path] = segments
+  return { datacenter: datacenter || settings.datacenter, path, query }
 }
 
 /** A URL typed by hand may contain invalid escapes. */

@@ -1,7 +1,7 @@
 /** Maps URLs to pages. All but the landing page are loaded on demand. */
 import type { ComponentType } from 'preact'
 import type { Route } from '../router.ts'
-import { Services } from './catalog/services.tsx'
+import { Overview } from './overview/index.tsx'
 
 export type Page = ComponentType<{ route: Route }>
 
@@ -32,6 +32,7 @@ function lazy(load: () => Promise<{ default: Page }>): () => Page | Promise<Page
   }
 }
 
+const services = lazy(() => import('./catalog/services.tsx'))
 const service = lazy(() => import('./catalog/service.tsx'))
 const nodes = lazy(() => import('./catalog/nodes.tsx'))
 const node = lazy(() => import('./catalog/node.tsx'))
@@ -42,12 +43,12 @@ const config = lazy(() => import('./config/index.tsx'))
 const peers = lazy(() => import('./peers/index.tsx'))
 const routingConfig = lazy(() => import('./mesh/routing-config.tsx'))
 const acl = lazy(() => import('./acl/index.tsx'))
-const cluster = lazy(() => import('./overview/servers.tsx'))
+const servers = lazy(() => import('./overview/servers.tsx'))
 
 export const SECTIONS: readonly Section[] = [
-  { path: 'overview', page: cluster },
-  { path: 'services', page: (rest) => (rest.length === 0 ? Services : service()) },
-  { path: 'nodes', page: (rest) => (rest.length === 0 ? nodes() : node()) },
+  { path: 'overview', page: ([tab]) => (tab === 'server-status' ? servers() : Overview) },
+  { path: 'services', page: ([name]) => (name ? service() : services()) },
+  { path: 'nodes', page: ([name]) => (name ? node() : nodes()) },
   { path: 'kv', page: kv },
   { path: 'intentions', page: intentions },
   { path: 'queries', page: queries },
@@ -55,5 +56,5 @@ export const SECTIONS: readonly Section[] = [
   { path: 'peers', page: peers },
   { path: 'routing-config', page: (rest) => (rest[0] ? routingConfig() : undefined) },
   { path: 'acls', page: acl },
-  { path: 'cluster', page: cluster },
+  { path: 'cluster', page: servers },
 ]

@@ -1,105 +1,109 @@
-/** Node page: its checks, services and sessions, and round-trip times to other nodes. */
-import type { CoordinateEntry, Session, UiNode } from '../../../src/api/index.ts'
-import { agentOf } from '../../agent.ts'
-import { ActionButton } from '../../components/action.tsx'
-import { Checks, countsOf } from '../../components/checks.tsx'
-import { DistanceLine } from '../../components/distance-line.tsx'
-import { HealthOf } from '../../components/health.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
-import { Pairs, Tags } from '../../components/pairs.tsx'
-import { neighboursOf } from '../../distances.ts'
-import { useLive } from '../../live.ts'
-import { usePermission } from '../../permissions.ts'
+/** A node's page: its checks, service instances, round-trip times, lock sessions and metadata. */
+import { Boxes } from 'lucide-preact'
+import { useMemo } from 'preact/hooks'
+import type { UiNode } from '../../../src/api/index.ts'
+import { Copy, Empty, Facts, LiveValue, PageHeader, Tabs, useCommonTexts } from '../../components/kit/index.ts'
 import { linkTo, type Route } from '../../router.ts'
-import { useTexts } from '../../texts/index.ts'
+import { CheckList } from './check-list.tsx'
+import { versionOf } from './filters.ts'
+import { healthOfNode } from './health.ts'
+import { InstanceList } from './instance-list.tsx'
+import { instancesOfNode } from './instances.ts'
+import { nodeLink } from './links.ts'
+import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
+import { HiddenNotice, MetaCard, NoLeaderNotice } from './parts.tsx'
+import { useFailures, useRead } from './reads.ts'
+import { RoundTripTimes } from './round-trip.tsx'
+import { Sessions } from './sessions.tsx'
+import { useTexts } from './texts.ts'
 
-export default function Node({ route }: { route: Route }) {
+const TABS = ['health-checks', 'service-instances', 'round-trip-time', 'lock-sessions', 'metadata'] as const
+type Tab = (typeof TABS)[number]
+/** Peers export neither coordinates nor sessions. */
+const LOCAL_TABS: readonly Tab[] = ['round-trip-time', 'lock-sessions']
+
+export default function Node({ route: { datacenter, path, query } }: { route: Route }) {
   const texts = useTexts()
-  const [, name = ''] = route.path
-  const dc = encodeURIComponent(route.datacenter)
-  const live = useLive<UiNode>(`/v1/internal/ui/node/${encodeURIComponent(name)}?dc=${dc}`)
-  const coordinates = useLive<CoordinateEntry[]>(`/v1/coordinate/nodes?dc=${dc}`)
-  const neighbours = neighboursOf(name, coordinates.value ?? [])
+  const [, name = '', wanted] = path
+  const peer = query.get('peer') || undefined
+  const live = useRead<UiNode>(datacenter, `internal/ui/node/${encodeURIComponent(name)}`, { peer })
+  const servers = useServers(datacenter)
+  const tabs = TABS.filter((tab) => peer === undefined || !LOCAL_TABS.includes(tab))
+  const node = live.value
   return (
     <>
-      <p>
-        <a href={linkTo(route.datacenter, ['nodes'])}>← {texts.nodes.title}</a>
-      </p>
+      <PageHeader
+        title={node?.Node ?? name}
+        crumbs={[{ label: texts.nodes, href: linkTo(datacenter, ['nodes']) }]}
+        badges={
+          node && (
+            <>
+              <NodeStatus node={node} condition={healthOfNode(node).condition} />
+              <NodeBadges node={node} servers={servers} />
+            </>
+          )
+        }
+      />
+      <NoLeaderNotice datacenter={datacenter} />
       <LiveValue live={live}>
         {(node) => (
-          <>
-            <h1>
-              <HealthOf counts={countsOf(node.Checks)} /> {node.Node}
-            </h1>
-            <Pairs
-              pairs={[
-                [texts.common.address, <code>{node.Address}</code>],
-                ['ID', <code>{node.ID}</code>],
-                ...Object.entries(node.TaggedAddresses ?? {}).map(
-                  ([tag, address]) => [tag, <code>{address}</code>] as const,
-                ),
-              ]}
-            />
-            {neighbours.length > 0 ? <h2>{texts.nodes.distances}</h2> : null}
-            <DistanceLine neighbours={neighbours} />
-            <h2>{texts.health.checks}</h2>
-            <Checks checks={node.Checks} />
-            <h2>{texts.services.title}</h2>
-            <ul class="plain">
-              {node.Services.map((service) => (
-                <li key={service.ID}>
-                  <HealthOf counts={countsOf(node.Checks.filter(({ ServiceID }) => ServiceID === service.ID))} />{' '}
-                  <a href={linkTo(route.datacenter, ['services', service.Service, 'instances', node.Node, service.ID])}>
-                    {service.ID}
-                  </a>{' '}
-                  <code>:{service.Port}</code> <Tags tags={service.Tags} />
-                </li>
-              ))}
-            </ul>
-            {Object.keys(node.Meta ?? {}).length > 0 ? <h2>{texts.common.meta}</h2> : null}
-            <Pairs pairs={Object.entries(node.Meta ?? {})} />
-            <Sessions route={route} node={name} />
-          </>
+          <Details
+            datacenter={datacenter}
+            node={node}
+            tabs={tabs}
+            tab={tabs.find((tab) => tab === wanted) ?? TABS[0]}
+          />
         )}
       </LiveValue>
+      <HiddenNotice live={live} />
     </>
   )
 }
 
-function Sessions({ route, node }: { route: Route; node: string }) {
+function Details({ datacenter, node, tabs, tab }: { datacenter: string; node: UiNode; tabs: Tab[]; tab: Tab }) {
   const texts = useTexts()
-  const mayEnd = usePermission(route.datacenter, 'session', 'write', node)
-  const live = useLive<Session[]>(
-    `/v1/session/node/${encodeURIComponent(node)}?dc=${encodeURIComponent(route.datacenter)}`,
-  )
+  const common = useCommonTexts()
+  const failures = useFailures(datacenter, { node: node.Node, peer: node.PeerName })
+  const instances = useMemo(() => instancesOfNode(node), [node])
+  const counts: Partial<Record<Tab, number>> = {
+    'health-checks': node.Checks.length,
+    'service-instances': instances.length,
+  }
   return (
     <>
-      <h2>{texts.nodes.sessions}</h2>
-      <LiveValue live={live}>
-        {(sessions) =>
-          sessions.length === 0 ? (
-            <p class="quiet">{texts.common.none}</p>
-          ) : (
-            <ul class="plain">
-              {sessions.map(({ ID, Name, TTL, Behavior }) => (
-                <li key={ID}>
-                  <strong>{Name || ID}</strong>{' '}
-                  <span class="quiet">{[TTL, Behavior].filter((text) => text).join(', ')}</span>{' '}
-                  {mayEnd ? (
-                    <ActionButton
-                      question={texts.nodes.endSession}
-                      perform={() => agentOf(route.datacenter).session.destroy(ID)}
-                      kind="danger"
-                    >
-                      {texts.nodes.end}
-                    </ActionButton>
-                  ) : null}
-                </li>
-              ))}
-            </ul>
-          )
-        }
-      </LiveValue>
+      <Facts
+        inline
+        facts={[
+          [common.address, node.Address && <Copy text={node.Address} what={common.address} />],
+          [texts.services, <NodeServices count={instances.length} health={healthOfNode(node)} />],
+          [texts.version, versionOf(node)],
+          [texts.nodeId, node.ID && <Copy text={node.ID} what={texts.nodeId} />],
+        ]}
+      />
+      <Tabs
+        label={node.Node}
+        tabs={tabs.map((each) => ({
+          label: texts.nodeTabs[each],
+          href: nodeLink(datacenter, node.Node, node.PeerName, each),
+          current: each === tab,
+          count: counts[each],
+        }))}
+      />
+      {tab === 'health-checks' && <CheckList datacenter={datacenter} checks={node.Checks} failures={failures} />}
+      {tab === 'service-instances' &&
+        (instances.length === 0 ? (
+          <Empty icon={Boxes} title={texts.noInstances} />
+        ) : (
+          <InstanceList datacenter={datacenter} instances={instances} failures={failures} of="node" />
+        ))}
+      {tab === 'round-trip-time' && <RoundTripTimes datacenter={datacenter} node={node.Node} />}
+      {tab === 'lock-sessions' && <Sessions datacenter={datacenter} node={node.Node} />}
+      {tab === 'metadata' && (
+        <>
+          <MetaCard title={common.meta} meta={node.Meta} />
+          <MetaCard title={texts.taggedAddresses} meta={node.TaggedAddresses} />
+        </>
+      )}
     </>
   )
 }

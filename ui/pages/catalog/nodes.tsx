@@ -1,73 +1,144 @@
-/** Lists the nodes of a datacenter with their health and server role. */
-import type { RaftServer, UiNode } from '../../../src/api/index.ts'
-import { countsOf } from '../../components/checks.tsx'
-import { HEALTHS, HealthOf, worst } from '../../components/health.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
-import { Rows } from '../../components/rows.tsx'
-import { Choice, Search } from '../../components/search.tsx'
-import { useLive } from '../../live.ts'
-import { linkTo, type Route } from '../../router.ts'
-import { useTexts } from '../../texts/index.ts'
+/** Lists the nodes of a datacenter: unreachable ones first, then those with failing checks. */
+import { Server } from 'lucide-preact'
+import { useMemo } from 'preact/hooks'
+import type { UiNode } from '../../../src/api/index.ts'
+import {
+  type Column,
+  Empty,
+  LiveValue,
+  NoMatch,
+  PageHeader,
+  RowName,
+  SortMenu,
+  Table,
+  Toolbar,
+  useCommonTexts,
+  useQueryList,
+} from '../../components/kit/index.ts'
+import type { Live } from '../../live.ts'
+import type { Route } from '../../router.ts'
+import { isSelected, NODE_SEARCH, statusValues, tally, versionOf } from './filters.ts'
+import { causesOf, healthOfNode, type NodeHealth } from './health.ts'
+import { nodeLink } from './links.ts'
+import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
+import {
+  HealthFilter,
+  HiddenNotice,
+  NoLeaderNotice,
+  Search,
+  Since,
+  toneOf,
+  useOrders,
+  useSearch,
+  ValueFilter,
+} from './parts.tsx'
+import { useFailures, useRead } from './reads.ts'
+import { useTexts } from './texts.ts'
 
-const ROW_PX = 56
+type Row = UiNode & NodeHealth
 
-export default function Nodes({ route }: { route: Route }) {
+const statusOf = ({ condition, worst }: Row) => [
+  ...statusValues(worst),
+  ...(condition === 'unreachable' ? [condition] : []),
+]
+/** The filter selects by minor version, such as 1.16. */
+const minorVersionOf = (node: Row) => [versionOf(node).split('.').slice(0, 2).join('.')]
+
+export default function Nodes({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
-  const dc = encodeURIComponent(route.datacenter)
-  const live = useLive<UiNode[]>(`/v1/internal/ui/nodes?dc=${dc}`)
-  const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
-  const servers = new Map((raft.value?.Servers ?? []).map((server) => [server.Node, server]))
-  const filter = (route.query.get('filter') ?? '').toLowerCase()
-  const status = route.query.get('status') ?? ''
+  const live = useRead<UiNode[]>(datacenter, 'internal/ui/nodes')
   return (
     <>
-      <h1>{texts.nodes.title}</h1>
-      <div class="tools">
-        <Search value={route.query.get('filter') ?? ''} help={texts.nodes.searchHelp} />
-        <Choice
-          name="status"
-          value={status}
-          label={texts.common.status}
-          options={[['', texts.common.all], ...HEALTHS.map((health) => [health, texts.health[health]] as const)]}
+      <PageHeader title={texts.nodes} />
+      <NoLeaderNotice datacenter={datacenter} />
+      <LiveValue live={live}>{(nodes) => <NodeList datacenter={datacenter} nodes={nodes} live={live} />}</LiveValue>
+    </>
+  )
+}
+
+function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNode[]; live: Live<unknown> }) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const failures = useFailures(datacenter)
+  const servers = useServers(datacenter)
+  const [status, version] = [useQueryList('status'), useQueryList('version')]
+  const matches = useSearch(NODE_SEARCH)
+  const orders = useOrders('Node')
+  const all = useMemo(() => nodes.map((node): Row => ({ ...node, ...healthOfNode(node) })), [nodes])
+  const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, minorVersionOf) }), [all])
+  const rows = useMemo(
+    () =>
+      all.filter(
+        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(version, minorVersionOf(row)),
+      ),
+    [all, matches, status, version],
+  )
+  if (all.length === 0) return <Empty live={live} icon={Server} title={texts.noNodes} />
+
+  const sinceOf = ({ Node, PeerName, Checks, condition }: Row) => {
+    const own = failures.matching(Checks.filter(({ ServiceID }) => ServiceID === ''))
+    return failures.onset(toneOf(condition) ? causesOf(own) : failures.onNode(Node, PeerName))
+  }
+  const columns: Column<Row>[] = [
+    {
+      id: 'Node',
+      header: common.node,
+      sortBy: ({ Node }) => Node,
+      cell: (node) => (
+        <RowName
+          href={nodeLink(datacenter, node.Node, node.PeerName)}
+          badges={<NodeBadges node={node} servers={servers} />}
+          detail={<NodeServices count={node.Services.length} health={node} />}
+        >
+          {node.Node}
+        </RowName>
+      ),
+    },
+    {
+      id: 'Status',
+      header: texts.nodeHealth,
+      show: 'always',
+      width: '150px',
+      narrowWidth: '128px',
+      sortBy: ({ rank }) => rank,
+      cell: (node) => <NodeStatus node={node} condition={node.condition} />,
+    },
+    { id: 'Since', header: texts.since, width: '190px', cell: (node) => <Since onset={sinceOf(node)} /> },
+    {
+      id: 'Address',
+      header: common.address,
+      show: 'wide',
+      width: '170px',
+      sortBy: ({ Address }) => Address,
+      cell: ({ Address }) => <span class="mono truncate">{Address}</span>,
+    },
+    { id: 'Version', header: texts.version, show: 'wide', width: '100px', sortBy: versionOf, cell: versionOf },
+  ]
+  return (
+    <>
+      <Toolbar count={[rows.length, all.length]}>
+        <Search properties={NODE_SEARCH} placeholder={texts.nodeSearch} />
+        <HealthFilter counts={counts.status} />
+        <ValueFilter name="version" label={texts.version} counts={counts.version} />
+        <SortMenu
+          options={[
+            ...orders,
+            { value: 'Version:asc', label: texts.orders.oldestVersion },
+            { value: 'Version:desc', label: texts.orders.newestVersion },
+          ]}
         />
-      </div>
-      <LiveValue live={live}>
-        {(nodes) => {
-          const found = nodes
-            .filter(({ Node, Address }) => Node.toLowerCase().includes(filter) || Address.includes(filter))
-            .filter(({ Checks }) => status === '' || worst(countsOf(Checks)) === status)
-          return (
-            <>
-              <p class="quiet" aria-live="polite">
-                {found.length === 0 ? texts.common.noMatch : texts.common.count(found.length, nodes.length)}
-              </p>
-              <Rows
-                items={found}
-                height={ROW_PX}
-                keyOf={({ Node, PeerName = '' }) => `${PeerName}/${Node}`}
-                label={texts.nodes.title}
-              >
-                {(node) => {
-                  // An imported node may have the name of a local one.
-                  const server = node.PeerName ? undefined : servers.get(node.Node)
-                  return (
-                    <a class="row" href={node.PeerName ? undefined : linkTo(route.datacenter, ['nodes', node.Node])}>
-                      <HealthOf counts={countsOf(node.Checks)} />
-                      <span class="title">{node.Node}</span>
-                      <code>{node.Address}</code>
-                      {node.PeerName ? <span class="tag">{texts.common.fromPeer(node.PeerName)}</span> : null}
-                      {server === undefined ? null : (
-                        <span class="tag">{server.Leader ? texts.nodes.leader : texts.nodes.server}</span>
-                      )}
-                      <span class="quiet">{texts.nodes.services(node.Services.length)}</span>
-                    </a>
-                  )
-                }}
-              </Rows>
-            </>
-          )
-        }}
-      </LiveValue>
+      </Toolbar>
+      <Table
+        tall
+        label={texts.nodes}
+        rows={rows}
+        columns={columns}
+        keyOf={({ Node, PeerName = '' }) => `${PeerName}/${Node}`}
+        defaultSort="Status:asc"
+        toneOf={({ condition }) => toneOf(condition)}
+        empty={<NoMatch />}
+      />
+      <HiddenNotice live={live} />
     </>
   )
 }

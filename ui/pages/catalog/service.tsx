@@ -1,130 +1,257 @@
-/** Service page: its instances and their details. */
+/** A service's page: its header and tabs. The tabs about the mesh are loaded from `../mesh`. */
+import { Boxes, ExternalLink, Tags } from 'lucide-preact'
+import type { ComponentType } from 'preact'
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type { CheckServiceNode } from '../../../src/api/index.ts'
-import { countsOf } from '../../components/checks.tsx'
-import { HealthOf } from '../../components/health.tsx'
-import { addressOf, checksWithProxy, Instance, instanceLink } from './instance.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
-import { Tags } from '../../components/pairs.tsx'
-import { Rows } from '../../components/rows.tsx'
-import { Search } from '../../components/search.tsx'
-import { useLive } from '../../live.ts'
-import type { Route } from '../../router.ts'
+import {
+  Button,
+  Card,
+  compareText,
+  Empty,
+  Icon,
+  LiveValue,
+  Loading,
+  Notice,
+  PageHeader,
+  Status,
+  Tabs,
+  useCommonTexts,
+} from '../../components/kit/index.ts'
+import type { Live } from '../../live.ts'
+import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
-import { useTexts } from '../../texts/index.ts'
-import IntentionsTab from '../intentions/service-tab.tsx'
-import GatewayServices from '../mesh/gateway-services.tsx'
-import Routing from '../mesh/routing.tsx'
-import Topology from '../mesh/topology.tsx'
+import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
+import { isProxy } from './failures.ts'
+import { sourceOf, tally } from './filters.ts'
+import { countChecks, isFailing, worstOf } from './health.ts'
+import { InstancePage } from './instance.tsx'
+import { InstanceList } from './instance-list.tsx'
+import { type Instance, withProxies } from './instances.ts'
+import { serviceLink } from './links.ts'
+import { HiddenNotice, NoLeaderNotice, ServiceBadges } from './parts.tsx'
+import { useFailures, useRead } from './reads.ts'
+import { useTexts } from './texts.ts'
 
-const TABS: Record<string, typeof Topology> = {
-  topology: Topology,
-  intentions: IntentionsTab,
-  routing: Routing,
-  upstreams: GatewayServices,
-  services: GatewayServices,
-}
-const ROW_PX = 56
+type MeshTab = keyof typeof SERVICE_TABS
+const TABS = ['instances', 'topology', 'upstreams', 'services', 'intentions', 'routing', 'tags'] as const
+type Tab = (typeof TABS)[number]
+
 /** The servers' own service, which is never part of the mesh. */
 const CONSUL = 'consul'
 
-/** `services/NAME`, `services/NAME/instances`, and `services/NAME/instances/NODE/ID` as in Consul's UI. */
-export default function Service({ route }: { route: Route }) {
-  const [, name = '', , node, id] = route.path
-  const pathSuffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(route.datacenter)}`
-  const live = useLive<CheckServiceNode[]>(`/v1/health/service/${pathSuffix}`)
-  /** The service's mesh endpoints. */
-  const { value: proxies } = useLive<CheckServiceNode[]>(`/v1/health/connect/${pathSuffix}`)
-  return (
-    <LiveValue live={live}>
-      {(instances) => {
-        const one = instances.find((each) => each.Node.Node === node && each.Service.ID === id)
-        if (one !== undefined) return <Instance route={route} instance={one} proxies={proxies ?? []} />
-        const Tab = TABS[route.path[2] ?? '']
-        if (Tab !== undefined) {
-          return (
-            <>
-              <h1>{name}</h1>
-              <Tab route={route} name={name} kind={instances[0]?.Service.Kind ?? ''} rest={route.path.slice(3)} />
-            </>
-          )
-        }
-        return <Instances route={route} name={name} instances={instances} proxies={proxies} />
-      }}
-    </LiveValue>
-  )
-}
-
-interface InstancesProps {
+export interface ServiceProps {
   route: Route
   name: string
-  instances: readonly CheckServiceNode[]
-  proxies: readonly CheckServiceNode[] | undefined
+  peer: string | undefined
+  live: Live<Instance[]>
 }
 
-function Instances({ route, name, instances, proxies }: InstancesProps) {
-  const texts = useTexts()
-  const filter = (route.query.get('filter') ?? '').toLowerCase()
-  const found = instances.filter(({ Node, Service }) =>
-    [Service.ID, Node.Node, addressOf({ Node, Service }), ...(Service.Tags ?? [])].some((text) =>
-      text.toLowerCase().includes(filter),
-    ),
+/** `services/NAME/TAB`, and `services/NAME/instances/NODE/ID/TAB` for an instance. */
+export default function Service({ route }: { route: Route }) {
+  const [, name = '', first = '', ...rest] = route.path
+  const peer = route.query.get('peer') || undefined
+  const escaped = encodeURIComponent(name)
+  const own = useRead<CheckServiceNode[]>(route.datacenter, `health/service/${escaped}`, { peer })
+  const endpoints = useRead<CheckServiceNode[]>(route.datacenter, `health/connect/${escaped}`, { peer })
+  const isLoading = endpoints.value === undefined && endpoints.failure === undefined
+  const value = useMemo(() => {
+    // Without its proxy's checks, a failing instance could look healthy.
+    if (own.value === undefined || isLoading) return undefined
+    // A peer may export only the mesh endpoints of a service.
+    const instances = own.value.length === 0 && peer ? (endpoints.value ?? []) : own.value
+    return withProxies(instances, endpoints.value ?? [])
+  }, [own.value, endpoints.value, isLoading, peer])
+  const props = { route, name, peer, live: { ...own, value } }
+
+  const tab = TABS.find((each) => each === (first || 'instances'))
+  // Early versions of Consul's UI had `services/NAME/NODE/ID`.
+  const [node, id, instanceTab = ''] = tab === undefined ? [first, ...rest] : tab === 'instances' ? rest : []
+  if (node && id) return <InstancePage {...props} node={node} id={id} tab={instanceTab} />
+  const hasEndpoints = Boolean(endpoints.value?.length)
+  return (
+    <Frame
+      key={`${route.datacenter}/${peer}/${name}`}
+      {...props}
+      {...{ tab: tab ?? 'instances', rest, hasEndpoints }}
+    />
   )
-  const kind = instances[0]?.Service.Kind ?? ''
-  const isGateway = kind === 'ingress-gateway' || kind === 'api-gateway'
-  const isInMesh = isGateway || (kind === '' && proxies !== undefined && proxies.length > 0)
+}
+
+function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEndpoints: boolean }) {
+  const { route, name, peer, live, tab, rest, hasEndpoints } = props
+  const { datacenter } = route
+  const texts = useTexts()
+  const instances = live.value ?? []
+  // Outlives a reload of the instances, which must not unmount a form in a tab.
+  const knownKind = useRef<string | undefined>(undefined)
+  if (live.value !== undefined || live.failure !== undefined)
+    knownKind.current = instances[0]?.Service.Kind ?? (instances.length > 0 ? '' : (knownKind.current ?? ''))
+  const kind = knownKind.current
+  const isEntry = kind === 'ingress-gateway' || kind === 'api-gateway'
+  const isLocal = peer === undefined
+  const isPlain = isLocal && kind === '' && name !== CONSUL
+  const offered: Record<Tab, boolean> = {
+    instances: true,
+    topology: isLocal && (isEntry || (isPlain && hasEndpoints)),
+    upstreams: isLocal && isEntry,
+    services: isLocal && kind === 'terminating-gateway',
+    intentions: isPlain || (isLocal && isEntry),
+    routing: isPlain,
+    tags: true,
+  }
+  const mesh = instances.some(({ proxy }) => proxy)
+    ? 'proxy'
+    : instances.some(({ Service }) => Service.Connect?.Native)
+      ? 'native'
+      : hasEndpoints && isLocal
+        ? 'gateway'
+        : undefined
+  const sources = instances.map(({ Service }) => sourceOf(Service))
   return (
     <>
-      <h1>{name}</h1>
-      <Dashboards route={route} name={name} />
-      {isInMesh ? <Topology route={route} name={name} kind={kind} rest={[]} /> : null}
-      <div class="tools">
-        <Search value={route.query.get('filter') ?? ''} help={texts.services.instanceHelp} />
-      </div>
-      <p class="quiet" aria-live="polite">
-        {texts.services.instances(found.length)}
-      </p>
-      <Rows items={found} height={ROW_PX} keyOf={keyOf} label={texts.services.instances(found.length)}>
-        {(instance) => (
-          <a class="row" href={instanceLink(route, instance)}>
-            <HealthOf counts={countsOf(checksWithProxy(instance, proxies ?? []))} />
-            <span class="title">{instance.Service.ID}</span>
-            <span>{instance.Node.Node}</span>
-            <code>{addressOf(instance)}</code>
-            <Tags tags={instance.Service.Tags} />
-          </a>
+      <PageHeader
+        title={name}
+        crumbs={[{ label: texts.services, href: linkTo(datacenter, ['services']) }]}
+        badges={<ServiceBadges kind={kind} mesh={mesh} sources={sources} peer={peer} />}
+        description={instances.length > 0 && <Summary datacenter={datacenter} instances={instances} />}
+        actions={isLocal && dashboardLinks(datacenter, name)}
+      />
+      <NoLeaderNotice datacenter={datacenter} />
+      <Tabs
+        label={name}
+        tabs={TABS.map(
+          (each) =>
+            (offered[each] || each === tab) && {
+              label: texts.serviceTabs[each],
+              href: serviceLink(datacenter, name, peer, each),
+              current: each === tab,
+              count: each === 'instances' ? live.value?.length : undefined,
+            },
         )}
-      </Rows>
-      {kind === '' && proxies?.length === 0 && name !== CONSUL ? <p class="quiet">{texts.topology.outside}</p> : null}
+      />
+      {tab === 'instances' && <InstancesTab {...props} isOutsideMesh={isPlain && !hasEndpoints} />}
+      {tab === 'tags' && <LiveValue live={live}>{(all) => <TagsTab {...props} instances={all} />}</LiveValue>}
+      {tab !== 'instances' &&
+        tab !== 'tags' &&
+        (!isLocal ? (
+          <Notice>{texts.importedHelp}</Notice>
+        ) : kind === undefined ? (
+          <Loading />
+        ) : (
+          <LazyTab key={tab} tab={tab} route={route} name={name} kind={kind} rest={rest} />
+        ))}
     </>
   )
 }
 
-/** Links to external dashboards for this service (`ui_config.dashboard_url_templates`). */
-function Dashboards({ route, name }: { route: Route; name: string }) {
+function Summary({ datacenter, instances }: { datacenter: string; instances: readonly Instance[] }) {
   const texts = useTexts()
-  const links = Object.entries(settings.dashboards)
-  if (links.length === 0) return null
-  const variables: Record<string, string> = {
-    'Service.Name': name,
-    'Service.Namespace': 'default',
-    'Service.Partition': 'default',
-    Datacenter: route.datacenter,
-  }
+  const health = worstOf(countChecks(instances.flatMap(({ Checks }) => Checks)))
+  const failing = instances.filter(({ Checks }) => Checks.some(isFailing)).length
+  const { Node, Service } = instances[0]!
+  const destination = isProxy(Service) && Service.Proxy.DestinationServiceName
   return (
-    <p>
-      {texts.services.dashboards}:{' '}
-      {links.map(([title, template]) => {
-        const url = template.replace(/\{\{\s*([\w.]+)\s*\}\}/g, (_, key: string) =>
-          encodeURIComponent(variables[key] ?? ''),
-        )
-        return (
-          <a key={title} href={url} target="_blank" rel="noreferrer">
-            {title}
-          </a>
-        )
-      })}
-    </p>
+    <span class="cluster">
+      <Status health={health}>{failing > 0 ? texts.instancesFailing(failing, instances.length) : undefined}</Status>
+      {destination && (
+        <span>
+          {texts.proxyOf} <a href={serviceLink(datacenter, destination, Node.PeerName)}>{destination}</a>
+        </span>
+      )}
+    </span>
   )
 }
 
-const keyOf = ({ Node, Service }: CheckServiceNode) => `${Node.Node}/${Service.ID}`
+function InstancesTab({ route, name, peer, live, isOutsideMesh }: ServiceProps & { isOutsideMesh: boolean }) {
+  const texts = useTexts()
+  const failures = useFailures(route.datacenter, { service: name, peer })
+  return (
+    <LiveValue live={live}>
+      {(instances) =>
+        instances.length === 0 ? (
+          <Empty live={live} icon={Boxes} title={texts.noInstances}>
+            {texts.noInstancesHelp}
+          </Empty>
+        ) : (
+          <>
+            <InstanceList datacenter={route.datacenter} instances={instances} failures={failures} of="service" />
+            <HiddenNotice live={live} />
+            {isOutsideMesh && <p class="quiet small">{texts.outsideMesh}</p>}
+          </>
+        )
+      }
+    </LiveValue>
+  )
+}
+
+function TagsTab({ route, name, peer, instances }: ServiceProps & { instances: readonly Instance[] }) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const tags = [...tally(instances, ({ Service }) => [...new Set(Service.Tags)])].sort(([a], [b]) => compareText(a, b))
+  if (tags.length === 0) return <Empty icon={Tags} title={texts.noTags} />
+  return (
+    <Card flush>
+      <ul class="item-list" aria-label={common.tags}>
+        {tags.map(([tag, count]) => (
+          <li key={tag} class="catalog-heading">
+            <a
+              href={linkTo(route.datacenter, ['services', name, 'instances'], {
+                peer,
+                filter: tag,
+                searchproperty: 'Tags',
+              })}
+            >
+              {tag || '""'}
+            </a>
+            <span class="quiet">{texts.instanceCount(count)}</span>
+          </li>
+        ))}
+      </ul>
+    </Card>
+  )
+}
+
+function LazyTab({ tab, ...props }: ServiceTabProps & { tab: MeshTab }) {
+  const common = useCommonTexts()
+  const [loaded, setLoaded] = useState<{ Content?: ComponentType<ServiceTabProps>; failure?: string }>({})
+  useEffect(() => {
+    SERVICE_TABS[tab]().then(
+      (module) => setLoaded({ Content: module.default }),
+      (error: unknown) => setLoaded({ failure: String(error) }),
+    )
+  }, [tab])
+  const { Content, failure } = loaded
+  if (Content !== undefined) return <Content {...props} />
+  if (failure === undefined) return <Loading />
+  return (
+    <Notice
+      tone="critical"
+      title={common.failed}
+      actions={<Button onClick={() => location.reload()}>{common.refresh}</Button>}
+    >
+      {failure}
+    </Notice>
+  )
+}
+
+/** Links to external dashboards (`ui_config.dashboard_url_templates`). */
+function dashboardLinks(datacenter: string, name: string) {
+  const variables = new Map([
+    ['Service.Name', name],
+    ['Service.Namespace', 'default'],
+    ['Service.Partition', 'default'],
+    ['Datacenter', datacenter],
+  ])
+  const links = Object.entries(settings.dashboards).map(([title, template]) => {
+    const url = template.replace(/\{\{\s*([\w.]+)\s*\}\}/g, (_, key: string) =>
+      encodeURIComponent(variables.get(key) ?? ''),
+    )
+    return (
+      <a key={title} class="button" href={url} target="_blank" rel="noreferrer">
+        <Icon of={ExternalLink} />
+        {title}
+      </a>
+    )
+  })
+  return links.length > 0 && links
+}

@@ -1,88 +1,201 @@
-/** Lists the services of a datacenter with a health summary. */
-import type { UiService } from '../../../src/api/index.ts'
-import { HEALTHS, type HealthCounts, HealthOf, worst } from '../../components/health.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
-import { Rows } from '../../components/rows.tsx'
-import { Choice, Search } from '../../components/search.tsx'
-import { useLive } from '../../live.ts'
-import { linkTo, type Route } from '../../router.ts'
-import { useTexts } from '../../texts/index.ts'
+/** Lists the services of a datacenter, the unhealthy ones first. */
+import { Boxes } from 'lucide-preact'
+import { useMemo } from 'preact/hooks'
+import type { Peering, UiService } from '../../../src/api/index.ts'
+import {
+  type Column,
+  Empty,
+  Filter,
+  LiveValue,
+  NoMatch,
+  PageHeader,
+  RowName,
+  SortMenu,
+  Status,
+  Table,
+  TagList,
+  Toolbar,
+  useCommonTexts,
+  useQuery,
+  useQueryList,
+} from '../../components/kit/index.ts'
+import type { Live } from '../../live.ts'
+import type { Route } from '../../router.ts'
+import { isProxy, proxyFinder } from './failures.ts'
+import { GATEWAY_KINDS, isSelected, kindValues, SERVICE_SEARCH, sourceValues, statusValues, tally } from './filters.ts'
+import { countsOfService, healthOfService, rankOf } from './health.ts'
+import { serviceLink } from './links.ts'
+import {
+  CheckCounts,
+  HealthFilter,
+  HiddenNotice,
+  kindLabel,
+  NoLeaderNotice,
+  Search,
+  ServiceBadges,
+  Since,
+  SourceFilter,
+  toneOf,
+  useOrders,
+  useSearch,
+} from './parts.tsx'
+import { useFailures, useRead } from './reads.ts'
+import { useTexts } from './texts.ts'
 
-const ROW_PX = 56
+const KINDS = ['service', ...GATEWAY_KINDS, 'connect-proxy', 'in-mesh', 'not-in-mesh']
+/** Between warnings and what is not failing. */
+const UNKNOWN_RANK = -0.5
 
-export function Services({ route }: { route: Route }) {
+export default function Services({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
-  const live = useLive<UiService[]>(`/v1/internal/ui/services?dc=${encodeURIComponent(route.datacenter)}`)
-  const filter = route.query.get('filter') ?? ''
-  const status = route.query.get('status') ?? ''
+  const live = useRead<UiService[]>(datacenter, 'internal/ui/services')
   return (
     <>
-      <h1>{texts.services.title}</h1>
-      <div class="tools">
-        <Search value={filter} help={texts.services.searchHelp} />
-        <Choice
-          name="status"
-          value={status}
-          label={texts.common.status}
-          options={[['', texts.common.all], ...HEALTHS.map((health) => [health, texts.health[health]] as const)]}
-        />
-      </div>
-      <LiveValue live={live}>
-        {(all) => {
-          // Hide proxies unless searching, since their health is included in that of their services.
-          const services = filter === '' ? all.filter(({ Kind }) => Kind !== 'connect-proxy') : all
-          const found = services.filter(
-            (each) => matches(each, filter) && (status === '' || worst(countsOf(each)) === status),
-          )
-          if (services.length === 0) return <p class="quiet">{texts.common.nothing}</p>
-          return (
-            <>
-              <p class="quiet" aria-live="polite">
-                {found.length === 0 ? texts.common.noMatch : texts.common.count(found.length, services.length)}
-              </p>
-              <Rows
-                items={found}
-                height={ROW_PX}
-                keyOf={({ Name, PeerName = '' }) => `${PeerName}/${Name}`}
-                label={texts.services.title}
-              >
-                {(service) => <ServiceRow service={service} datacenter={route.datacenter} />}
-              </Rows>
-            </>
-          )
-        }}
-      </LiveValue>
+      <PageHeader title={texts.services} />
+      <NoLeaderNotice datacenter={datacenter} />
+      <LiveValue live={live}>{(all) => <ServiceList datacenter={datacenter} all={all} live={live} />}</LiveValue>
     </>
   )
 }
 
-function ServiceRow({ service, datacenter }: { service: UiService; datacenter: string }) {
+/** The peers whose stream is down, so that the health of their services is out of date. */
+function useFailingPeers(datacenter: string, all: readonly UiService[]): ReadonlySet<string | undefined> {
+  const hasImports = useMemo(() => all.some(({ PeerName }) => PeerName), [all])
+  const { value } = useRead<Peering[]>(datacenter, hasImports ? 'peerings' : undefined)
+  return useMemo(() => new Set(value?.filter(({ State }) => State === 'FAILING').map(({ Name }) => Name)), [value])
+}
+
+function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiService[]; live: Live<unknown> }) {
   const texts = useTexts()
-  // The service page would show the local service of the same name.
-  const href = service.PeerName ? undefined : linkTo(datacenter, ['services', service.Name])
+  const common = useCommonTexts()
+  const failures = useFailures(datacenter)
+  const failingPeers = useFailingPeers(datacenter, all)
+  const [status, kind, source] = [useQueryList('status'), useQueryList('kind'), useQueryList('source')]
+  const matches = useSearch(SERVICE_SEARCH)
+  const orders = useOrders('Name')
+  const isUnknown = ({ PeerName }: UiService) => failingPeers.has(PeerName)
+  const statusOf = (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValues(healthOfService(service)))
+  const sourcesOf = ({ ExternalSources }: UiService) => sourceValues(ExternalSources)
+
+  // A sidecar's checks count for its service, so it is listed only on request.
+  const showsProxies = useQuery('filter') !== '' || kind.includes('connect-proxy')
+  const listed = useMemo(() => (showsProxies ? all : all.filter((each) => !isProxy(each))), [all, showsProxies])
+  const proxiesOf = useMemo(() => proxyFinder(all), [all])
+  const counts = useMemo(
+    () => ({
+      status: tally(listed, statusOf),
+      kind: tally(listed, kindValues).set('connect-proxy', all.filter(isProxy).length),
+      source: tally(listed, sourcesOf),
+    }),
+    [listed, failingPeers],
+  )
+  const rows = useMemo(
+    () =>
+      listed.filter(
+        (each) =>
+          matches(each) &&
+          isSelected(status, statusOf(each)) &&
+          isSelected(kind, kindValues(each)) &&
+          isSelected(source, sourcesOf(each)),
+      ),
+    [listed, matches, status, kind, source, failingPeers],
+  )
+
+  if (all.length === 0) {
+    return (
+      <Empty live={live} icon={Boxes} title={texts.noServices} command="consul services register -name=web -port=8080">
+        {texts.noServicesHelp}
+      </Empty>
+    )
+  }
+  const columns: Column<UiService>[] = [
+    {
+      id: 'Name',
+      header: common.service,
+      sortBy: ({ Name }) => Name,
+      cell: (service) => (
+        <RowName href={serviceLink(datacenter, service.Name, service.PeerName)} detail={<Summary service={service} />}>
+          {service.Name}
+        </RowName>
+      ),
+    },
+    {
+      id: 'Status',
+      header: common.health,
+      show: 'always',
+      width: '170px',
+      narrowWidth: '108px',
+      sortBy: (service) => (isUnknown(service) ? UNKNOWN_RANK : rankOf(countsOfService(service))),
+      cell: (service) =>
+        isUnknown(service) ? (
+          <Status health="none" title={texts.unknownHelp}>
+            {texts.unknown}
+          </Status>
+        ) : (
+          <div class="catalog-lines">
+            <Status health={healthOfService(service)} />
+            <CheckCounts counts={countsOfService(service)} />
+          </div>
+        ),
+    },
+    {
+      id: 'Since',
+      header: texts.since,
+      width: '190px',
+      cell: (service) =>
+        toneOf(healthOfService(service)) && (
+          <Since onset={failures.onset(failures.ofService(service, proxiesOf(service)))} />
+        ),
+    },
+    {
+      id: 'Tags',
+      header: common.tags,
+      show: 'wide',
+      width: '26%',
+      cell: ({ Tags }) => <TagList tags={Tags} max={3} />,
+    },
+  ]
+  const kinds = KINDS.filter((value) => counts.kind.get(value) || kind.includes(value))
   return (
-    <a class="row" href={href}>
-      <HealthOf counts={countsOf(service)} />
-      <span class="title">{service.Name}</span>
-      <span class="quiet">{texts.services.instances(service.InstanceCount)}</span>
-      {service.PeerName ? <span class="tag">{texts.common.fromPeer(service.PeerName)}</span> : null}
-      {service.Kind ? <span class="tag">{service.Kind}</span> : null}
-      <span class="tags">
-        {(service.Tags ?? []).map((tag) => (
-          <span class="tag" key={tag}>
-            {tag}
-          </span>
-        ))}
-      </span>
-    </a>
+    <>
+      <Toolbar count={[rows.length, listed.length]}>
+        <Search properties={SERVICE_SEARCH} placeholder={texts.serviceSearch} />
+        <HealthFilter counts={counts.status} />
+        <Filter
+          name="kind"
+          label={common.kind}
+          options={kinds.map((value) => ({ value, label: kindLabel(value), count: counts.kind.get(value) ?? 0 }))}
+        />
+        <SourceFilter counts={counts.source} />
+        <SortMenu options={orders} />
+      </Toolbar>
+      <Table
+        tall
+        label={texts.services}
+        rows={rows}
+        columns={columns}
+        keyOf={({ Name, PeerName = '' }) => `${PeerName}/${Name}`}
+        defaultSort="Status:asc"
+        toneOf={(service) => (isUnknown(service) ? undefined : toneOf(healthOfService(service)))}
+        empty={<NoMatch />}
+      />
+      <HiddenNotice live={live} />
+    </>
   )
 }
 
-function countsOf({ ChecksPassing, ChecksWarning, ChecksCritical }: UiService): HealthCounts {
-  return { passing: ChecksPassing, warning: ChecksWarning, critical: ChecksCritical }
-}
-
-function matches({ Name, Tags, Nodes }: UiService, filter: string): boolean {
-  const text = filter.toLowerCase()
-  return [Name, ...(Tags ?? []), ...(Nodes ?? [])].some((each) => each.toLowerCase().includes(text))
+function Summary({ service }: { service: UiService }) {
+  const texts = useTexts()
+  const { Kind, InstanceCount, GatewayConfig, ExternalSources, PeerName } = service
+  const { ConnectedWithProxy, ConnectNative, ConnectedWithGateway } = service
+  const mesh = ConnectedWithProxy ? 'proxy' : ConnectNative ? 'native' : ConnectedWithGateway ? 'gateway' : undefined
+  const linked = GatewayConfig.AssociatedServiceCount
+  return (
+    <span class="catalog-summary">
+      <span>
+        {[texts.instanceCount(InstanceCount), linked && texts.linkedCount(linked)].filter(Boolean).join(', ')}
+      </span>
+      <ServiceBadges kind={Kind} mesh={mesh} sources={ExternalSources} peer={PeerName} />
+    </span>
+  )
 }

@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { AgentMetrics } from '../../../src/api/agent.ts'
 import { useLive } from '../../live.ts'
-import { useTexts } from '../../texts/index.ts'
+import { useTexts } from './texts.ts'
 
 const POINTS_MAX = 60
 const WIDTH = 240
@@ -36,11 +36,11 @@ export function Charts() {
   if (points.length === 0) return null
   return (
     <>
-      <h2>{texts.cluster.thisAgent}</h2>
-      <div class="charts">
-        <Chart label={texts.cluster.requests} values={points.map(({ requests }) => requests)} unit="" />
-        <Chart label={texts.cluster.latency} values={points.map(({ latency }) => latency)} unit="ms" />
-        <Chart label={texts.cluster.memory} values={points.map(({ memory }) => memory)} unit="MiB" />
+      <h2>{texts.thisAgent}</h2>
+      <div class="stat-grid">
+        <Chart label={texts.requests} values={points.map(({ requests }) => requests)} unit="" />
+        <Chart label={texts.latency} values={points.map(({ latency }) => latency)} unit="ms" />
+        <Chart label={texts.memory} values={points.map(({ memory }) => memory)} unit="MiB" />
       </div>
     </>
   )
@@ -50,19 +50,16 @@ function Chart({ label, values, unit }: { label: string; values: readonly number
   const max = Math.max(...values, Number.MIN_VALUE)
   const now = values.at(-1) ?? 0
   const valueText = `${now < 10 ? now.toFixed(2) : Math.round(now)} ${unit}`.trim()
-  const x = (at: number) => WIDTH - (values.length - 1 - at) * (WIDTH / (POINTS_MAX - 1))
+  const x = (at: number) => (at * WIDTH) / Math.max(1, values.length - 1)
   const line = values.map(
     (value, at) => `${x(at).toFixed(1)},${(HEIGHT - 4 - (value / max) * (HEIGHT - 8)).toFixed(1)}`,
   )
   return (
-    <figure>
-      <figcaption>
-        {label}: <strong>{valueText}</strong>
-      </figcaption>
-      <svg viewBox={`0 0 ${WIDTH} ${HEIGHT}`} role="img" aria-label={`${label}: ${valueText}`}>
-        <title>{label}</title>
+    <div class="stat">
+      <span class="stat-label">{label}</span> <span class="stat-value">{valueText}</span>
+      <svg class="overview-chart" viewBox={`0 0 ${WIDTH} ${HEIGHT}`} preserveAspectRatio="none" aria-hidden="true">
         <polyline points={line.join(' ')} />
       </svg>
-    </figure>
+    </div>
   )
 }

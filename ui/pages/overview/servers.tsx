@@ -1,106 +1,256 @@
-/** Cluster page: the servers and their health, all members, and this agent's metrics. */
+/** The servers' page: quorum, each server's health and role, the gossip members, and this agent's metrics. */
+import { Crown } from 'lucide-preact'
 import type { AgentMember, RaftServer } from '../../../src/api/index.ts'
-import type { AutopilotState } from '../../../src/api/operator.ts'
-import { agentOf } from '../../agent.ts'
-import { ActionButton } from '../../components/action.tsx'
-import { HealthMark } from '../../components/health.tsx'
-import { LiveValue } from '../../components/live-value.tsx'
+import type { AutopilotServer } from '../../../src/api/operator.ts'
+import { agentOf, reasonOf } from '../../agent.ts'
+import {
+  Badge,
+  Button,
+  confirm,
+  type Health,
+  LiveValue,
+  Notice,
+  PageHeader,
+  RelativeTime,
+  RowName,
+  Stat,
+  Status,
+  Table,
+  toast,
+  useCommonTexts,
+} from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { usePermission } from '../../permissions.ts'
-import { linkTo, type Route } from '../../router.ts'
-import { useTexts } from '../../texts/index.ts'
+import type { Route } from '../../router.ts'
+import { settings } from '../../settings.ts'
+import { hostPort } from '../catalog/filters.ts'
+import { nodeLink } from '../catalog/links.ts'
+import { useRead } from '../catalog/reads.ts'
 import { Charts } from './charts.tsx'
+import { type QuorumReads, useQuorum } from './reads.ts'
+import { useTexts } from './texts.ts'
 
-/** Serf member statuses. */
-const ALIVE = 1
-const LEFT = 3
+/** By Serf status. */
+const MEMBER_STATES = [undefined, 'alive', 'leaving', 'left', 'failed'] as const
+const MEMBER_HEALTHS: Record<string, Health> = { alive: 'passing', failed: 'critical' }
 
-export default function Cluster({ route }: { route: Route }) {
+const versionOf = (member: AgentMember | undefined) => member?.Tags.build?.split(':')[0] ?? ''
+
+export default function Servers({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
-  const dc = encodeURIComponent(route.datacenter)
-  const raft = useLive<{ Servers: RaftServer[] }>(`/v1/operator/raft/configuration?dc=${dc}`)
-  const { value: autopilot } = useLive<AutopilotState>(`/v1/operator/autopilot/state?dc=${dc}`)
-  const members = useLive<AgentMember[]>('/v1/agent/members')
-  const mayWrite = usePermission(route.datacenter, 'operator', 'write')
+  const quorum = useQuorum(datacenter)
+  const raft = useRead<{ Servers: RaftServer[] }>(datacenter, 'operator/raft/configuration')
+  // The agent's own gossip pool says nothing about other datacenters.
+  const isLocal = datacenter === settings.datacenter
+  const members = useLive<AgentMember[]>(isLocal ? '/v1/agent/members' : undefined)
   return (
     <>
-      <h1>{texts.nav.cluster}</h1>
-      {autopilot === undefined ? null : (
-        <p class={`notice ${autopilot.Healthy ? 'passing' : 'critical'}`} role="status">
-          {autopilot.Healthy ? texts.cluster.healthy(autopilot.FailureTolerance) : texts.cluster.unhealthy}
-        </p>
-      )}
-      <h2>{texts.cluster.servers}</h2>
+      <PageHeader title={texts.servers} />
+      <QuorumNotice quorum={quorum} isDenied={raft.forbidden === true} />
       <LiveValue live={raft}>
-        {({ Servers }) => (
-          <div class="scrolls">
-            <table>
-              <thead>
-                <tr>
-                  <th>{texts.common.node}</th>
-                  <th>{texts.common.address}</th>
-                  <th>{texts.cluster.role}</th>
-                  <th>{texts.cluster.index}</th>
-                  <th>{texts.cluster.version}</th>
-                  <th>
-                    <span class="unseen">{texts.common.edit}</span>
-                  </th>
-                </tr>
-              </thead>
-              <tbody>
-                {Servers.map((server) => {
-                  const known = autopilot?.Servers[server.ID]
-                  const isHealthy = known === undefined ? 'none' : known.Healthy ? 'passing' : 'critical'
-                  return (
-                    <tr key={server.ID}>
-                      <td>
-                        <HealthMark health={isHealthy} />{' '}
-                        <a href={linkTo(route.datacenter, ['nodes', server.Node])}>{server.Node}</a>
-                      </td>
-                      <td>
-                        <code>{server.Address}</code>
-                      </td>
-                      <td>
-                        {server.Leader
-                          ? texts.nodes.leader
-                          : server.Voter
-                            ? texts.cluster.voter
-                            : texts.cluster.nonVoter}
-                      </td>
-                      <td>{known?.LastIndex ?? server.LastIndex}</td>
-                      <td>{known?.Version}</td>
-                      <td>
-                        {mayWrite && server.Voter && !server.Leader ? (
-                          <ActionButton
-                            question={texts.cluster.leadQuestion(server.Node)}
-                            perform={() => agentOf(route.datacenter).operator.transferLeader({ id: server.ID })}
-                          >
-                            {texts.cluster.lead}
-                          </ActionButton>
-                        ) : null}
-                      </td>
-                    </tr>
-                  )
-                })}
-              </tbody>
-            </table>
-          </div>
-        )}
+        {({ Servers }) => <ServerList {...{ datacenter, quorum }} servers={Servers} members={members.value ?? []} />}
       </LiveValue>
-      <h2>{texts.cluster.members}</h2>
-      <LiveValue live={members}>
-        {(all) => (
-          <ul class="plain">
-            {all.map(({ Name, Addr, Status, Tags }) => (
-              <li key={Name}>
-                <HealthMark health={Status === ALIVE ? 'passing' : Status === LEFT ? 'none' : 'critical'} /> {Name}{' '}
-                <code>{Addr}</code> <span class="quiet">{Tags.build?.split(':')[0]}</span>
-              </li>
-            ))}
-          </ul>
-        )}
-      </LiveValue>
+      {isLocal && members.value?.length !== 0 && (
+        <>
+          <h2>{texts.members}</h2>
+          <LiveValue live={members}>{(all) => <Members datacenter={datacenter} members={all} />}</LiveValue>
+        </>
+      )}
       <Charts />
     </>
+  )
+}
+
+function QuorumNotice({ quorum, isDenied }: { quorum: QuorumReads; isDenied: boolean }) {
+  const texts = useTexts()
+  const { state, verdict, tolerance = 0, problem } = quorum
+  if (state === undefined) {
+    return problem?.failure === undefined || isDenied ? null : (
+      <Notice tone="warning">{texts.failed(problem.failure)}</Notice>
+    )
+  }
+  return (
+    <Notice
+      tone={state === 'dev' ? 'info' : (verdict as 'critical' | 'warning' | 'passing')}
+      title={texts.quorum[state]}
+    >
+      {state === 'healthy' || state === 'degraded' ? texts.tolerates(tolerance) : texts.quorumHelp[state]}
+    </Notice>
+  )
+}
+
+interface ServerRow extends RaftServer {
+  /** Only a leader has autopilot's view. */
+  known: AutopilotServer | undefined
+  member: AgentMember | undefined
+}
+
+interface ServerListProps {
+  datacenter: string
+  quorum: QuorumReads
+  servers: readonly RaftServer[]
+  members: readonly AgentMember[]
+}
+
+function ServerList({ datacenter, quorum, servers, members }: ServerListProps) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const mayWrite = usePermission(datacenter, 'operator', 'write')
+  const autopilot = quorum.tolerance === undefined ? undefined : quorum.autopilot.value
+  const rows = servers.map(
+    (server): ServerRow => ({
+      ...server,
+      known: autopilot?.Servers[server.ID],
+      member: members.find(({ Name }) => Name === server.Node),
+    }),
+  )
+  const voters = servers.filter(({ Voter }) => Voter).length
+
+  async function makeLeader({ ID, Node }: RaftServer): Promise<void> {
+    const question = { title: texts.makeLeaderQuestion(Node), body: texts.makeLeaderHelp, action: texts.makeLeader }
+    if (!(await confirm(question))) return
+    try {
+      await agentOf(datacenter).operator.transferLeader({ id: ID })
+      toast(texts.transferred)
+    } catch (error) {
+      toast(reasonOf(error), { tone: 'critical' })
+    }
+  }
+
+  return (
+    <>
+      <div class="stat-grid">
+        <Stat label={texts.tolerance} value={quorum.tolerance ?? '–'} />
+        <Stat label={texts.voters} value={voters} detail={texts.quorumSize(Math.floor(voters / 2) + 1)} />
+        <Stat label={texts.leader} value={servers.find(({ Leader }) => Leader)?.Node ?? common.none} />
+      </div>
+      <Table
+        wrap
+        label={texts.servers}
+        rows={rows}
+        keyOf={({ ID }) => ID}
+        defaultSort="Name:asc"
+        toneOf={(row) => (isDown(row) ? 'critical' : undefined)}
+        columns={[
+          {
+            id: 'Name',
+            header: texts.server,
+            sortBy: ({ Node }) => Node,
+            cell: ({ Node, Address }) => (
+              <RowName href={nodeLink(datacenter, Node)} detail={<span class="mono">{Address}</span>}>
+                {Node}
+              </RowName>
+            ),
+          },
+          { id: 'Status', header: common.health, cell: (row) => <ServerHealth server={row} /> },
+          {
+            id: 'Role',
+            header: texts.role,
+            cell: ({ Leader, Voter }) => (
+              <Badge tone={Leader ? 'accent' : 'neutral'} icon={Leader ? Crown : undefined}>
+                {Leader ? texts.leader : Voter ? texts.voter : texts.nonVoter}
+              </Badge>
+            ),
+          },
+          {
+            id: 'Contact',
+            header: texts.lastContact,
+            cell: ({ known, Leader }) => !Leader && shortened(known?.LastContact),
+          },
+          {
+            id: 'Index',
+            header: texts.lastIndex,
+            cell: ({ known, LastIndex }) => known?.LastIndex ?? (LastIndex || ''),
+          },
+          { id: 'Version', header: texts.version, cell: ({ known, member }) => known?.Version ?? versionOf(member) },
+          mayWrite &&
+            voters > 1 && {
+              id: 'Actions',
+              header: common.actions,
+              hideHeader: true,
+              align: 'end',
+              cell: (row) =>
+                row.Voter &&
+                !row.Leader &&
+                row.known?.Healthy && (
+                  <Button small onClick={() => void makeLeader(row)}>
+                    {texts.makeLeader}
+                  </Button>
+                ),
+            },
+        ]}
+      />
+    </>
+  )
+}
+
+/** Rounds down a Go duration such as `12.345678ms`. */
+const shortened = (duration: string | undefined) => duration?.replace(/(\.\d)\d+/, '$1')
+
+const stateOf = (member: AgentMember | undefined) => MEMBER_STATES[member?.Status ?? 0]
+const isDown = ({ known, member }: ServerRow) => (known ? !known.Healthy : stateOf(member) === 'failed')
+
+function ServerHealth({ server: { known, member } }: { server: ServerRow }) {
+  const texts = useTexts()
+  if (known === undefined) return <MemberStatus member={member} />
+  return (
+    <div class="catalog-lines">
+      <Status health={known.Healthy ? 'passing' : 'critical'}>{known.Healthy ? texts.healthy : texts.unhealthy}</Status>
+      {!known.Healthy && (
+        <span class="quiet">
+          <RelativeTime time={known.StableSince} />
+        </span>
+      )}
+    </div>
+  )
+}
+
+function MemberStatus({ member }: { member: AgentMember | undefined }) {
+  const texts = useTexts()
+  const state = stateOf(member)
+  return (
+    <Status health={MEMBER_HEALTHS[state ?? ''] ?? 'none'}>{state ? texts.memberStates[state] : texts.unknown}</Status>
+  )
+}
+
+function Members({ datacenter, members }: { datacenter: string; members: readonly AgentMember[] }) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  return (
+    <Table<AgentMember>
+      label={texts.members}
+      rows={members}
+      keyOf={({ Name }) => Name}
+      sortName="members"
+      defaultSort="Status:asc"
+      columns={[
+        {
+          id: 'Name',
+          header: common.node,
+          sortBy: ({ Name }) => Name,
+          cell: ({ Name }) => <RowName href={nodeLink(datacenter, Name)}>{Name}</RowName>,
+        },
+        {
+          id: 'Status',
+          header: common.status,
+          show: 'always',
+          width: '120px',
+          sortBy: (member) => `${MEMBER_STATES.length - member.Status} ${member.Name}`,
+          cell: (member) => <MemberStatus member={member} />,
+        },
+        {
+          id: 'Address',
+          header: common.address,
+          cell: ({ Addr, Port }) => <span class="mono">{hostPort(Addr, Port)}</span>,
+        },
+        {
+          id: 'Role',
+          header: texts.role,
+          width: '110px',
+          cell: ({ Tags }) => (Tags.role === 'consul' ? texts.server : texts.client),
+        },
+        { id: 'Version', header: texts.version, width: '110px', sortBy: versionOf, cell: versionOf },
+      ]}
+    />
   )
 }

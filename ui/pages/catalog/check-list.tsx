@@ -1,0 +1,144 @@
+/** Health checks with their definition and latest output, the failing ones first. */
+import { HeartPulse } from 'lucide-preact'
+import { useState } from 'preact/hooks'
+import type { HealthCheck } from '../../../src/api/index.ts'
+import {
+  Badge,
+  Button,
+  Card,
+  Copy,
+  compareText,
+  Empty,
+  Facts,
+  NoMatch,
+  Notice,
+  SortMenu,
+  Toolbar,
+  useCommonTexts,
+  useQuery,
+  useQueryList,
+} from '../../components/kit/index.ts'
+import type { Failures } from './failures.ts'
+import { CHECK_SEARCH, isSelected, tally, typeOfCheck } from './filters.ts'
+import { conditionOf, HEALTHS, healthOfCheck } from './health.ts'
+import { checkLink } from './links.ts'
+import {
+  CheckOutput,
+  ConditionStatus,
+  HealthFilter,
+  LIST_PARAMETERS,
+  Search,
+  Since,
+  useOrders,
+  useSearch,
+  ValueFilter,
+} from './parts.tsx'
+import { useTexts } from './texts.ts'
+
+/** Rows differ in height, so a long list is shown in parts instead of being virtualized. */
+const PAGE_SIZE = 50
+
+const statusOf = (check: HealthCheck) => [healthOfCheck(check)]
+const kindOf = ({ ServiceID }: HealthCheck) => [ServiceID === '' ? 'node' : 'service']
+const typeOf = (check: HealthCheck) => [typeOfCheck(check)]
+
+const ORDERS: Record<string, (a: HealthCheck, b: HealthCheck) => number> = {
+  Status: (a, b) => HEALTHS.indexOf(healthOfCheck(a)) - HEALTHS.indexOf(healthOfCheck(b)),
+  Name: (a, b) => compareText(a.Name, b.Name),
+  Kind: (a, b) => Number(a.ServiceID !== '') - Number(b.ServiceID !== ''),
+}
+
+interface CheckListProps {
+  datacenter: string
+  checks: readonly HealthCheck[]
+  failures: Failures
+}
+
+export function CheckList({ datacenter, checks, failures }: CheckListProps) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const [status, kind, type] = [useQueryList('status'), useQueryList('kind'), useQueryList('check')]
+  const [orderId = '', direction] = useQuery('sort').split(':')
+  const matches = useSearch(CHECK_SEARCH)
+  const orders = useOrders('Name')
+  const [limit, setLimit] = useState(PAGE_SIZE)
+  if (checks.length === 0) {
+    return (
+      <Empty icon={HeartPulse} title={texts.noChecks}>
+        {texts.noChecksHelp}
+      </Empty>
+    )
+  }
+  const compare = ORDERS[Object.hasOwn(ORDERS, orderId) ? orderId : 'Status']!
+  const shown = checks
+    .filter((each) => matches(each) && isSelected(status, statusOf(each)))
+    .filter((each) => isSelected(kind, kindOf(each)) && isSelected(type, typeOf(each)))
+    .sort((a, b) => (direction === 'desc' ? compare(b, a) : compare(a, b)) || ORDERS.Kind!(a, b))
+  return (
+    <>
+      {conditionOf(checks) === 'unreachable' && (
+        <Notice tone="critical" title={texts.agentDown}>
+          {texts.agentDownHelp}
+        </Notice>
+      )}
+      <Toolbar count={[shown.length, checks.length]}>
+        <Search properties={CHECK_SEARCH} placeholder={texts.checkSearch} />
+        <HealthFilter counts={tally(checks, statusOf)} />
+        <ValueFilter
+          name="kind"
+          label={texts.scope}
+          counts={tally(checks, kindOf)}
+          labelOf={(value) => (value === 'node' ? common.node : common.service)}
+        />
+        <ValueFilter name="check" label={texts.type} counts={tally(checks, typeOf)} />
+        <SortMenu options={[...orders, { value: 'Kind:asc', label: texts.orders.nodeChecksFirst }]} />
+      </Toolbar>
+      {shown.length === 0 ? (
+        <NoMatch clears={LIST_PARAMETERS} />
+      ) : (
+        <Card flush>
+          <ul class="item-list" aria-label={texts.checks}>
+            {shown.slice(0, limit).map((check) => (
+              <Check key={check.CheckID} datacenter={datacenter} check={check} failures={failures} />
+            ))}
+          </ul>
+        </Card>
+      )}
+      {shown.length > limit && (
+        <div>
+          <Button onClick={() => setLimit(limit + 4 * PAGE_SIZE)}>{texts.showMore(shown.length - limit)}</Button>
+        </div>
+      )}
+    </>
+  )
+}
+
+function Check({ datacenter, check, failures }: { datacenter: string; check: HealthCheck; failures: Failures }) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const { Name, CheckID, ServiceID, Node, Notes, Output, Interval, Timeout, ExposedPort } = check
+  const onset = failures.onset(failures.matching([check]))
+  const type = typeOfCheck(check)
+  return (
+    <li class="catalog-check">
+      <div class="catalog-heading">
+        <ConditionStatus condition={conditionOf([check])} isNode />
+        <strong>{Name || CheckID}</strong>
+        {type && <Badge title={texts.type}>{type}</Badge>}
+        <Since onset={onset} />
+      </div>
+      <Facts
+        inline
+        facts={[
+          [texts.checkId, <Copy text={CheckID} what={texts.checkId} />],
+          [ServiceID ? texts.instance : common.node, <a href={checkLink(datacenter, check)}>{ServiceID || Node}</a>],
+          [texts.interval, Interval !== '0s' && Interval],
+          [texts.timeout, Timeout !== '0s' && Timeout],
+          [texts.exposedPort, ExposedPort || undefined],
+          [texts.notes, Notes],
+        ]}
+      />
+      {Output && <CheckOutput text={Output} copies />}
+    </li>
+  )
+}

@@ -1,0 +1,105 @@
+/** The health of services, instances and nodes, derived from their checks. */
+import type { UiNode, UiService } from '../../../src/api/index.ts'
+
+export type Health = 'critical' | 'warning' | 'passing' | 'none'
+
+export interface Counts {
+  passing: number
+  warning: number
+  critical: number
+}
+
+interface Check {
+  CheckID: string
+  ServiceID: string
+  Status: string
+}
+
+/** Worst first. */
+export const HEALTHS: readonly Health[] = ['critical', 'warning', 'passing', 'none']
+
+/** The check that the leader keeps in line with gossip. */
+export const SERF_HEALTH = 'serfHealth'
+const MAINTENANCE = /^_(node_maintenance$|service_maintenance:)/
+
+export function healthOfCheck({ Status }: Pick<Check, 'Status'>): Health {
+  return HEALTHS.find((health) => health === Status) ?? 'none'
+}
+
+export function isFailing({ Status }: Pick<Check, 'Status'>): boolean {
+  return Status === 'critical' || Status === 'warning'
+}
+
+export function countChecks(checks: readonly Pick<Check, 'Status'>[]): Counts {
+  const counts = { passing: 0, warning: 0, critical: 0 }
+  for (const check of checks) {
+    const health = healthOfCheck(check)
+    if (health !== 'none') counts[health] += 1
+  }
+  return counts
+}
+
+export function worstOf({ passing, warning, critical }: Counts): Health {
+  return critical > 0 ? 'critical' : warning > 0 ? 'warning' : passing > 0 ? 'passing' : 'none'
+}
+
+/** A summary counts the checks of the service's nodes and proxies too. */
+export function countsOfService({ ChecksPassing, ChecksWarning, ChecksCritical }: UiService): Counts {
+  return { passing: ChecksPassing, warning: ChecksWarning, critical: ChecksCritical }
+}
+
+export function healthOfService(service: UiService): Health {
+  return worstOf(countsOfService(service))
+}
+
+const COUNT_MAX = 9999
+
+/** A sort key that puts the most critical checks first, then the most warnings. All that is not failing ranks equal. */
+export function rankOf({ warning, critical }: Counts): number {
+  return -(Math.min(critical, COUNT_MAX) * (COUNT_MAX + 1) + Math.min(warning, COUNT_MAX))
+}
+
+/** Less than any `rankOf`. */
+const RANK_STEP = (COUNT_MAX + 1) ** 2
+
+/** A health, or the reason for a critical one if that is not a failing probe. */
+export type Condition = Health | 'unreachable' | 'maintenance'
+
+export function conditionOf(checks: readonly Check[]): Condition {
+  const critical = checks.filter(({ Status }) => Status === 'critical')
+  if (critical.some(({ CheckID }) => CheckID === SERF_HEALTH)) return 'unreachable'
+  if (critical.some(({ CheckID }) => MAINTENANCE.test(CheckID))) return 'maintenance'
+  return worstOf(countChecks(checks))
+}
+
+export interface NodeHealth {
+  /** By the node's own checks. */
+  condition: Condition
+  /** By those of its services too. */
+  worst: Health
+  /** Instances with a failing check of their own. */
+  failingServices: number
+  servicesHealth: Health
+  /** Unreachable nodes first, then those with a critical check of their own, then the others by `rankOf`. */
+  rank: number
+}
+
+export function healthOfNode({ Checks }: Pick<UiNode, 'Checks'>): NodeHealth {
+  const ofServices = Checks.filter(({ ServiceID }) => ServiceID !== '')
+  const condition = conditionOf(Checks.filter(({ ServiceID }) => ServiceID === ''))
+  const counts = countChecks(Checks)
+  const steps = condition === 'unreachable' ? 2 : condition === 'critical' ? 1 : 0
+  return {
+    condition,
+    worst: worstOf(counts),
+    failingServices: new Set(ofServices.filter(isFailing).map(({ ServiceID }) => ServiceID)).size,
+    servicesHealth: worstOf(countChecks(ofServices)),
+    rank: rankOf(counts) - steps * RANK_STEP,
+  }
+}
+
+/** The checks that decide `conditionOf`: those of an unreachable node are out of date, and its gossip status is all that counts. */
+export function causesOf<T extends Check>(checks: readonly T[]): readonly T[] {
+  const gossip = checks.filter(({ CheckID, Status }) => CheckID === SERF_HEALTH && Status === 'critical')
+  return gossip.length > 0 ? gossip : checks
+}

@@ -1,0 +1,169 @@
+/** The instances of a service or of a node, the unhealthy ones first. */
+import { useMemo } from 'preact/hooks'
+import {
+  type Column,
+  NoMatch,
+  RowName,
+  SortMenu,
+  Table,
+  TagList,
+  Toolbar,
+  useCommonTexts,
+  useQueryList,
+} from '../../components/kit/index.ts'
+import type { Failures } from './failures.ts'
+import { addressOf, INSTANCE_SEARCH, isSelected, sourceOf, sourceValues, statusValues, tally } from './filters.ts'
+import { causesOf, conditionOf, countChecks, isFailing, rankOf, worstOf } from './health.ts'
+import type { Instance } from './instances.ts'
+import { instanceLink, nodeLink, serviceLink } from './links.ts'
+import {
+  CheckCounts,
+  ConditionStatus,
+  HealthFilter,
+  LIST_PARAMETERS,
+  Search,
+  ServiceBadges,
+  Since,
+  SourceFilter,
+  toneOf,
+  useOrders,
+  useSearch,
+} from './parts.tsx'
+import { useTexts } from './texts.ts'
+
+interface InstanceListProps {
+  datacenter: string
+  instances: readonly Instance[]
+  failures: Failures
+  /** Whose instances they are. */
+  of: 'service' | 'node'
+}
+
+const statusOf = ({ Checks }: Instance) => statusValues(worstOf(countChecks(Checks)))
+const sourcesOf = ({ Service }: Instance) => sourceValues([sourceOf(Service)])
+
+export function InstanceList({ datacenter, instances, failures, of }: InstanceListProps) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const [status, source] = [useQueryList('status'), useQueryList('source')]
+  const matches = useSearch(INSTANCE_SEARCH)
+  const orders = useOrders('Name')
+  const counts = useMemo(
+    () => ({ status: tally(instances, statusOf), source: tally(instances, sourcesOf) }),
+    [instances],
+  )
+  const rows = useMemo(
+    () =>
+      instances.filter(
+        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(source, sourcesOf(row)),
+      ),
+    [instances, matches, status, source],
+  )
+  const columns: Column<Instance>[] = [
+    {
+      id: 'Name',
+      header: texts.instance,
+      sortBy: ({ Service }) => Service.ID,
+      cell: (row) => (
+        <RowName
+          href={instanceLink(datacenter, row)}
+          badges={<InstanceBadges instance={row} />}
+          detail={<Detail instance={row} />}
+        >
+          {row.Service.ID}
+        </RowName>
+      ),
+    },
+    {
+      id: 'Status',
+      header: common.health,
+      show: 'always',
+      width: '190px',
+      narrowWidth: '128px',
+      sortBy: ({ Checks }) => rankOf(countChecks(Checks)),
+      cell({ Checks }) {
+        const onset = failures.onset(failures.matching(causesOf(Checks)))
+        return (
+          <div class="catalog-lines">
+            <ConditionStatus condition={conditionOf(Checks)} />
+            {onset === undefined ? <CheckCounts counts={countChecks(Checks)} /> : <Since onset={onset} />}
+          </div>
+        )
+      },
+    },
+    of === 'service'
+      ? {
+          id: 'Node',
+          header: common.node,
+          width: '17%',
+          sortBy: ({ Node }) => Node.Node,
+          cell: ({ Node }) => (
+            <a class="truncate" href={nodeLink(datacenter, Node.Node, Node.PeerName)}>
+              {Node.Node}
+            </a>
+          ),
+        }
+      : {
+          id: 'Service',
+          header: common.service,
+          width: '17%',
+          sortBy: ({ Service }) => Service.Service,
+          cell: ({ Node, Service }) => (
+            <a class="truncate" href={serviceLink(datacenter, Service.Service, Node.PeerName)}>
+              {Service.Service}
+            </a>
+          ),
+        },
+    {
+      id: 'Tags',
+      header: common.tags,
+      show: 'wide',
+      width: '20%',
+      cell: ({ Service }) => <TagList tags={Service.Tags} max={2} />,
+    },
+  ]
+  return (
+    <>
+      <Toolbar count={[rows.length, instances.length]}>
+        <Search properties={INSTANCE_SEARCH} placeholder={texts.instanceSearch} />
+        <HealthFilter counts={counts.status} />
+        <SourceFilter counts={counts.source} />
+        <SortMenu options={orders} />
+      </Toolbar>
+      <Table
+        tall
+        label={texts.instances}
+        rows={rows}
+        columns={columns}
+        keyOf={({ Node, Service }) => `${Node.Node}\0${Service.ID}`}
+        defaultSort="Status:asc"
+        toneOf={({ Checks }) => toneOf(conditionOf(Checks))}
+        empty={<NoMatch clears={LIST_PARAMETERS} />}
+      />
+    </>
+  )
+}
+
+export function InstanceBadges({
+  instance: { Service, proxy },
+  peer,
+}: {
+  instance: Instance
+  peer?: string | undefined
+}) {
+  const mesh = proxy !== undefined ? 'proxy' : Service.Connect?.Native ? 'native' : undefined
+  return <ServiceBadges kind={Service.Kind} mesh={mesh} sources={[sourceOf(Service)]} peer={peer} />
+}
+
+/** The address, and why the instance is failing. */
+function Detail({ instance }: { instance: Instance }) {
+  const failing = causesOf(instance.Checks).filter(isFailing)
+  const worst = failing.find(({ Status }) => Status === 'critical') ?? failing[0]
+  const reason = worst && (worst.Output || worst.Notes || worst.Name).slice(0, 300)
+  return (
+    <span class="truncate" title={reason}>
+      <span class="mono">{addressOf(instance)}</span>
+      {reason && ` · ${reason}`}
+    </span>
+  )
+}

@@ -1,0 +1,53 @@
+/** How a node is described in the list and on its page. */
+import { Crown, Server } from 'lucide-preact'
+import type { RaftServer, UiNode } from '../../../src/api/index.ts'
+import { Badge, Status } from '../../components/kit/index.ts'
+import { hostPort } from './filters.ts'
+import { type Condition, type NodeHealth, SERF_HEALTH } from './health.ts'
+import { ConditionStatus, PeerBadge } from './parts.tsx'
+import { useLeader, useRead } from './reads.ts'
+import { useTexts } from './texts.ts'
+
+interface Servers {
+  /** The leader's address. */
+  leader: string | undefined
+  /** By node name; empty if the token may not read the Raft configuration. */
+  roles: ReadonlyMap<string, RaftServer>
+}
+
+export function useServers(datacenter: string): Servers {
+  const { value } = useRead<{ Servers: RaftServer[] }>(datacenter, 'operator/raft/configuration')
+  return { leader: useLeader(datacenter).value, roles: new Map(value?.Servers.map((server) => [server.Node, server])) }
+}
+
+export function NodeBadges({ node, servers: { leader, roles } }: { node: UiNode; servers: Servers }) {
+  const texts = useTexts()
+  if (node.PeerName) return <PeerBadge peer={node.PeerName} />
+  // Servers register the service `consul` with their RPC port.
+  const server = node.Services.find(({ ID }) => ID === 'consul')
+  const role = roles.get(node.Node)
+  if (role?.Leader ?? (server !== undefined && hostPort(node.Address, server.Port) === leader)) {
+    return (
+      <Badge tone="accent" icon={Crown}>
+        {texts.leader}
+      </Badge>
+    )
+  }
+  if (role !== undefined || server !== undefined) return <Badge icon={Server}>{texts.server}</Badge>
+  return node.Meta?.['synthetic-node'] ? <Badge title={texts.syntheticHelp}>{texts.synthetic}</Badge> : null
+}
+
+export function NodeStatus({ node, condition }: { node: UiNode; condition: Condition }) {
+  const texts = useTexts()
+  const hasAgent = node.Checks.some(({ CheckID }) => CheckID === SERF_HEALTH)
+  if (condition === 'passing' && hasAgent) return <Status health="passing">{texts.alive}</Status>
+  return <ConditionStatus condition={condition} isNode />
+}
+
+export function NodeServices({ count, health }: { count: number; health: NodeHealth }) {
+  const texts = useTexts()
+  const { condition, failingServices, servicesHealth } = health
+  if (count > 0 && condition === 'unreachable') return <>{texts.servicesUnavailable(count)}</>
+  if (failingServices === 0) return <>{texts.serviceCount(count)}</>
+  return <Status health={servicesHealth}>{texts.servicesFailing(failingServices, count)}</Status>
+}

@@ -1,0 +1,141 @@
+/** The overview's certificates, peerings and backups. */
+import { Archive, ArrowLeftRight, FileKey } from 'lucide-preact'
+import type { Peering } from '../../../src/api/index.ts'
+import { Card, Loading, RelativeTime, Status } from '../../components/kit/index.ts'
+import { linkTo } from '../../router.ts'
+import { CheckOutput } from '../catalog/parts.tsx'
+import { type Certificate, severityOfPeering } from './assess.ts'
+import type { Backups, Certificates, Peerings } from './reads.ts'
+import { useTexts } from './texts.ts'
+import { ReadFailure, Unchecked } from './unchecked.tsx'
+
+const SEVERITIES = ['critical', 'warning', 'passing']
+const PEERINGS_MAX = 8
+
+export function CertificatesCard({ certificates: { all, roots, report, coverage } }: { certificates: Certificates }) {
+  const texts = useTexts()
+  const shown = all.filter(({ subtype, severity }) => subtype !== 'service' || severity !== 'passing')
+  return (
+    <Card title={texts.certificates} icon={FileKey} description={texts.certificatesHelp}>
+      {shown.map((certificate) => (
+        <CertificateLine key={`${certificate.subtype}/${certificate.name}`} {...certificate} />
+      ))}
+      {all.length > shown.length && <p class="quiet small">{texts.leavesFine(all.length - shown.length)}</p>}
+      {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noCertificates}</p>}
+      {all.length === 0 && coverage === 'loading' && <Loading />}
+      <ReadFailure live={roots} />
+      <ReadFailure live={report} permission="agent:read" />
+      {report.missing && <Unchecked>{texts.telemetryOff}</Unchecked>}
+    </Card>
+  )
+}
+
+function CertificateLine({ subtype, name, notAfter, isRenewed, failure, severity }: Certificate) {
+  const texts = useTexts()
+  return (
+    <div class="overview-item">
+      <Status health={severity} compact />
+      <div>
+        <strong>{subtype === 'service' ? name : texts.certificateNames[subtype]}</strong>
+        <p class="quiet small">
+          {Date.parse(notAfter) > Date.now() ? texts.expires : texts.expired} <RelativeTime time={notAfter} />
+          {isRenewed && failure === undefined && texts.separator + texts.renews}
+        </p>
+        {failure !== undefined && <p class="small">{texts.renewalFails(failure)}</p>}
+      </div>
+    </div>
+  )
+}
+
+export function PeeringsCard({ datacenter, peerings }: { datacenter: string; peerings: Peerings }) {
+  const texts = useTexts()
+  const { all, live, coverage, isLeaderless } = peerings
+  const rank = (peering: Peering) => SEVERITIES.indexOf(severityOfPeering(peering))
+  return (
+    <Card title={texts.peerings} icon={ArrowLeftRight}>
+      {all
+        .toSorted((a, b) => rank(a) - rank(b))
+        .slice(0, PEERINGS_MAX)
+        .map((peering) => (
+          <PeeringLine key={peering.ID} datacenter={datacenter} peering={peering} />
+        ))}
+      {all.length > PEERINGS_MAX && <a href={linkTo(datacenter, ['peers'])}>{texts.showAll(all.length)}</a>}
+      {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noPeerings}</p>}
+      {coverage === 'loading' && <Loading />}
+      {isLeaderless && <Unchecked>{texts.needsLeader}</Unchecked>}
+      <ReadFailure live={live} permission="peering:read" />
+    </Card>
+  )
+}
+
+function PeeringLine({ datacenter, peering }: { datacenter: string; peering: Peering }) {
+  const texts = useTexts()
+  const { Name, State, StreamStatus } = peering
+  const { FailingSince, LastError, LastHeartbeat } = StreamStatus ?? {}
+  const severity = severityOfPeering(peering)
+  const state = (texts.peeringStates as Partial<Record<string, string>>)[State] ?? State
+  return (
+    <div class="overview-item">
+      <Status health={severity === 'passing' && State !== 'ACTIVE' ? 'none' : severity} compact>
+        {state}
+      </Status>
+      <div>
+        <a href={linkTo(datacenter, ['peers', Name])}>
+          <strong>{Name}</strong>
+        </a>
+        <p class="quiet small">
+          {FailingSince ? (
+            <>
+              {texts.disconnectedSince} <RelativeTime time={FailingSince} />
+            </>
+          ) : State === 'FAILING' && LastHeartbeat ? (
+            <>
+              {texts.lastHeartbeat} <RelativeTime time={LastHeartbeat} />
+            </>
+          ) : (
+            state
+          )}
+        </p>
+        {LastError && <CheckOutput text={LastError} />}
+      </div>
+    </div>
+  )
+}
+
+export function BackupsCard({ backups: { all, live, coverage } }: { backups: Backups }) {
+  const texts = useTexts()
+  return (
+    <Card title={texts.backups} icon={Archive}>
+      {all.map(({ Source, Status: status, LastSuccess, LastFailure, Failures, NextAttempt }) => (
+        <div key={Source} class="overview-item">
+          <Status health={status} compact />
+          <div>
+            <strong>{texts.backupSources[Source]}</strong>
+            <p class="quiet small">
+              {texts.lastBackup} {LastSuccess ? <RelativeTime time={LastSuccess.Time} /> : `– ${texts.never}`}
+              <br />
+              {texts.nextAttempt} <RelativeTime time={NextAttempt} />
+            </p>
+            {LastSuccess?.Locations.map((location) => (
+              <p key={location} class="quiet small mono truncate" title={location}>
+                {location}
+              </p>
+            ))}
+            {Failures > 0 && LastFailure && (
+              <>
+                <p class="small">
+                  {texts.lastFailure} <RelativeTime time={LastFailure.Time} />
+                </p>
+                <CheckOutput text={LastFailure.Error} />
+              </>
+            )}
+          </div>
+        </div>
+      ))}
+      {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noBackups}</p>}
+      {coverage === 'loading' && <Loading />}
+      {live.unsupported && <Unchecked>{texts.backupsUnsupported}</Unchecked>}
+      <ReadFailure live={live} permission="operator:read" />
+    </Card>
+  )
+}
