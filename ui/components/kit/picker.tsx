@@ -1,5 +1,5 @@
 /** Inputs with a searchable list of options: `Picker` selects several, `ComboField` suggests one. */
-import { X } from 'lucide-preact'
+import { ChevronDown, X } from 'lucide-preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
 import { type ControlProps, Field, type FieldProps } from './field.tsx'
 import { Icon } from './icon.tsx'
@@ -37,7 +37,7 @@ export function Picker({ options, selected, onChange, custom, placeholder, disab
   return (
     <Field {...field}>
       {(control) => (
-        <>
+        <div class="picker">
           {selected.length > 0 && (
             <ul class="chips">
               {selected.map((value) => {
@@ -68,7 +68,7 @@ export function Picker({ options, selected, onChange, custom, placeholder, disab
               onChange([...selected, value])
             }}
           />
-        </>
+        </div>
       )}
     </Field>
   )
@@ -174,6 +174,7 @@ function Combobox({ control, text, offered, placeholder, disabled, picksFirst, o
           onText(event.currentTarget.value)
         }}
       />
+      {!disabled && <Icon of={ChevronDown} />}
       {open && (
         <div
           class="popover-panel"

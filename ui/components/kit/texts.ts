@@ -68,7 +68,7 @@ export const useCommonTexts = defineTexts({
     saved: '已保存',
     cancel: '取消',
     delete: '删除',
-    create: '新建',
+    create: '创建',
     edit: '编辑',
     close: '关闭',
     confirm: '确认',
