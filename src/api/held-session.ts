@@ -21,7 +21,10 @@ export interface HeldSession {
   release(): Promise<void>
 }
 
-/** @param request the TTL defaults to 15 s */
+/**
+ * @param request the TTL defaults to 15 s
+ * @param options their signal aborts only the creation
+ */
 export async function holdSession(
   sessions: Pick<Sessions, 'create' | 'renew' | 'destroy'>,
   request: SessionRequest = {},
@@ -33,6 +36,7 @@ export async function holdSession(
   /** When the last successful renewal was sent, which is the earliest start of the server's TTL timer. */
   let aliveAt = performance.now()
   const id = await sessions.create({ ...request, TTL: ttl }, options)
+  const later = { ...options, signal: undefined }
   let inFlight = 0
   let renewTimer: ReturnType<typeof setTimeout>
   let expiryTimer: ReturnType<typeof setTimeout>
@@ -57,7 +61,7 @@ export async function holdSession(
     inFlight += 1
     const sentAt = performance.now()
     sessions
-      .renew(id, options)
+      .renew(id, later)
       .then(
         (renewed) => {
           if (lost.signal.aborted) return
@@ -78,7 +82,7 @@ export async function holdSession(
     lost: lost.signal,
     async release() {
       end('the session was released')
-      await sessions.destroy(id, options)
+      await sessions.destroy(id, later)
     },
   }
 }

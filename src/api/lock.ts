@@ -96,7 +96,8 @@ export async function acquireLock(
             const { value: now, meta: at } = await kv.get(key, read)
             return { held: now?.Session === session, index: at.index }
           },
-          unlock: async () => void (await kv.put(key, value, { ...request, flags: LOCK_FLAGS, release: session })),
+          unlock: async () =>
+            void (await kv.put(key, value, { ...cleanupOf(options), flags: LOCK_FLAGS, release: session })),
         }
       }
       const current = await kv.get(key, request)
@@ -123,13 +124,14 @@ export async function acquireSemaphore(
     const entered = await kv.put(own, options.value ?? '', { ...request, flags: SEMAPHORE_FLAGS, acquire: session })
     if (!entered) throw new LockConflict('failed to make contender entry')
     const leave = async () => {
+      const cleanup = cleanupOf(options)
       for (;;) {
-        const { slots, at } = readSlots((await kv.list(root, request)).value, root, limit)
+        const { slots, at } = readSlots((await kv.list(root, cleanup)).value, root, limit)
         if (!Object.hasOwn(slots.Holders, session)) break
         delete slots.Holders[session]
-        if ((await writeSlots(kv, root, slots, at, request)).written) break
+        if ((await writeSlots(kv, root, slots, at, cleanup)).written) break
       }
-      await kv.delete(own, request)
+      await kv.delete(own, cleanup)
     }
     let index = 0
     for (let first = true; ; first = false) {
@@ -196,12 +198,9 @@ async function hold(
   options: LockOptions,
   acquire: (session: string, until: number | undefined) => Promise<Acquired | null>,
 ): Promise<Held | null> {
-  const request = requestOf(options)
-  // The session must be destroyed even if the caller's signal aborts.
-  const { signal: _, ...sessionOptions } = request
   let own: HeldSession | undefined
   if (options.session === undefined)
-    own = await holdSession(sessions, { ...sessionRequest, TTL: options.ttl }, sessionOptions)
+    own = await holdSession(sessions, { ...sessionRequest, TTL: options.ttl }, cleanupOf(options))
   const session = options.session ?? own!.id
   const until = options.tryMs === undefined ? undefined : Date.now() + options.tryMs
   let acquired: Acquired | null
@@ -277,6 +276,11 @@ function pause(ms: number, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted) stop()
     else signal?.addEventListener('abort', stop, { once: true })
   })
+}
+
+/** Without the signal: a release must work after it has aborted, as during a shutdown. */
+function cleanupOf({ datacenter, token, namespace }: LockOptions): RequestOptions {
+  return { datacenter, token, namespace }
 }
 
 function requestOf({ datacenter, token, namespace, signal }: LockOptions): RequestOptions {

@@ -88,6 +88,21 @@ export function clientSuite(name: string, { command, skip }: { command?: string;
       await held!.release()
     })
 
+    test('what was acquired with a signal is released cleanly after that signal has aborted', async () => {
+      const shutdown = new AbortController()
+      const { signal } = shutdown
+      const lock = await consul.lock('lock/f', { signal })
+      const slot = await consul.semaphore('lock/g', 1, { signal })
+      const session = await consul.hold({}, { signal })
+      shutdown.abort()
+      for (const held of [lock!, slot!, session]) await held.release()
+      assert.equal((await consul.session.info(session.id)).value, null)
+      // Without a release, the key would now be in its lock delay.
+      const next = await consul.lock('lock/f', { tryMs: 0 })
+      assert.notEqual(next, null)
+      await next!.release()
+    })
+
     test('a semaphore limits the number of holders', async () => {
       const one = await consul.semaphore('sem', 2)
       const two = await consul.semaphore('sem', 2)
