@@ -1,5 +1,6 @@
 /** The catalog API: the nodes and services of a datacenter, as stored on the servers. */
 import type { DeregisterRequest, Node, NodeService, RegisterRequest, ServiceNode } from '../model/catalog.ts'
+import type { DeepPartial } from '../model/fields.ts'
 import type { GatewayService } from '../model/gateway.ts'
 import { type Caller, escapePath, expectOk, type ReadOptions, type Reply, type RequestOptions } from './client.ts'
 
@@ -37,7 +38,7 @@ export interface Catalog {
     name: string,
     options?: ReadOptions & { mergeCentralConfig?: boolean },
   ): Promise<Reply<{ Node: Node | null; Services: NodeService[] | null } | null>>
-  register(registration: CatalogRegistration, options?: RequestOptions): Promise<void>
+  register(registration: DeepPartial<CatalogRegistration> & { Node: string }, options?: RequestOptions): Promise<void>
   deregister(deregistration: CatalogDeregistration, options?: RequestOptions): Promise<void>
 }
 
