@@ -1,0 +1,4 @@
+# Register the service and update its check.
+service "store" {
+  policy = "write"
+}
