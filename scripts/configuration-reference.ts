@@ -1,5 +1,2 @@
-/** Regenerates the key reference at the end of docs/reference/configuration.md. */
-import { referenceText } from '../src/agent/config/reference.ts'
-import { writeReference } from './write-reference.ts'
-
-writeReference('reference/configuration.md', referenceText())
+/** The same as `npm run docs`, under an earlier name. */
+import './reference.ts'

@@ -1,6 +1,2 @@
-/** Regenerates the endpoint reference at the end of docs/reference/http-api.md. */
-import { endpointReference } from '../src/serve/http/openapi/reference.ts'
-import { ROUTES } from '../src/serve/http/routes.ts'
-import { writeReference } from './write-reference.ts'
-
-writeReference('reference/http-api.md', endpointReference(ROUTES))
+/** The same as `npm run docs`, under an earlier name. */
+import './reference.ts'

@@ -1,22 +1,15 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
 import { makeLog } from '../../base/log.ts'
 import { load, loadError } from './build.testing.ts'
 import type { ConfigKey } from './keys/key.ts'
 import { KEYS } from './keys.ts'
-import { referenceText } from './reference.ts'
 import { makeReloads, type ReloadableConfig } from './reload.ts'
 import { type Setting, settingOf } from './settings.ts'
 
 const ACTIVE = [...KEYS.values()].filter(({ inactive }) => inactive === undefined)
 const withKey = (name: string, value: Setting) => ({ args: ['-dev'], settings: settingOf(name, value) })
-
-test('docs/reference/configuration.md is up to date (regenerate it with `node scripts/configuration-reference.ts`)', () => {
-  const page = readFileSync(new URL('../../../docs/reference/configuration.md', import.meta.url), 'utf8')
-  assert.equal(page.split('<!-- reference -->\n')[1], referenceText())
-})
 
 test('every key has a one-line description and at most one kind of default', () => {
   for (const key of KEYS.values()) {

@@ -1,7 +1,7 @@
 /**
  * Every key that a configuration file may contain, as of Consul 1.16.4 (agent/config/config.go and deprecated.go). The
  * decoder's shape, the defaults, the warnings about keys without effect, the fields that a reload passes on and the
- * reference in docs/reference/configuration.md all derive from the declarations in `keys/`.
+ * key reference (`npm run docs`) all derive from the declarations in `keys/`.
  */
 import { ACL_KEYS } from './keys/acl.ts'
 import { BACKUP_KEYS } from './keys/backup.ts'

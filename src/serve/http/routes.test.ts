@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { SMALL_BODY } from './framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, operationsOf, toRoute } from './framework/endpoint.ts'
 import { done } from './framework/exchange.ts'
-import { endpointReference } from './openapi/reference.ts'
 import { ROUTES } from './routes.ts'
 
 const operation = { summary: 'Do it', permission: NO_PERMISSION }
@@ -52,9 +50,4 @@ test('declarations are well formed', () => {
     assert.equal(new Set(parameters).size, parameters.length, path)
     assert.ok(subpath === '' || pathParameter !== undefined, path)
   }
-})
-
-test('docs/reference/http-api.md is up to date (regenerate it with `node scripts/http-reference.ts`)', () => {
-  const page = readFileSync(new URL('../../../docs/reference/http-api.md', import.meta.url), 'utf8')
-  assert.equal(page.split('<!-- reference -->\n')[1], endpointReference(ROUTES))
 })

@@ -35,7 +35,7 @@ export function clusters() {
   const agents: Agent[] = []
 
   /** @param options apply to all its agents */
-  async function start(datacenter: string, options: CheckedAgentOptions = {}): Promise<Cluster> {
+  async function start(datacenter: string, options: CheckedAgentOptions & { dns?: boolean } = {}): Promise<Cluster> {
     const ca = await makeTestCa(datacenter)
     const { cert, key } = await ca.issue(serverNames(datacenter))
     const files = writeAll(join(folder, datacenter), { ca: ca.cert, cert, key })
@@ -51,7 +51,13 @@ export function clusters() {
         ...{ bind_addr: '127.0.0.1', bootstrap: first === undefined },
         retry_join: first === undefined ? [] : [`127.0.0.1:${first.ports.serfLan}`],
         ports: {
-          ...{ http: ports.http, dns: -1, server: ports.server, serf_lan: ports.serfLan, serf_wan: -1 },
+          ...{
+            http: ports.http,
+            dns: options.dns ? ports.dns : -1,
+            server: ports.server,
+            serf_lan: ports.serfLan,
+            serf_wan: -1,
+          },
           grpc_tls: server ? ports.grpcTls : -1,
         },
         performance: { raft_multiplier: 1, rpc_hold_timeout: '30s' },

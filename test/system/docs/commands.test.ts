@@ -25,6 +25,8 @@ const PAGES = {
   'docs/guides/operations.md': true,
   'docs/guides/backups.md': true,
   'docs/guides/sizing.md': true,
+  'docs/reference/dns.md': true,
+  'docs/reference/http-api.md': true,
 }
 
 /** Prefixes of commands that are not run, with the reason. */

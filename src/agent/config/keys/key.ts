@@ -45,10 +45,10 @@ export const MISSING = {
 export interface ConfigKey<Field extends string = string> extends KeyOptions<Field> {
   /** Dotted path. Blocks are implied by the keys in them. */
   name: string
-  /** The type name shown in the key reference (docs/reference/configuration.md). */
+  /** The type name shown in the key reference. */
   type: string
   shape: Shape
-  /** One line of Markdown. */
+  /** One line of Markdown, with links as from docs/reference/configuration.md. */
   description: string
 }
 

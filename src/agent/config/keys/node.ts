@@ -39,21 +39,27 @@ export const NODE_KEYS = [
   integer('log_rotate_max_files', 'Number of rotated log files to keep; 0 keeps all, a negative number none.'),
   boolean('enable_syslog', 'Also sends the log to syslog.'),
   string('syslog_facility', 'Syslog facility used with `enable_syslog`.', { default: 'LOCAL0' }),
-  ofType('service', SERVICE)('service', 'A [service definition](#keys-of-a-service); added to `services`.', {
-    reload: 'services',
-  }),
+  ofType('service', SERVICE)(
+    'service',
+    'A [service definition](configuration/definitions.md#service); added to `services`.',
+    {
+      reload: 'services',
+    },
+  ),
   ofType('list of services', { kind: 'list', of: SERVICE })(
     'services',
-    '[Service definitions](#keys-of-a-service) to register with this agent.',
+    '[Service definitions](configuration/definitions.md#service) to register with this agent.',
     { reload: 'services' },
   ),
-  ofType('check', CHECK)('check', 'A [check definition](#keys-of-a-check); added to `checks`.', { reload: 'checks' }),
+  ofType('check', CHECK)('check', 'A [check definition](configuration/definitions.md#check); added to `checks`.', {
+    reload: 'checks',
+  }),
   ofType('list of checks', { kind: 'list', of: CHECK })(
     'checks',
-    '[Check definitions](#keys-of-a-check) to register with this agent.',
+    '[Check definitions](configuration/definitions.md#check) to register with this agent.',
     { reload: 'checks' },
   ),
-  objectList('watches', '[Watches](#watches) that this agent runs.', { reload: 'watches' }),
+  objectList('watches', '[Watches](configuration/definitions.md#watch) that this agent runs.', { reload: 'watches' }),
   boolean('enable_script_checks', 'Allows checks that run programs, including those registered over HTTP.'),
   boolean('enable_local_script_checks', 'Allows checks that run programs in configuration files.', {
     defaultText: '`enable_script_checks`',

@@ -140,7 +140,7 @@ export const SERVER_KEYS = [
   ),
   objectList(
     'config_entries.bootstrap',
-    "Config entries that the primary datacenter's leader creates if they do not exist.",
+    "[Config entries](config-entry-fields.md) that the primary datacenter's leader creates if they do not exist.",
     { reload: 'bootstrapEntries' },
   ),
   boolean(
@@ -148,7 +148,7 @@ export const SERVER_KEYS = [
     'Merges `proxy-defaults` and `service-defaults` into local proxies and gateways.',
     { default: true },
   ),
-  object('connect.ca_config', 'Initial configuration of the CA provider.'),
+  object('connect.ca_config', 'Initial [settings of the CA provider](configuration/servers.md#ca-settings).'),
   boolean('connect.enabled', 'Enables the service mesh and its CA.', { default: true }),
   boolean('connect.enable_mesh_gateway_wan_federation', 'Federates datacenters through mesh gateways.'),
   string('connect.ca_provider', 'Initial CA provider: `consul`, `vault` or `aws-pca`.', { defaultText: '`"consul"`' }),

@@ -1,6 +1,6 @@
 /**
  * The declaration of an HTTP endpoint. The router, the body limits, event streams, the OpenAPI document and the endpoint
- * reference in docs/reference/http-api.md all derive from the declarations in `endpoints/`.
+ * reference (`npm run docs`) all derive from the declarations in `endpoints/`.
  *
  * Declarations refer to schemas, parameters, headers and RPC methods by name only, so an agent loads none of those tables
  * until the OpenAPI document is requested.
