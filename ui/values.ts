@@ -6,7 +6,7 @@ export interface DisplayValue {
   binary: boolean
 }
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: all but tab, line feed and carriage return mark binary data
+/** All control characters but tab, line feed and carriage return. */
 const CONTROL = /[\x00-\x08\x0b\x0c\x0e-\x1f]/
 
 export function toDisplayValue(bytes: Uint8Array): DisplayValue {

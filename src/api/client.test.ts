@@ -115,6 +115,12 @@ suite('requests', () => {
     )
     assert.equal(requests[0]!.headers.Authorization, `Basic ${Buffer.from('ü:p').toString('base64')}`)
   })
+  test('a key with dot segments does not resolve to another key', () => {
+    for (const key of ['a/../b', './a', 'a/.', '../../acl/tokens'])
+      assert.equal(decodeURIComponent(new URL(`http://a/v1/kv/${escapePath(key)}`).pathname), `/v1/kv/${key}`)
+    assert.equal(escapePath('a/..b/.c'), 'a/..b/.c')
+  })
+
   test("escapePath keeps the characters that Go's client keeps", () => {
     assert.equal(escapePath("a/b$&+,:;=@-_.~!'()*?#%é "), 'a/b$&+,:;=@-_.~%21%27%28%29%2A%3F%23%25%C3%A9%20')
   })

@@ -197,10 +197,14 @@ export function queryMeta(response: ApiResponse): QueryMeta {
  * both request the same URL.
  */
 export function escapePath(text: string): string {
-  return escapeBytes(text)
+  const path = escapeBytes(text)
     .replace(/%(2F|24|26|2B|2C|3A|3B|3D|40)/g, (escaped) => decodeURIComponent(escaped))
     .replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`)
+  // A URL parser would resolve "a/../b" to another key.
+  return DOT_SEGMENT.test(path) ? path.replaceAll('/', '%2F') : path
 }
+
+const DOT_SEGMENT = /(?:^|\/)\.\.?(?:\/|$)/
 
 /** Bytes that are not valid UTF-8 are represented as lone surrogates (base/text.ts). */
 function escapeBytes(text: string): string {

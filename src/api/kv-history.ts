@@ -95,6 +95,11 @@ export interface KVRetention {
 export interface KVHistory {
   /** The versions of a key, newest first. A Proconsul extension, like `restore`, `purge` and `retention`. */
   history(key: string, options?: HistoryOptions): Promise<Reply<KVVersion[]>>
+  /**
+   * The deletions of keys with the prefix whose last value is retained, newest first. `limit` is at most 1,000, which is
+   * the default.
+   */
+  deleted(prefix: string, options?: Omit<HistoryOptions, 'before'>): Promise<Reply<KVVersion[]>>
   /** Atomically puts a key or a tree back as it was. @throws HistoryGoneError */
   restore(key: string, options: RestoreOptions): Promise<KVRestore>
   /** Removes all earlier versions, and keeps the current value. @returns their number */
@@ -141,14 +146,20 @@ export function makeKVHistory(caller: Caller): KVHistory {
     await requireFeature(caller, 'kv-history', options)
     return expectHistory(caller, await caller.send(method, path, options, parameters))
   }
+  async function versions(key: string, options: HistoryOptions, parameters: Parameters): Promise<Reply<KVVersion[]>> {
+    const limit = options.limit || undefined
+    const response = await caller.send('GET', `/v1/kv/${escapePath(key)}`, options, { ...parameters, limit })
+    expectHistory(caller, response, true)
+    return { value: response.status === 404 ? [] : decodePairs(bodyText(response)), meta: queryMeta(response) }
+  }
   const rulePath = (prefix: string) => `/v1/kv-retention/${escapePath(prefix)}`
 
   return {
-    async history(key, options = {}) {
-      const parameters = { history: true, limit: options.limit || undefined, before: options.before || undefined }
-      const response = await caller.send('GET', `/v1/kv/${escapePath(key)}`, options, parameters)
-      expectHistory(caller, response, true)
-      return { value: response.status === 404 ? [] : decodePairs(bodyText(response)), meta: queryMeta(response) }
+    history: (key, options = {}) => versions(key, options, { history: true, before: options.before || undefined }),
+    async deleted(prefix, options = {}) {
+      // Without a key, an agent that ignores the parameter would report only that.
+      if (prefix === '') await requireFeature(caller, 'kv-history', options)
+      return versions(prefix, options, { deleted: true })
     },
     async restore(key, options) {
       const parameters = { at: pointText(options.at), recurse: options.recurse, 'dry-run': options.dryRun }

@@ -9,21 +9,16 @@ export type KVPair = Omit<DirEntry, 'Value' | 'ExpiresAt' | 'Deadline'> & {
   ExpiresAt?: string
 }
 
-type Reviver = (key: string, value: unknown, context?: { source?: string }) => unknown
-const parseJson: (text: string, reviver: Reviver) => unknown = JSON.parse
-
 /** Flags that a double may not hold exactly. The quotes of a key's text are escaped, so it cannot match. */
-const LARGE_FLAGS = /"Flags":\s*\d{16}/
-
-const exactFlags: Reviver = (key, value, context) => (key === 'Flags' ? (context?.source ?? value) : value)
+const LARGE_FLAGS = /"Flags":\s*(\d{16,})/g
 
 /**
- * Decodes a list of rows with a `Value`, which is base64 or null, and `Flags`. Large flags are parsed from the source
- * text, since a double cannot hold 64 bits.
+ * Decodes a list of rows with a `Value`, which is base64 or null, and `Flags`. Large flags are quoted before parsing,
+ * since a double cannot hold 64 bits, and Node 20 and some browsers give a reviver no access to the source text.
  */
 export function decodePairs<T extends Pick<KVPair, 'Value' | 'Flags'> = KVPair>(text: string): T[] {
   try {
-    const rows: unknown = LARGE_FLAGS.test(text) ? parseJson(text, exactFlags) : JSON.parse(text)
+    const rows: unknown = JSON.parse(text.replace(LARGE_FLAGS, '"Flags":"$1"'))
     if (!Array.isArray(rows)) return []
     for (const row of rows) {
       row.Flags = BigInt(row.Flags ?? 0)

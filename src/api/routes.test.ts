@@ -180,6 +180,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'kv.keysPage': ({ kv }) => kv.keysPage('k', { pageSize: 1, separator: '/' }),
   'kv.count': ({ kv }) => kv.count('k', { separator: '/' }),
   'kv.scan': ({ kv }) => kv.scan('k')[Symbol.asyncIterator]().next(),
+  'kv.deleted': ({ kv }) => kv.deleted('k/', { limit: 1 }),
   'kv.history': ({ kv }) => kv.history('k', { limit: 1, before: 9 }),
   'kv.restore': ({ kv }) => kv.restore('k', { at: new Date(0), recurse: true, dryRun: true }),
   'kv.purge': ({ kv }) => kv.purge('k', { recurse: true }),

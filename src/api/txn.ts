@@ -19,7 +19,8 @@ export interface KVOp {
     | 'delete-cas'
   Key: string
   Value?: string | Uint8Array
-  Flags?: number
+  /** Use a bigint for values above 2^53. */
+  Flags?: number | bigint
   Index?: number
   Session?: string
   /** For set, cas, lock and unlock: delete the key after this time, such as "30s". */
@@ -50,7 +51,7 @@ const CONFLICT = 409
 
 export function makeTxn(caller: Caller): Txn {
   return async (ops, options) => {
-    const body = JSON.stringify(ops.map(encodeOp))
+    const body = `[${ops.map(opJson).join(',')}]`
     const expires = ops.some((op) => 'KV' in op && op.KV.ExpireAfter)
     if (expires) await requireFeature(caller, 'kv-expiry', options)
     const response = await caller.send('PUT', '/v1/txn', options, {}, body)
@@ -64,6 +65,13 @@ export function makeTxn(caller: Caller): Txn {
     const fencingToken = fencingTokenOf(response)
     return { committed, results: Results ?? [], errors: Errors ?? [], ...(fencingToken && { fencingToken }) }
   }
+}
+
+/** `JSON.stringify` cannot write 64-bit flags. */
+function opJson(op: TxnOp): string {
+  if (!('KV' in op) || typeof op.KV.Flags !== 'bigint') return JSON.stringify(encodeOp(op))
+  const rest = JSON.stringify(encodeOp({ KV: { ...op.KV, Flags: undefined } }))
+  return `${rest.slice(0, -2)},"Flags":${op.KV.Flags}}}`
 }
 
 function encodeOp(op: TxnOp): object {

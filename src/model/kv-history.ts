@@ -70,6 +70,13 @@ export interface IndexedKeyVersions extends QueryMeta {
   Versions: KeyVersion[] | null
 }
 
+export interface DeletedKeysRequest extends KeyRequest {
+  /** At most `DELETED_KEYS_MAX`, which 0 also means. */
+  Limit: number
+}
+
+export const DELETED_KEYS_MAX = 1000
+
 /** `At` is an index or, with `ByTime`, a time in milliseconds. */
 export interface PointRequest {
   At: number
@@ -200,6 +207,8 @@ export interface KVRestoreCommand {
 
 export interface KVHistoryMethods {
   'KVS.History': { args: KeyHistoryRequest; reply: IndexedKeyVersions }
+  /** The deletions of the keys with the prefix `Key` that can be restored, newest first. */
+  'KVS.Deleted': { args: DeletedKeysRequest; reply: IndexedKeyVersions }
   'KVS.GetAt': { args: KeyAtRequest; reply: IndexedPastEntries }
   'KVS.Changes': { args: KeyChangesRequest; reply: IndexedKeyChanges }
   'KVS.Restore': { args: KeyRestoreRequest; reply: KeyRestoreReply }

@@ -78,6 +78,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'KVS.List': filters('key:read'),
   'KVS.ListKeys': filters('key:read'),
   'KVS.History': requires('key:read'),
+  'KVS.Deleted': filters('key:read'),
   'KVS.GetAt': { ...requires('key:read'), ...filters('key:read') },
   'KVS.Changes': { ...requires('key:read'), ...filters('key:read') },
   'KVS.Restore': requires('key:write'),

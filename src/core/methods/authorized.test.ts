@@ -66,6 +66,7 @@ function withData() {
   cluster.call('FederationState.Apply', { Op: 'upsert', State: { ...State, ...indexes } })
   cluster.call('KVS.RetentionApply', { Op: 'set', Rule: RETENTION })
   cluster.call('KVS.Apply', { Op: 'set', DirEnt: entryOf(SECRET) })
+  for (const Op of ['set', 'delete'] as const) cluster.call('KVS.Apply', { Op, DirEnt: entryOf(`${SECRET}/deleted`) })
   for (const Entry of ENTRIES) cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
   const provider = completeEntry({ Kind: 'jwt-provider', Name: SECRET })
   const Listeners = [{ Port: 1, Protocol: 'http', Services: [{ Name: SECRET }] }]
@@ -143,6 +144,7 @@ const SAMPLES: Samples = {
   ],
   'KVS.Page': () => [true, false].map((KeysOnly) => ({ Prefix: '', After: '', Separator: '', Size: 1, KeysOnly })),
   'KVS.History': () => [{ Key: SECRET, Before: 0, Limit: 0 }],
+  'KVS.Deleted': () => [{ Key: '', Limit: 0 }],
   'KVS.GetAt': ({ applied: At }) => [
     { Key: SECRET, At, ByTime: false, Recurse: false, KeysOnly: false, Separator: '' },
   ],

@@ -52,6 +52,7 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
     return uses.includes(EXPIRY_USE) ? EXPIRY_USE : uses.find(Boolean)
   },
   'KVS.History': historyUse,
+  'KVS.Deleted': historyUse,
   'KVS.GetAt': historyUse,
   'KVS.Changes': historyUse,
   'KVS.Restore': historyUse,

@@ -5,6 +5,7 @@
 import { quoteGo } from '../../base/go-quote.ts'
 import type { DirEntry } from '../../model/kv.ts'
 import {
+  DELETED_KEYS_MAX,
   type KeyRestoreReply,
   type KeyRestoreRequest,
   type KVHistoryCommand,
@@ -23,7 +24,14 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { kvKey } from '../store/engine/tables.ts'
 import { bytesEqual } from '../store/kv/kv.ts'
-import { changedSince, entriesAt, historyIndex, keyVersions, retentionStatus } from '../store/kv-history/reads.ts'
+import {
+  changedSince,
+  deletedKeys,
+  entriesAt,
+  historyIndex,
+  keyVersions,
+  retentionStatus,
+} from '../store/kv-history/reads.ts'
 import { refused, requirePermission } from './errors.ts'
 import { readable } from './kv.ts'
 import { type Env, type MethodTable, sliced } from './table.ts'
@@ -31,8 +39,16 @@ import { type Env, type MethodTable, sliced } from './table.ts'
 const ALL = Number.POSITIVE_INFINITY
 
 /** @param listPolicy whether listing requires `key:list` (acl.enable_key_list_policy) */
-export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.GetAt'> {
+export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.Deleted' | 'KVS.GetAt'> {
   return {
+    'KVS.Deleted': sliced<'KVS.Deleted'>(function* (txn, { Key, Limit }, authorizer) {
+      if (listPolicy) requirePermission(authorizer, 'key', 'list', Key)
+      const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn))
+      const limit = Limit > 0 ? Math.min(Limit, DELETED_KEYS_MAX) : DELETED_KEYS_MAX
+      const deletions = yield* deletedKeys(txn, Key, limit, readable(authorizer))
+      return { Index, Versions: deletions.length === 0 ? null : deletions }
+    }),
+
     'KVS.GetAt': sliced<'KVS.GetAt'>(function* (txn, args, authorizer) {
       const { Key, Recurse } = args
       if (!Recurse) requirePermission(authorizer, 'key', 'read', Key)

@@ -1,5 +1,6 @@
 /** Codecs of the RPC methods of the KV history (docs/internals/kv-history.md). */
 import type {
+  DeletedKeysRequest,
   IndexedKeyChanges,
   IndexedKeyVersions,
   IndexedPastEntries,
@@ -24,12 +25,14 @@ import {
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from '../structs/query.ts'
 
 const KEY_READ = { ...QUERY_OPTIONS, ...TO_DATACENTER, Key: text }
+const VERSIONS = struct<IndexedKeyVersions & Consistency>({ ...QUERY_META, Versions: list(keyVersion) })
 
 export const KV_HISTORY_CODECS = {
   'KVS.History': {
     args: struct<KeyHistoryRequest>({ ...KEY_READ, Before: int, Limit: int }),
-    reply: struct<IndexedKeyVersions & Consistency>({ ...QUERY_META, Versions: list(keyVersion) }),
+    reply: VERSIONS,
   },
+  'KVS.Deleted': { args: struct<DeletedKeysRequest>({ ...KEY_READ, Limit: int }), reply: VERSIONS },
   'KVS.GetAt': {
     args: struct<KeyAtRequest>({ ...KEY_READ, ...POINT, Recurse: bool, KeysOnly: bool, Separator: text }),
     reply: struct<IndexedPastEntries & Consistency>({

@@ -177,7 +177,7 @@ const ODD_QUERIES = [
 const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 
 /** Proconsul's own parameters of Consul's KV and transaction routes. */
-const OWN_KV_PARAMETERS = /^(history|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
+const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
 
 const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
   if (!/^\/v1\/(kv\/|txn)/.test(each.pattern)) return each

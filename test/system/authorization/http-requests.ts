@@ -208,7 +208,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     i.chance(0.5)
       ? { rest: i.key() + i.pick(['', '?history']) }
       : {
-          rest: `${i.prefix()}?${i.pick(['recurse', 'recurse&at=40', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}`,
+          rest: `${i.prefix()}?${i.pick(['recurse', 'recurse&at=40', 'deleted', 'keys', 'recurse&page-size=1', 'keys&page-size=2', 'count'])}`,
         },
   'GET /v1/kv-changes/': (i) => ({ rest: `${i.prefix()}?after=${i.pick([10, 20, 40])}` }),
   'PUT /v1/kv-restore/': (i) => ({

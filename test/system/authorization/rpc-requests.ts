@@ -87,6 +87,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'KVS.Page': (i) => ({ Prefix: i.prefix(), After: '', Separator: '', Size: i.pick([1, 9]), KeysOnly: i.chance(0.5) }),
   'KVS.Count': (i) => ({ Prefix: i.prefix(), After: '', Separator: i.pick(['', '/']) }),
   'KVS.History': (i) => ({ Key: i.key(), Before: 0, Limit: 0 }),
+  'KVS.Deleted': (i) => ({ Key: i.prefix(), Limit: 0 }),
   'KVS.GetAt': (i) => ({
     ...{ Key: i.pick([i.key(), i.prefix()]), At: 4e12, ByTime: true },
     ...{ Recurse: i.pick([true, false]), KeysOnly: i.pick([true, false]), Separator: '' },

@@ -242,6 +242,34 @@ suite('restore', () => {
   })
 })
 
+suite('deleted keys', () => {
+  test('are listed newest first, unless they exist again, are purged or are hidden from the token', () => {
+    const { put, remove, retain, call } = makeHistoryCluster()
+    const deleted = (Limit = 0, token?: Authorizer) =>
+      call('KVS.Deleted', { Key: 't/', Limit }, token).Versions?.map(({ Key }) => Key)
+    for (const key of ['t/unrecorded', 't/a', 't/b', 't/c/1', 't/c/2', 't/again', 't/purged', 'u']) put(key, 'v')
+    remove('delete', 't/unrecorded')
+    retain('')
+    assert.equal(deleted(), undefined)
+    for (const key of ['t/b', 't/again', 't/purged', 'u']) remove('delete', key)
+    remove('delete-tree', 't/c/')
+    const last = remove('delete', 't/a')
+    put('t/again', 'v')
+    call('KVS.Purge', { Key: 't/purged', Recurse: false })
+    assert.deepEqual(deleted(), ['t/a', 't/c/1', 't/c/2', 't/b'])
+    assert.deepEqual(deleted(2), ['t/a', 't/c/1'])
+    assert.deepEqual(deleted(1, tokenWith('key "t/b" { policy = "read" }')), ['t/b'])
+    const { ModifyIndex, Deleted, AccessorID } = call('KVS.Deleted', { Key: '', Limit: 1 }).Versions![0]!
+    assert.deepEqual([ModifyIndex, Deleted, AccessorID], [last, true, 'ann'])
+  })
+
+  test('need key:list where listing does', () => {
+    const { run } = treeHistoryMethods(true)['KVS.Deleted'] as Read<'KVS.Deleted'>
+    const reader = tokenWith('key_prefix "" { policy = "read" }')
+    assert.throws(() => makeHistoryCluster().store.read((txn) => run(txn, { Key: '', Limit: 0 }, reader)), DENIED)
+  })
+})
+
 suite('permissions', () => {
   test('a tree shows only readable keys, and the others do not limit it', () => {
     const { put, retain, call } = makeHistoryCluster()

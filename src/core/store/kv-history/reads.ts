@@ -58,6 +58,28 @@ export function* keyVersions(txn: ReadTxn, Key: string, before: Index, limit: nu
   return found
 }
 
+/** The latest deletions of keys with the prefix whose last value is retained: newest first, and then by key. */
+export function* deletedKeys(txn: ReadTxn, Prefix: string, limit: number, visible: Visible): Slices<KeyVersion[]> {
+  const { versions } = txn.history()
+  const { records } = versions
+  const slice = new SliceCounter()
+  // Watch the whole prefix.
+  txn.prefix('kvs', kvKey(Prefix))
+  let found: { Key: string; address: number }[] = []
+  const prune = () => {
+    found = found.sort((a, b) => records.index(b.address) - records.index(a.address)).slice(0, limit)
+  }
+  for (const [key, address] of versions.under(kvKey(Prefix))) {
+    if (slice.full()) yield
+    if (address === NONE || records.isPurge(address) || txn.get('kvs', key) !== undefined) continue
+    const Key = textFromByteKey(key)
+    if (visible !== undefined && !visible(Key)) continue
+    if (found.push({ Key, address }) >= 2 * limit) prune()
+  }
+  prune()
+  return found.map(({ Key, address }) => versionOf(Key, records.change(address), undefined))
+}
+
 export function versionOf(
   Key: string,
   { index, time, timed, accessor }: Origin,

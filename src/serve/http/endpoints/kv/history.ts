@@ -1,5 +1,5 @@
 /**
- * The KV history: `?history` and `?at` of `/v1/kv/…`, restores, purges and retention. The writes have paths of their
+ * The KV history: `?history`, `?deleted` and `?at` of `/v1/kv/…`, restores, purges and retention. The writes have paths of their
  * own, because an older agent would ignore a parameter, and overwrite or delete the key.
  */
 import { formatGoDuration, parseGoDuration } from '../../../../base/go-duration.ts'
@@ -8,6 +8,7 @@ import type { HttpResponse } from '../../../../host/host.ts'
 import type { IndexedDirEntries, IndexedKeyList } from '../../../../model/kv.ts'
 import {
   type HistoryGone,
+  type IndexedKeyVersions,
   type KeyVersion,
   type PointRequest,
   type RetentionStatus,
@@ -38,22 +39,27 @@ export interface KvResponses {
 
 const confirm = (response: HttpResponse) => confirmFeature(response, 'kv-history')
 
-export const isHistoryRead = (params: Params): boolean => params.has('history') || params.has('at')
+export const isHistoryRead = (params: Params): boolean =>
+  params.has('history') || params.has('deleted') || params.has('at')
 
 export function readHistory(exchange: Exchange, options: ReadOptions, respond: KvResponses): Response {
   const { params, rest: Key } = exchange
   refuseNamespace(exchange)
+  const versions = (_: Exchange, reply: IndexedKeyVersions) =>
+    confirm(
+      reply.Versions === null
+        ? respond.entries(exchange, { ...reply, Entries: null })
+        : listWithMeta(exchange, reply, reply.Versions, versionJson),
+    )
+  if (params.has('deleted')) {
+    refuseWith(params, 'deleted', ['history', 'before', 'at', 'keys', 'raw', 'page-size', 'after', 'count'])
+    return callRpc(exchange, 'KVS.Deleted', { ...options, Key, Limit: wholeNumber(params, 'limit') }, versions)
+  }
   if (params.has('history')) {
     refuseWith(params, 'history', ['at', 'recurse', 'keys', 'raw', 'page-size', 'after', 'count'])
     requireKey(Key, false)
     const args = { ...options, Key, Before: wholeNumber(params, 'before'), Limit: wholeNumber(params, 'limit') }
-    return callRpc(exchange, 'KVS.History', args, (_, reply) =>
-      confirm(
-        reply.Versions === null
-          ? respond.entries(exchange, { ...reply, Entries: null })
-          : listWithMeta(exchange, reply, reply.Versions, versionJson),
-      ),
-    )
+    return callRpc(exchange, 'KVS.History', args, versions)
   }
   refuseWith(params, 'at', ['page-size', 'after', 'count', 'index'])
   const KeysOnly = params.has('keys')

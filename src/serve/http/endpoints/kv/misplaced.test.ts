@@ -14,6 +14,7 @@ test('a write with a parameter that it would ignore is refused, and changes noth
     ['DELETE', 'kv/?recurse&page-size=1', /^page-size is not valid/],
     ['DELETE', 'kv/?recurse&after=k', /^after is not valid/],
     ['DELETE', 'kv/?recurse&count', /^count is not valid/],
+    ['DELETE', 'kv/k?recurse&deleted', /^deleted is not valid/],
     ['DELETE', 'kv-history/k?dry-run', /^dry-run is not valid/],
     ['DELETE', 'kv-history/k?before=5', /^before is not valid/],
     ['DELETE', 'kv-history/k?at=5', /^at is not valid/],

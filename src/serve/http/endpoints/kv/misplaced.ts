@@ -9,7 +9,7 @@ const HINTS = new Map([
   ['history', ': to remove earlier versions, use DELETE /v1/kv-history/KEY'],
   ['at', ': to restore a key, use PUT /v1/kv-restore/KEY'],
 ])
-const READ_ONLY = ['history', 'page-size', 'after', 'count']
+const READ_ONLY = ['history', 'deleted', 'page-size', 'after', 'count']
 /** On `/v1/kv/`, `before` and `limit` have a meaning only with `history`, and are otherwise ignored as by Consul. */
 const OWN_ROUTES = [...READ_ONLY, 'before', 'limit']
 

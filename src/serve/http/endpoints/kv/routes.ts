@@ -9,7 +9,7 @@ import { kv } from './kv.ts'
 import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
 import { txn } from './txn.ts'
 
-const HISTORY_PARAMS = ['history', 'before', 'limit', 'at'] as const
+const HISTORY_PARAMS = ['history', 'deleted', 'before', 'limit', 'at'] as const
 const GONE = {
   description: 'The history cannot show this point',
   response: 'text',
@@ -25,7 +25,16 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
     methods: {
       GET: {
         summary: 'Read a key, or all keys with a prefix',
-        permission: viaRpc('KVS.Get', 'KVS.List', 'KVS.ListKeys', 'KVS.Page', 'KVS.Count', 'KVS.History', 'KVS.GetAt'),
+        permission: viaRpc(
+          'KVS.Get',
+          'KVS.List',
+          'KVS.ListKeys',
+          'KVS.Page',
+          'KVS.Count',
+          'KVS.History',
+          'KVS.Deleted',
+          'KVS.GetAt',
+        ),
         parameters: [
           ...BLOCKING_PARAMS,
           'recurse',

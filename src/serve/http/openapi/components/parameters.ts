@@ -83,6 +83,7 @@ export const PARAMETERS = {
   count: present('Return only the number of keys with this prefix'),
   raw: present('Return the raw value instead of JSON'),
   history: present('List the versions of the key, newest first'),
+  deleted: present('List the latest deletions of keys with the prefix that the history can undo, newest first'),
   before: parameter('With history: list only the versions below this index', integer),
   at: parameter('A point in the history: a Raft index, or an RFC 3339 time'),
   'dry-run': present('Report the changes without making them'),
