@@ -3,7 +3,8 @@
  * condition that the opened version is still the stored one (state.ts). `DraftForm` renders its states.
  */
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { type Live, useConnected } from '../live.ts'
+import { useRetry } from '../components/use-request.ts'
+import type { Live } from '../live.ts'
 import { usePreference } from '../session.ts'
 import { Controller, type Subject } from './controller.ts'
 import { type Conflict, conflictIn, isDirty, type State, valueIn } from './state.ts'
@@ -49,9 +50,9 @@ export function useDraft<S, D>(options: DraftOptions<S, D>): Draft<S, D> {
     lastToken.current = token
   }, [token])
 
-  const connected = useConnected()
   const { value, missing, failure } = options.live ?? {}
-  useLayoutEffect(() => void controller.refresh(), [controller, value, missing, failure, connected])
+  useLayoutEffect(() => void controller.refresh(), [controller, value, missing, failure])
+  useRetry(controller.readError, () => controller.refresh())
 
   const { state } = controller
   const derived = useMemo(

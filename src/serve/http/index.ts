@@ -120,6 +120,9 @@ function routeOfWrite(router: Router, method: string, path: string): { route: Ro
   return match(path) ?? match(cleanPath(path))
 }
 
+/** A path below `kv/` outside the API. */
+const KEY_PAGE = /^(?!\/v1\/).*\/kv\//
+
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
   const log = backend.log.named('http')
   const router = makeRouter(ROUTES)
@@ -169,18 +172,24 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     // Fast check, so that clean paths are not split into segments.
     if (path.includes('//') || path.includes('/.')) {
       const clean = cleanPath(path)
+      // The UI's page of the key `a//b` is not that of `a/b`.
+      const page = clean !== path && KEY_PAGE.test(path) && !router.find(clean) && uiResponse(request, path)
+      if (page) return page
       if (clean !== path) return handleUncleanPath(request, path, clean, query)
     }
     const route = router.find(path)
     if (route !== undefined) return respond(request, route, path, query)
     if (router.wantsSlash(path)) return redirect(request, `${path}/`, query)
-    const uiResponse = options.ui?.(request, path)
-    if (uiResponse === undefined) return withoutRoute(path)
+    return uiResponse(request, path) ?? withoutRoute(path)
+  }
+
+  function uiResponse(request: HttpRequest, path: string): HttpResponse | Promise<HttpResponse> | undefined {
+    const found = options.ui?.(request, path)
     const withHeaders = (response: HttpResponse) => {
       response.headers = mergeHeaders(context.headers, response.headers)
       return response
     }
-    return uiResponse instanceof Promise ? uiResponse.then(withHeaders) : withHeaders(uiResponse)
+    return found instanceof Promise ? found.then(withHeaders) : found && withHeaders(found)
   }
 
   /**

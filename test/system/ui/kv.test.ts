@@ -1,154 +1,283 @@
-/**
- * KV pages in a browser: creating, concurrent editing, renaming, deleting and undo, with arbitrary names and values.
- */
+/** Editing a key or a prepared query in a browser: exact values, conflicts, locks, expiry and URLs. */
 import assert from 'node:assert/strict'
-import { after, before, suite, test } from 'node:test'
-import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
-import { checkAccessible } from './accessibility.ts'
-import { browsing, skip } from './browser.ts'
+import { suite, test } from 'node:test'
+import { skip } from './browser.ts'
+import { FLAGS, kvPages } from './kv-pages.ts'
 
-suite('KV pages', { skip, timeout: 180_000 }, () => {
-  const { open, errors } = browsing()
-  let agent: AgentProcess
-  let root = ''
-  const put = (key: string, value: string) =>
-    agent.http('PUT', `/v1/kv/${key.split('/').map(encodeURIComponent).join('/')}`, value)
-  const stored = async (key: string) => (await agent.http('GET', `/v1/kv/${key}?raw`)).body
-  before(async () => {
-    agent = await startAgentProcess(['-dev', '-node=x'])
-    await settled(agent)
-    root = `http://127.0.0.1:${agent.ports.http}/ui/dc1/kv/`
+suite('editing keys', { skip, timeout: 400_000 }, () => {
+  const kv = kvPages()
+  const { visit, button, editor, link, text, answer, entry, stored, saved } = kv
+  const save = async () => {
+    await button('Save').click()
+    await saved()
+  }
+  const conflict = () => kv.page.getByRole('region', { name: 'Conflict' })
+
+  test('creates keys and folders, and never overwrites', async () => {
+    await kv.consul.kv.put('new/taken', 'theirs')
+    await visit('kv/new/create')
+    await editor('Key or folder').fill('taken')
+    await editor().fill('mine')
+    await button('Create').click()
+    await conflict().getByText('This already exists').waitFor()
+    assert.equal(await button('Overwrite with my version').count(), 0)
+    await kv.checkLooks()
+    await editor('Key or folder').fill('free')
+    await editor('Flags').fill('18446744073709551616')
+    await text('Enter a whole number')
+    await editor('Flags').fill('18446744073709551615')
+    await button('Create').click()
+    await kv.page.waitForURL(/kv\/new\/free\/edit$/)
+    assert.deepEqual([await stored('new/taken'), await stored('new/free')], ['theirs', 'mine'])
+    assert.equal((await entry('new/free'))?.Flags, 2n ** 64n - 1n)
+
+    await visit('kv/create')
+    await editor('Key or folder').fill('made/')
+    await kv.page.keyboard.press('Enter')
+    await text('This folder is empty')
+    assert.equal(await stored('made/'), '')
   })
-  after(() => agent?.kill())
 
-  test('creates and edits a key, and stays in the editor after saving', async () => {
-    const page = await open(root)
-    await page.getByLabel('New key, or folder/').fill('app/settings.json')
-    await page.getByRole('button', { name: 'Create' }).click()
-    await page.getByLabel('Value').fill('{"colour": ')
-    await page.getByText(/JSON/).waitFor()
-    await page.getByLabel('Value').fill('{"colour": "green"}')
-    await page.getByRole('button', { name: 'Save' }).click()
-    await page.getByText('Saved').waitFor()
-    assert.equal(await stored('app/settings.json'), '{"colour": "green"}')
-    await page.getByLabel('Value').fill('{"colour": "red"}')
-    await page.getByLabel('Value').press('Control+s')
-    while ((await stored('app/settings.json')) !== '{"colour": "red"}') await page.waitForTimeout(20)
-    await checkAccessible(page)
+  test('an edit keeps flags, line endings, a BOM and a missing final newline', async () => {
+    await kv.consul.kv.put('exact', '\ufeffone\r\ntwo\nthree\r\nfour\rfive', { flags: FLAGS })
+    await visit('kv/exact/edit')
+    await text('5 lines · Mixed line endings · BOM')
+    assert.equal(await editor('Flags').inputValue(), String(FLAGS))
+    await button('Save').waitFor()
+    await editor().focus()
+    await kv.page.keyboard.press('End')
+    await kv.page.keyboard.type('!\nnew')
+    await kv.page.keyboard.press('Control+s')
+    await saved()
+    assert.equal(await stored('exact'), '\ufeffone!\r\nnew\r\ntwo\nthree\r\nfour\rfive')
+    assert.equal((await entry('exact'))?.Flags, FLAGS)
   })
 
-  test('highlights and validates JSON, YAML and HCL while typing', async () => {
-    const page = await open(root, { colorScheme: 'dark' })
+  test('a binary value stays intact', async () => {
+    const bytes = Uint8Array.from({ length: 256 }, (_, n) => n)
+    await kv.consul.kv.put('binary', bytes)
+    await visit('kv/binary/edit')
+    await text('shown in base64')
+    await editor('Flags').fill('1')
+    await save()
+    const { Value, Flags } = (await entry('binary'))!
+    assert.deepEqual([Value, Flags], [bytes, 1n])
+    await editor().fill('*')
+    await text('not valid base64')
+    assert.equal(await button('Save').isDisabled(), true)
+    await button('Discard changes').click()
+  })
+
+  test('the language can be chosen, and a syntax warning does not block saving', async () => {
+    await kv.consul.kv.put('settings', '[server]\nport = 80\n')
+    await visit('kv/settings/edit')
+    const language = kv.page.getByRole('main').getByLabel('Language')
+    const warning = kv.page.locator('.editor-warning')
+    await editor().locator('span', { hasText: 'port' }).waitFor()
+    assert.deepEqual([await language.inputValue(), await warning.count()], ['ini', 0])
     for (const [name, wrong, right] of [
-      ['typed.yaml', 'a: [1', 'a:\n  - 1 # one\n  - "two"'],
-      ['typed.hcl', 'a = {', 'a {\n  b = "c" # d\n  e = [1, true]\n}'],
-      ['typed.json', '{"a": ', '{\n  "a": [1, "b", null]\n}'],
+      ['yaml', 'a: [1', 'a: 1\n---\na: 2'],
+      ['hcl', 'a = {', 'a {\n  b = "c"\n}'],
+      ['xml', '<a><b></a>', '<a><b/></a>'],
+      ['json', '{"a": ', '{"a": 1}'],
     ] as const) {
-      await page.goto(`${root}${name}?edit=1`)
-      await page.getByLabel('Value').fill(wrong)
-      await page.locator('.editor p.warning').waitFor()
-      await page.getByLabel('Value').fill(right)
-      await page.getByText(`${name.slice(6).toUpperCase()} · `).waitFor()
-      assert.ok((await page.getByLabel('Value').locator('span').count()) >= 3, 'the text is highlighted')
-      await checkAccessible(page)
-      await page.getByRole('button', { name: 'Save' }).click()
-      await page.getByText('Saved').waitFor()
-      assert.equal(await stored(name), right)
+      await language.selectOption(name)
+      await editor().fill(wrong)
+      await warning.waitFor()
+      await save()
+      assert.equal(await stored('settings'), wrong)
+      await editor().fill(right)
+      await warning.waitFor({ state: 'detached' })
     }
+    await button('Discard changes').click()
   })
 
-  test('shows a concurrent write as a conflict instead of overwriting it', async () => {
-    await put('both', 'first')
-    const [mine, theirs] = [await open(`${root}both?edit=1`), await open(`${root}both?edit=1`)]
-    await mine.getByLabel('Value').fill('mine')
-    await theirs.getByLabel('Value').fill('theirs')
-    await theirs.getByRole('button', { name: 'Save' }).click()
-    await mine.getByRole('alert').getByText('Someone else').waitFor()
-    await mine.locator('pre', { hasText: 'theirs' }).waitFor()
-    await mine.getByRole('button', { name: 'Save', exact: true }).click()
-    assert.equal(await stored('both'), 'theirs')
-    await mine.getByRole('button', { name: 'Keep mine' }).click()
-    await mine.getByRole('button', { name: 'Save', exact: true }).click()
-    await mine.getByText('Saved').waitFor()
+  test('a concurrent change is shown as a diff, and can be merged, overwritten or taken', async () => {
+    const put = (value: string) => kv.consul.kv.put('both', value)
+    await put('a = 1\nb = 1\nc = 1')
+    await visit('kv/both/edit')
+    await editor().fill('a = 2\nb = 1\nc = 1')
+    await put('a = 1\nb = 1\nc = 3')
+    await button('Save').click()
+    await conflict()
+      .getByRole('figure', { name: 'Changes since you opened it' })
+      .locator('ins', { hasText: 'c = 3' })
+      .waitFor()
+    assert.equal(await stored('both'), 'a = 1\nb = 1\nc = 3')
+    await kv.checkLooks()
+    await button('Merge both').click()
+    await save()
+    assert.equal(await stored('both'), 'a = 2\nb = 1\nc = 3')
+
+    await editor().fill('mine')
+    await put('theirs')
+    await button('Overwrite with my version').click()
+    await saved()
     assert.equal(await stored('both'), 'mine')
+
+    await editor().fill('dropped')
+    await put('taken')
+    await button('Discard my changes').click()
+    await editor().getByText('taken').waitFor()
+
+    await editor().fill('again')
+    await kv.consul.kv.delete('both')
+    await conflict().getByText('This was deleted').waitFor()
+    await button('Create it again').click()
+    await saved()
+    assert.equal(await stored('both'), 'again')
   })
 
-  test('shows an expiry, and warns before a write that clears it', async () => {
-    await agent.http('PUT', '/v1/kv/brief/k?expire-after=24h', 'v')
-    const expiry = async () => JSON.parse((await agent.http('GET', '/v1/kv/brief/k')).body)[0].ExpiresAt
-    const time = await expiry()
-    const page = await open(`${root}brief/`)
-    await page.getByText('This folder').click()
-    await page.getByLabel('New path of this folder').fill('lasting')
-    const question = page.waitForEvent('dialog').then(async (dialog) => {
-      await dialog.dismiss()
-      return dialog.message()
+  test('a write just before the save is not overwritten, and a lost response is recovered', async () => {
+    const isPut = (url: URL) => url.pathname === '/v1/kv/race' && url.searchParams.has('cas')
+    await kv.consul.kv.put('race', 'first')
+    await visit('kv/race/edit')
+    await editor().fill('mine')
+    let requests = 0
+    await kv.page.route(isPut, async (route) => {
+      if (++requests === 1) {
+        await kv.consul.kv.put('race', 'theirs')
+        return route.continue()
+      }
+      await route.fetch()
+      await route.abort()
     })
-    await page.getByRole('button', { name: 'Rename' }).click()
-    assert.equal(await question, '1 key will be written without its expiry.')
-    await page.goto(`${root}brief/k`)
-    await page.getByRole('definition').getByText(time).waitFor()
-    await page.getByRole('link', { name: 'Edit' }).click()
-    const warning = page.getByText(`This key expires at ${time}. Saving clears the expiry.`)
-    await warning.waitFor()
-    await checkAccessible(page)
-    await page.getByLabel('Value').fill('w')
-    await page.getByRole('button', { name: 'Save' }).click()
-    await warning.waitFor({ state: 'detached' })
-    assert.equal(await expiry(), undefined)
+    await kv.page.evaluate("for (const _ of [1, 2]) document.querySelector('.draft-form').requestSubmit()")
+    await conflict().waitFor()
+    assert.equal(await stored('race'), 'theirs')
+    await button('Overwrite with my version').click()
+    await saved()
+    assert.deepEqual([await stored('race'), requests], ['mine', 2])
+    await kv.page.unroute(isPut)
   })
 
-  test('handles special characters in keys and values', async () => {
+  test('saving keeps the lock and the expiry, which can be changed; the session can be invalidated', async () => {
+    const session = await kv.consul.session.create({ Name: 'worker' })
+    await kv.consul.kv.put('held', 'old', { acquire: session, flags: FLAGS, expireAfter: '24h' })
+    const before = (await entry('held'))!
+    const shiftMs = async () => Date.parse((await entry('held'))!.ExpiresAt!) - Date.parse(before.ExpiresAt!)
+    await visit('kv/held/edit')
+    await link('dc1-client').waitFor()
+    await editor().fill('new')
+    await save()
+    const { Session, LockIndex, Flags } = (await entry('held'))!
+    assert.deepEqual([await stored('held'), Session, LockIndex, Flags], ['new', session, 1, FLAGS])
+    assert.ok((await shiftMs()) >= 0 && (await shiftMs()) < 60_000, 'the expiry is kept')
+    await kv.checkLooks()
+
+    await kv.page.getByLabel('Expiry').selectOption('after')
+    await editor('Duration').fill('3d')
+    await save()
+    assert.equal(Math.round((await shiftMs()) / 3_600_000), 48)
+    await kv.page.getByLabel('Expiry').selectOption('never')
+    await save()
+    assert.equal((await entry('held'))?.ExpiresAt, undefined)
+
+    await button('Invalidate').click()
+    await answer('Invalidate')
+    await kv.page.getByText('Lock session').waitFor({ state: 'detached' })
+    assert.equal((await kv.consul.session.info(session)).value, null)
+  })
+
+  test('deleting asks first, spares a newer version, and can be undone', async () => {
+    await kv.consul.kv.put('gone/k', 'first', { flags: FLAGS })
+    await visit('kv/gone/k/edit')
+    await button('Delete').click()
+    await text('Delete key gone/k?')
+    await kv.consul.kv.put('gone/k', 'second', { flags: FLAGS, expireAfter: '24h' })
+    await answer('Delete')
+    await text('Not deleted')
+    await editor().getByText('second').waitFor()
+    await button('Delete').click()
+    await answer('Delete')
+    await text('This folder is empty')
+    await button('Undo').click()
+    await link('k').waitFor()
+    const { Flags, ExpiresAt } = (await entry('gone/k'))!
+    assert.deepEqual([await stored('gone/k'), Flags, typeof ExpiresAt], ['second', FLAGS, 'string'])
+  })
+
+  test("any name works, under Consul's URLs and those of earlier releases", async () => {
     const odd = 'odd/a b%20<i>/ü?#&😀'
-    await put(odd, '<script>document.title = "run"</script>')
-    await put('odd/bytes', '\u0000\u0001')
-    const page = await open(`${root}odd/`)
-    await page.getByRole('link', { name: 'a b%20<i>/' }).click()
-    await page.getByRole('link', { name: 'ü?#&😀' }).click()
-    await page.getByText('<script>document.title').waitFor()
-    assert.doesNotMatch(await page.title(), /run/)
-    await page.goto(`${root}odd/bytes`)
-    await page.getByText('2 bytes of binary data').waitFor()
-  })
-
-  test('a folder too large to stream is shown, scrolls, and can be refreshed', async () => {
-    const put = async (from: number) => {
-      const ops = Array.from({ length: 128 }, (_, n) => ({
-        KV: { Verb: 'set', Key: `long/${String(from + n).padStart(5, '0')}${'x'.repeat(1000)}`, Value: '' },
-      }))
-      assert.equal((await agent.http('PUT', '/v1/txn', JSON.stringify(ops))).status, 200)
+    for (const key of [odd, 'odd/edit', 'odd/create', 'odd/../exact', 'edit']) await kv.consul.kv.put(key, `<b>${key}`)
+    const shows = (key: string) => editor().getByText(`<b>${key}`, { exact: true }).waitFor()
+    // A folder without its slash.
+    await visit('kv/odd')
+    await link('a b%20<i>/').click()
+    await link('ü?#&😀').click()
+    await shows(odd)
+    await link('odd').click()
+    await link('../').click()
+    await link('exact').click()
+    await kv.page.reload()
+    await shows('odd/../exact')
+    for (const [path, key] of [
+      ['kv/odd/edit', 'odd/edit'],
+      ['kv/odd/create/edit', 'odd/create'],
+      ['kv/edit?edit=1', 'edit'],
+    ] as const) {
+      await visit(path)
+      await shows(key)
     }
-    for (let from = 0; from < 40 * 128; from += 128) await put(from)
-    const page = await open(`${root}long/`)
-    await page.getByRole('link', { name: '00000x' }).waitFor()
-    await page.keyboard.press('End')
-    await page.getByRole('link', { name: '05119x' }).waitFor()
-    assert.ok((await page.getByRole('listitem').count()) < 100, 'only visible rows are rendered')
-    await put(40 * 128)
-    await page.getByRole('button', { name: 'Refresh' }).click()
-    await page.locator('li[aria-setsize="5248"]').first().waitFor()
-    await page.keyboard.press('End')
-    await page.getByRole('link', { name: '05247x' }).waitFor()
+    // A read of it is redirected to the key without the empty segment.
+    await visit('kv/odd//create/edit')
+    await text('This key does not exist')
+    await visit('kv/odd/create')
+    await link('odd/create').click()
+    await shows('odd/create')
   })
 
-  test('searches, renames, deletes and restores a folder', async () => {
-    await put('old/one', 'needle')
-    await put('old/two', 'hay')
-    const page = await open(`${root}old/`)
-    page.on('dialog', (dialog) => void dialog.accept())
-    await page.getByRole('searchbox').fill('needle')
-    await page.getByText('1 of 2').waitFor()
-    await page.getByRole('searchbox').fill('')
-    await page.getByText('This folder').click()
-    await page.getByLabel('New path of this folder').fill('new')
-    await page.getByRole('button', { name: 'Rename' }).click()
-    await page.waitForURL(/kv\/new\/$/)
-    await page.getByRole('link', { name: 'one' }).waitFor()
-    assert.equal((await agent.http('GET', '/v1/kv/old/?keys')).status, 404)
-    await page.getByRole('button', { name: 'Delete' }).click()
-    await page.getByRole('button', { name: 'Undo' }).click()
-    await page.getByRole('link', { name: 'two' }).waitFor()
-    assert.equal(await stored('new/one'), 'needle')
-    assert.deepEqual(errors, [])
+  test('a draft outlives a change of the token, and a reader gets no buttons', async () => {
+    await kv.consul.kv.put('shared/k', 'readable')
+    const reader = await kv.ui.token('key_prefix "shared/" { policy = "read" }')
+    const logIn = (secret: string) =>
+      kv.page.evaluate(`localStorage.setItem('proconsul.token', '${secret}'), dispatchEvent(new Event('storage'))`)
+    const own = await kv.page.evaluate<string>("localStorage.getItem('proconsul.token')")
+    await visit('kv/shared/k/edit')
+    await button('Save').waitFor()
+    await editor().fill('draft')
+    await logIn(reader.SecretID)
+    await button('Delete').waitFor({ state: 'detached' })
+    assert.equal(await editor().textContent(), 'draft')
+    await button('Discard changes').click()
+    await button('Save').waitFor({ state: 'detached' })
+    await editor().getByText('readable').waitFor()
+    await logIn('')
+    await text('Log in to see this')
+    await logIn(own)
+    await button('Save').waitFor()
+  })
+
+  test('creates, runs, edits and deletes a prepared query, without losing a change or showing its token', async () => {
+    const { query } = kv.consul
+    const { SecretID: Token } = await kv.ui.token(
+      'service "consul" { policy = "read" } node_prefix "" { policy = "read" }',
+    )
+    const json = (more: object) => JSON.stringify({ Name: 'servers', Service: { Service: 'consul' }, ...more })
+    await visit('queries/new')
+    await editor('Definition').fill(json({ Token }))
+    await button('Create').click()
+    await kv.page.waitForURL(/queries\/[\da-f-]{36}$/)
+    const ID = kv.page.url().slice(-36)
+    await button('Run').click()
+    await text('1 instance in dc1')
+    await editor('Definition').getByText('<hidden>').waitFor()
+    await kv.checkLooks()
+
+    await editor('Definition').fill(json({ Token: '<hidden>', DNS: { TTL: '5s' } }))
+    await query.update({ ID, Name: 'servers', Token, Service: { Service: 'consul', OnlyPassing: true } })
+    await button('Save').click()
+    await conflict().locator('ins', { hasText: '"OnlyPassing": true' }).waitFor()
+    assert.equal((await query.get(ID))?.Service.OnlyPassing, true)
+    await button('Overwrite with my version').click()
+    await saved()
+    const now = await query.get(ID)
+    assert.deepEqual([now?.DNS?.TTL, now?.Token], ['5s', Token])
+
+    await link('Prepared queries').click()
+    await link('servers').click()
+    await button('Delete').click()
+    await answer('Delete')
+    await text('No prepared queries')
   })
 })

@@ -42,7 +42,7 @@ suite('web UI pages', { skip, timeout: 240_000 }, () => {
     ['services/web', '1 instance', 'web'],
     ['nodes', 'Leader', '领导者'],
     ['nodes/x', 'Sessions', '会话'],
-    ['kv', 'There is nothing here yet.', '这里还没有内容。'],
+    ['kv', 'No keys yet', '还没有键'],
     ['intentions', 'shop', '来源'],
     ['queries', 'nearest-web', '预定义查询'],
     ['config', 'service-defaults', '配置项'],

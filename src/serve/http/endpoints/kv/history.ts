@@ -129,6 +129,8 @@ export function goneResponse({ Reason, OldestIndex, OldestTime }: HistoryGone): 
   const oldestTime = OldestTime > 0 ? timeOrNull(OldestTime).slice(1, -1) : ''
   const oldest = [OldestIndex > 0 ? `index ${OldestIndex}` : '', oldestTime].filter(Boolean).join(', ')
   const response = plain(410, oldest === '' ? Reason : `${Reason}; the oldest point is ${oldest}`)
+  // Browsers would cache a 410 indefinitely, but a retention rule ends it.
+  response.headers.push('Cache-Control', 'no-store')
   if (OldestIndex > 0) response.headers.push('X-Consul-Oldest-Index', String(OldestIndex))
   if (OldestTime > 0) response.headers.push('X-Consul-Oldest-Time', oldestTime)
   return confirm(response)

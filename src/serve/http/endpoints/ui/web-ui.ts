@@ -47,15 +47,15 @@ export function makeWebUi({ files, contentPath, settings, metricsScript }: UiOpt
     const file = subpath === PAGE ? undefined : all.get(subpath)
     if (file !== undefined) return fileResponse(request, file, HASHED.test(subpath))
     const script = await metricsScript?.()
-    if (!METRICS_SCRIPT.test(subpath)) return pageResponse(page, subpath, script?.name ?? '')
+    if (!METRICS_SCRIPT.test(subpath)) return pageResponse(page, depthOf(request, subpath), script?.name ?? '')
     if (script === undefined) return plain(404, 'No metrics provider files are configured\n')
     // A page that refers to an older hash gets the current script, uncached.
     return fileResponse(request, script.file, subpath === script.name)
   }
 
-  function pageResponse({ type, bytes }: UiFile, subpath: string, script: string): HttpResponse {
+  function pageResponse({ type, bytes }: UiFile, depth: number, script: string): HttpResponse {
     const settingsJson = escapeHtml(JSON.stringify({ ...settings(), root, metricsScript: script }))
-    const up = '../'.repeat(subpath.split('/').length - 1) || './'
+    const up = '../'.repeat(depth) || './'
     const body = new TextDecoder()
       .decode(bytes)
       .replace('{{base}}', up)
@@ -82,6 +82,12 @@ export function makeWebUi({ files, contentPath, settings, metricsScript }: UiOpt
     if (request.method === 'GET' || request.method === 'HEAD') return serve(request, path.slice(contentPath.length))
     return { status: 405, headers: ['Allow', 'GET, HEAD'] }
   }
+}
+
+/** The folders between the UI's root and a page, as the browser counts them: an escaped slash separates nothing. */
+function depthOf({ url }: HttpRequest, subpath: string): number {
+  const escaped = url.split('?', 1)[0]!.match(/%2F/gi)?.length ?? 0
+  return Math.max(0, subpath.split('/').length - 1 - escaped)
 }
 
 /** @param to a relative URL, so that it also works behind a proxy */

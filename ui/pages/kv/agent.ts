@@ -1,0 +1,27 @@
+/**
+ * The API client of the KV pages. Like Consul, the agent redirects a read of the missing key `a//b` to `a/b`. This client
+ * reports such a key as missing, so that no page shows or moves another one in its place.
+ */
+import { type Consul, connect, fetchTransport, type Transport } from '../../../src/api/index.ts'
+import { FEATURE_HEADER } from '../../../src/model/features.ts'
+import { getPreference } from '../../session.ts'
+import { API_ROOT } from '../../settings.ts'
+
+/** A key with an empty, `.` or `..` segment. Around the last two, the client escapes the slashes. */
+const UNCLEAN_KEY = /\/v1\/kv(\/[^?]*)?(\/\/|%2F)/
+/** The status of a redirect that was not followed. */
+const OPAQUE = 0
+/** Only a read that was handled and found nothing is redirected, so its feature took effect. */
+const header = (name: string) => (name === FEATURE_HEADER ? 'kv-history, kv-paging' : null)
+
+const transport: Transport = async (request) => {
+  if (request.method !== 'GET' || !UNCLEAN_KEY.test(request.url)) return fetchTransport(request)
+  // Browsers cache a permanent redirect, although the key can be created.
+  const options = { ...request, redirect: 'manual', cache: 'no-store' }
+  const response = await fetchTransport(options)
+  return response.status === OPAQUE ? { status: 404, header, body: new Uint8Array() } : response
+}
+
+export function kvAgent(datacenter: string): Consul {
+  return connect({ address: API_ROOT, token: getPreference('token'), datacenter, transport })
+}

@@ -1,0 +1,75 @@
+/** The form for a new key or folder. It never overwrites an existing one. */
+import type { KVPair } from '../../../src/api/index.ts'
+import { Button, Notice, PageHeader, TextField, useCommonTexts } from '../../components/kit/index.ts'
+import { usePermissionState } from '../../permissions.ts'
+import { navigate } from '../../router.ts'
+import { DraftForm } from '../../saving/draft-form.tsx'
+import { useDraft } from '../../saving/use-draft.ts'
+import { linkToKey } from '../kv-links.ts'
+import { kvAgent } from './agent.ts'
+import { draftOf, type KeyDraft, textOf } from './draft.ts'
+import { crumbsOf, type KvPageProps, SameUrlNotice, useExists } from './frame.tsx'
+import { isInvalid, KeyFields, saveDraft } from './key-form.tsx'
+import { useHistoryState } from './requests.ts'
+import { useTexts } from './texts.ts'
+
+type NewKey = KeyDraft & { name: string }
+
+export function CreatePage({ datacenter, name: folder, earlier }: KvPageProps) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const history = useHistoryState(datacenter, folder).value
+  const hasEarlier = useExists(datacenter, earlier)
+  // A folder has no value, even if one was typed before the slash.
+  const effective = (draft: NewKey) => (draft.name.endsWith('/') ? draftOf(null) : draft)
+  const draft = useDraft<KVPair, NewKey>({
+    id: folder,
+    isNew: true,
+    draftOf: (pair) => ({ ...draftOf(pair), name: pair?.Key.slice(folder.length) ?? '' }),
+    textOf: (value) => `${folder}${value.name}\n\n${textOf(effective(value))}`,
+    read: async ({ name }) => (await kvAgent(datacenter).kv.get(folder + name)).value,
+    write: (value) => saveDraft(datacenter, folder + value.name, effective(value), null),
+    onSaved: (_, { name }) => navigate(linkToKey(datacenter, folder + name), { saved: true }),
+  })
+  const value = draft.value!
+  const hasSlash = value.name.startsWith('/')
+  const isDenied = usePermissionState(datacenter, 'key', 'write', folder) === false
+  return (
+    <>
+      <PageHeader title={texts.newKey} crumbs={crumbsOf(datacenter, `${folder}new`)} />
+      {hasEarlier && <SameUrlNotice datacenter={datacenter} name={earlier!} />}
+      {isDenied && <Notice tone="warning">{texts.mayNotWriteFolder}</Notice>}
+      <DraftForm
+        draft={draft}
+        mayWrite
+        invalid={value.name === '' || hasSlash || isInvalid(effective(value))}
+        saveLabel={common.create}
+        actions={<Button href={linkToKey(datacenter, folder)}>{common.cancel}</Button>}
+      >
+        {() => (
+          <>
+            <TextField
+              label={texts.keyOrFolder}
+              help={texts.keyOrFolderHelp(folder)}
+              error={hasSlash ? texts.leadingSlash : undefined}
+              mono
+              autofocus
+              value={value.name}
+              onChange={(name) => draft.edit({ ...value, name })}
+            />
+            {!value.name.endsWith('/') && (
+              <KeyFields
+                name={value.name}
+                draft={value}
+                expires={false}
+                mayExpire={history?.kind !== 'unsupported'}
+                readOnly={false}
+                onEdit={(changes) => draft.edit({ ...value, ...changes })}
+              />
+            )}
+          </>
+        )}
+      </DraftForm>
+    </>
+  )
+}

@@ -1,0 +1,180 @@
+/** The deleted keys below a folder, from the history. They can be restored, or the whole folder rolled back. */
+import { ArchiveRestore, FileX, Rewind } from 'lucide-preact'
+import { useMemo, useState } from 'preact/hooks'
+import type { KVRestore, KVVersion } from '../../../src/api/index.ts'
+import { DELETED_KEYS_MAX } from '../../../src/model/kv-history.ts'
+import {
+  Button,
+  confirm,
+  Empty,
+  LiveValue,
+  NoMatch,
+  Notice,
+  RowName,
+  SearchBox,
+  Table,
+  Toolbar,
+  toast,
+  useCommonTexts,
+  useQuery,
+} from '../../components/kit/index.ts'
+import { useLive } from '../../live.ts'
+import { linkToEntry } from '../kv-links.ts'
+import { kvAgent } from './agent.ts'
+import { useChangeColumns } from './author.tsx'
+import { reporting, reportRestored } from './deletion.tsx'
+import type { KvProps } from './frame.tsx'
+import { useHistoryTexts } from './history-texts.ts'
+import { agentClock, kvUrl, useHistoryState } from './requests.ts'
+import { HistoryOff, HistoryUnsupported } from './retention.tsx'
+import { writeKeys } from './trees.ts'
+
+/** Reads at a time. A browser has six connections to a host. */
+const CONCURRENCY = 4
+const NONE: KVVersion[] = []
+
+export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
+  const texts = useHistoryTexts()
+  const common = useCommonTexts()
+  const state = useHistoryState(datacenter, name)
+  const isSupported = state.value?.kind !== 'unsupported'
+  // Deletions have neither a value nor flags, so the live JSON is exact.
+  const live = useLive<KVVersion[]>(isSupported ? kvUrl(datacenter, name, 'deleted') : undefined)
+  const all = live.value ?? NONE
+  const filter = useQuery('filter').toLowerCase()
+  const rows = useMemo(
+    () => all.filter(({ Key }) => Key.slice(name.length).toLowerCase().includes(filter)),
+    [all, filter],
+  )
+  const changeColumns = useChangeColumns(datacenter, all)
+  const [busy, setBusy] = useState(false)
+  const run = async (action: () => Promise<void>) => {
+    setBusy(true)
+    await reporting(action)
+    setBusy(false)
+  }
+  const restoreAll = async () => {
+    const question = { title: texts.restoreAllQuestion(rows.length), body: texts.restoreAllHelp, action: texts.restore }
+    if (await confirm(question)) await restoreDeleted(datacenter, rows)
+  }
+  if (state.value?.kind === 'unsupported') return <HistoryUnsupported reason={state.value.reason} />
+  if (state.value === undefined && state.failure === undefined) return <LiveValue live={state}>{() => null}</LiveValue>
+  const off = state.value?.kind === 'off' && (
+    <HistoryOff datacenter={datacenter} name={name} compact={all.length > 0} onChange={state.again} />
+  )
+  const none = off || (
+    <Empty live={live} icon={ArchiveRestore} title={texts.noDeleted}>
+      {texts.noDeletedHelp}
+    </Empty>
+  )
+  const buttons = (row: KVVersion) => (
+    <div class="kv-row-actions">
+      <Button
+        small
+        disabled={busy}
+        label={texts.restoreKey(row.Key.slice(name.length) || row.Key)}
+        onClick={() => run(() => restoreDeleted(datacenter, [row]))}
+      >
+        {texts.restore}
+      </Button>
+      {!off && (
+        <Button
+          small
+          kind="ghost"
+          icon={Rewind}
+          disabled={busy}
+          label={texts.rollBackBefore(row.Key.slice(name.length) || row.Key)}
+          onClick={() => run(() => rollBack(datacenter, name, row.ModifyIndex - 1))}
+        />
+      )}
+    </div>
+  )
+  return (
+    <LiveValue live={live} missing={none}>
+      {() => (
+        <>
+          {off}
+          <Toolbar count={[rows.length, all.length]}>
+            <SearchBox placeholder={common.name} />
+            {mayWrite && rows.length > 1 && (
+              <Button icon={ArchiveRestore} busy={busy} onClick={() => run(restoreAll)}>
+                {texts.restoreAll(rows.length)}
+              </Button>
+            )}
+          </Toolbar>
+          {all.length === DELETED_KEYS_MAX && <Notice>{texts.onlyLatest(DELETED_KEYS_MAX)}</Notice>}
+          <Table
+            label={texts.deletedKeys}
+            rows={rows}
+            keyOf={({ Key }) => Key}
+            empty={<NoMatch clears={['filter']} />}
+            columns={[
+              {
+                id: 'Key',
+                header: common.name,
+                sortBy: ({ Key }) => Key,
+                cell: ({ Key }) => (
+                  <RowName href={linkToEntry(datacenter, Key, { tab: 'history' })} icon={FileX}>
+                    {Key.slice(name.length) || Key}
+                  </RowName>
+                ),
+              },
+              ...changeColumns,
+              mayWrite && {
+                ...{ id: 'actions', header: common.actions, hideHeader: true, width: '8.5rem' },
+                show: 'always',
+                cell: buttons,
+              },
+            ]}
+          />
+        </>
+      )}
+    </LiveValue>
+  )
+}
+
+/** Writes each key's last value and flags, unless the key exists again. */
+async function restoreDeleted(datacenter: string, deletions: readonly KVVersion[]): Promise<void> {
+  const consul = kvAgent(datacenter)
+  const lastOf = async ({ Key, ModifyIndex }: KVVersion) => {
+    const [last] = (await consul.kv.history(Key, { before: ModifyIndex, limit: 1 })).value
+    if (last === undefined || last.Deleted) throw new Error(useHistoryTexts.current().noLongerKept(Key))
+    return last
+  }
+  const keys: KVVersion[] = []
+  for (let at = 0; at < deletions.length; at += CONCURRENCY)
+    keys.push(...(await Promise.all(deletions.slice(at, at + CONCURRENCY).map(lastOf))))
+  reportRestored(await writeKeys(consul, agentClock, keys, false))
+}
+
+/** Restores a folder atomically. That has no condition, so its plan is compared with the confirmed one right before. */
+async function rollBack(datacenter: string, folder: string, at: number): Promise<void> {
+  const texts = useHistoryTexts.current()
+  const restore = (dryRun: boolean) => kvAgent(datacenter).kv.restore(folder, { at, recurse: true, dryRun })
+  const planned = await restore(true)
+  const question = { title: texts.rollBackQuestion(folder, at), body: <Plan plan={planned} />, danger: true }
+  if (!(await confirm({ ...question, action: texts.rollBack }))) return
+  if (JSON.stringify(await restore(true)) !== JSON.stringify(planned)) throw new Error(texts.notRolledBack)
+  const { Index } = await restore(false)
+  const undo = { label: texts.undo, run: () => void reporting(() => rollBack(datacenter, folder, Index - 1)) }
+  toast(texts.rolledBack, { action: Index > 0 ? undo : undefined })
+}
+
+const PLAN_KEYS_SHOWN = 10
+
+function Plan({ plan: { Created, Updated, Deleted, Changes } }: { plan: KVRestore }) {
+  const texts = useHistoryTexts()
+  return (
+    <div class="stack">
+      <p>{texts.plan(Created, Updated, Deleted)}</p>
+      <ul class="kv-plan">
+        {Changes.slice(0, PLAN_KEYS_SHOWN).map(({ Key, Action }) => (
+          <li key={Key}>
+            {texts.actions[Action]} <code>{Key}</code>
+          </li>
+        ))}
+        {Changes.length > PLAN_KEYS_SHOWN && <li>…</li>}
+      </ul>
+    </div>
+  )
+}

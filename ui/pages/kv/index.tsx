@@ -1,0 +1,14 @@
+/** The KV pages: a folder, a key, and the form for a new key. */
+import type { Route } from '../../router.ts'
+import { CreatePage } from './create.tsx'
+import { FolderPage } from './folder.tsx'
+import { KeyPage } from './key.tsx'
+import { targetOf } from './paths.ts'
+
+const PAGES = { folder: FolderPage, key: KeyPage, create: CreatePage }
+
+export default function Kv({ route: { datacenter, path, query } }: { route: Route }) {
+  const { page, name, earlier } = targetOf(path, query.has('edit'))
+  const Page = PAGES[page]
+  return <Page key={JSON.stringify([datacenter, name])} datacenter={datacenter} name={name} earlier={earlier} />
+}

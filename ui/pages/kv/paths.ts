@@ -1,0 +1,49 @@
+/**
+ * Key names and their URL paths. Links use Consul's forms: `kv/FOLDER/`, `kv/KEY/edit` and `kv/FOLDER/create`, so a key
+ * named `edit` is `kv/edit/edit`. The shorter `kv/KEY` of earlier releases is accepted too.
+ */
+
+export interface Target {
+  page: 'folder' | 'key' | 'create'
+  /** The key, or the folder with its trailing slash. */
+  name: string
+  /** The key that the URL meant in earlier releases, if that is another one. */
+  earlier?: string
+}
+
+export const isFolder = (name: string): boolean => name === '' || name.endsWith('/')
+
+/** The folder that contains a key or folder. */
+export const parentOf = (name: string): string => name.replace(/[^/]*\/?$/, '')
+
+/** All folders above a key or folder, without the root. */
+export function foldersAbove(name: string): string[] {
+  const parent = parentOf(name)
+  return parent === '' ? [] : [...foldersAbove(parent), parent]
+}
+
+/** @returns the segments after the datacenter */
+export function pathOf({ page, name }: Target): string[] {
+  const parts = name.split('/')
+  // A browser would resolve "." and "..", but not within a segment.
+  const segments = parts.some((part) => part === '.' || part === '..') ? [name] : parts
+  if (page === 'folder') return name === '' ? ['kv'] : ['kv', ...segments]
+  if (page === 'key') return ['kv', ...segments, 'edit']
+  return ['kv', ...(segments === parts ? parts.slice(0, -1) : [name]), 'create']
+}
+
+/**
+ * @param path the segments after the datacenter
+ * @param hasEditFlag the URL has `?edit`, as the editor of earlier releases had
+ */
+export function targetOf(path: readonly string[], hasEditFlag: boolean): Target {
+  const segments = path.slice(1)
+  const whole = segments.join('/')
+  const before = segments.slice(0, -1).join('/')
+  if (isFolder(whole)) return { page: 'folder', name: whole }
+  if (hasEditFlag) return { page: 'key', name: whole }
+  if (segments.at(-1) === 'edit' && before !== '') return { page: 'key', name: before, earlier: whole }
+  if (segments.at(-1) !== 'create') return { page: 'key', name: whole }
+  const isWhole = segments.length === 1 || (segments.length === 2 && before.endsWith('/'))
+  return { page: 'create', name: isWhole ? before : `${before}/`, earlier: whole }
+}

@@ -1,0 +1,130 @@
+/** The menu of a key or folder: export, import, rename, copy and delete. */
+import { ChevronDown, Copy, Download, type LucideIcon, PenLine, Trash2, Upload } from 'lucide-preact'
+import { useRef, useState } from 'preact/hooks'
+import { download } from '../../components/download.ts'
+import { Checkbox, Icon, Popover, TextField, toast, useCommonTexts } from '../../components/kit/index.ts'
+import { hasUnsaved, navigate } from '../../router.ts'
+import { linkToKey } from '../kv-links.ts'
+import { kvAgent } from './agent.ts'
+import { deleteByName, reporting } from './deletion.tsx'
+import { exported, type Key, readExported } from './exports.ts'
+import { FormDialog } from './form-dialog.tsx'
+import { baseName, type KvProps } from './frame.tsx'
+import { isFolder, parentOf } from './paths.ts'
+import { agentClock } from './requests.ts'
+import { useTexts } from './texts.ts'
+import { moveKeys, renamed, treeOf, writeKeys } from './trees.ts'
+
+type Item = [label: string, icon: LucideIcon, run: () => unknown]
+
+export function TreeActions({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
+  const texts = useTexts()
+  const common = useCommonTexts()
+  const [open, setOpen] = useState<'rename' | 'copy' | Key[]>()
+  const file = useRef<HTMLInputElement>(null)
+  const read = () => treeOf(kvAgent(datacenter), name)
+  const exportTree = async () => download(`${name.replaceAll('/', '-') || 'kv-'}export.json`, exported(await read()))
+  const downloadValue = async () => download(baseName(name), (await read())[0]?.Value ?? '')
+  const remove = async () => {
+    if (await deleteByName(datacenter, name)) navigate(linkToKey(datacenter, parentOf(name)))
+  }
+  const items: (Item | false)[] = [
+    isFolder(name)
+      ? [texts.export, Download, () => reporting(exportTree)]
+      : [texts.download, Download, () => reporting(downloadValue)],
+    mayWrite && isFolder(name) && [texts.import, Upload, () => file.current!.click()],
+    mayWrite && name !== '' && [texts.rename, PenLine, () => setOpen('rename')],
+    mayWrite && name !== '' && [texts.copy, Copy, () => setOpen('copy')],
+    mayWrite && name !== '' && isFolder(name) && [texts.deleteThisFolder, Trash2, remove],
+  ]
+  const onFile = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
+    const chosen = currentTarget.files?.[0]
+    currentTarget.value = ''
+    if (chosen !== undefined) void reporting(async () => setOpen(readExported(await chosen.text())))
+  }
+  const onClose = () => setOpen(undefined)
+  const button = (
+    <>
+      {common.actions}
+      <Icon of={ChevronDown} />
+    </>
+  )
+  return (
+    <>
+      <Popover button={button}>
+        {(close) =>
+          items
+            .filter((item) => item !== false)
+            .map(([label, icon, run]) => (
+              <button key={label} type="button" class="menu-item" onClick={() => [close(), run()]}>
+                <Icon of={icon} />
+                {label}
+              </button>
+            ))
+        }
+      </Popover>
+      <input ref={file} type="file" accept=".json,application/json" hidden onChange={onFile} />
+      {Array.isArray(open) && <ImportDialog datacenter={datacenter} keys={open} onClose={onClose} />}
+      {typeof open === 'string' && <MoveDialog datacenter={datacenter} name={name} kind={open} onClose={onClose} />}
+    </>
+  )
+}
+
+function ImportDialog({ datacenter, keys, onClose }: { datacenter: string; keys: Key[]; onClose(): void }) {
+  const texts = useTexts()
+  const [overwrite, setOverwrite] = useState(false)
+  const run = async () => {
+    const now = await agentClock()
+    const current = keys.filter(({ ExpiresAt }) => !ExpiresAt || Date.parse(ExpiresAt) > now)
+    const { done, skipped } = await writeKeys(kvAgent(datacenter), agentClock, current, overwrite)
+    const expired = keys.length - current.length
+    const notes = [skipped.length > 0 && texts.existing(skipped), expired > 0 && texts.expired(expired)].filter(Boolean)
+    toast([texts.imported(done), ...notes].join(' '), { tone: notes.length > 0 ? 'critical' : 'passing' })
+  }
+  return (
+    <FormDialog title={texts.importQuestion(keys.length)} action={texts.import} run={run} onClose={onClose}>
+      <p>{texts.importHelp(keys.map(({ Key }) => Key))}</p>
+      <Checkbox label={texts.overwrite} checked={overwrite} onChange={setOverwrite} />
+    </FormDialog>
+  )
+}
+
+function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rename' | 'copy'; onClose(): void }) {
+  const texts = useTexts()
+  const [typed, setTyped] = useState(name)
+  // A key that is moved to a folder keeps its last part.
+  const to = isFolder(name) ? typed.replace(/[^/]$/, '$&/') : typed + (typed.endsWith('/') ? baseName(name) : '')
+  const isInside = isFolder(name) && to !== name && to.startsWith(name)
+  const error = to.startsWith('/') ? texts.leadingSlash : isInside ? texts.intoItself : undefined
+  const run = async () => {
+    if (hasUnsaved()) throw new Error(texts.saveFirst)
+    const consul = kvAgent(datacenter)
+    const rename = { from: name, to, keepSource: kind === 'copy' }
+    const pairs = await treeOf(consul, name)
+    const locked = pairs.filter(({ Session }) => Session).map(({ Key }) => Key)
+    if (kind === 'rename' && locked.length > 0) throw new Error(texts.lockedKeys(locked))
+    const taken = new Set(
+      isFolder(to) ? (await consul.kv.keys(to)).value : (await treeOf(consul, to)).map(({ Key }) => Key),
+    )
+    const present = pairs.map(({ Key }) => renamed(Key, rename)).filter((key) => taken.has(key))
+    if (present.length > 0) throw new Error(texts.targetsExist(present))
+    const { done, skipped } = await moveKeys(consul, agentClock, pairs, rename)
+    if (skipped.length > 0) throw new Error(texts.notMoved(done, skipped))
+    toast(texts.moved[kind](done))
+    navigate(linkToKey(datacenter, to))
+  }
+  const invalid = to === '' || to === name || error !== undefined
+  return (
+    <FormDialog title={`${texts[kind]} ${name}`} action={texts[kind]} invalid={invalid} run={run} onClose={onClose}>
+      <TextField
+        label={texts.newName}
+        help={texts.moveHelp}
+        error={error}
+        mono
+        autofocus
+        value={typed}
+        onChange={setTyped}
+      />
+    </FormDialog>
+  )
+}
