@@ -1,5 +1,5 @@
 /** Badges, tags and health indicators. A status has a shape and a label, and never relies on colour alone. */
-import { CircleCheck, CircleDashed, OctagonX, TriangleAlert } from 'lucide-preact'
+import { CircleCheck, CircleDashed, createLucideIcon, TriangleAlert } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { classes, Icon, type IconType } from './icon.tsx'
 import { useCommonTexts } from './texts.ts'
@@ -7,8 +7,14 @@ import { useCommonTexts } from './texts.ts'
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
 export type Tone = 'neutral' | 'accent' | 'passing' | 'warning' | 'critical'
 
+/** The only filled icon, so that it stands out in a list also without colour. */
+const Critical = createLucideIcon('critical', [
+  ['path', { key: 'sign', class: 'icon-solid', d: 'M8.2 2.5h7.6l5.7 5.7v7.6l-5.7 5.7H8.2l-5.7-5.7V8.2z' }],
+  ['path', { key: 'cross', class: 'icon-on-solid', d: 'm15.5 8.5-7 7m0-7 7 7' }],
+])
+
 export const HEALTH_ICONS: Readonly<Record<Health, IconType>> = {
-  critical: OctagonX,
+  critical: Critical,
   warning: TriangleAlert,
   passing: CircleCheck,
   none: CircleDashed,

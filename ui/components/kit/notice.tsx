@@ -1,16 +1,18 @@
 /** Messages in the flow of a page: notices, and the empty, forbidden and loading states. */
-import { CircleCheck, Inbox, Info, LockKeyhole, OctagonX, SearchX, TriangleAlert } from 'lucide-preact'
+import { Inbox, Info, LockKeyhole, SearchX } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { useContext } from 'preact/hooks'
 import { openLogin } from '../../login/prompt.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
+import { HEALTH_ICONS } from './badge.tsx'
 import { Button } from './button.tsx'
 import { Icon, type IconType } from './icon.tsx'
 import { RouteContext, updateQuery } from './query.ts'
 import { useCommonTexts } from './texts.ts'
 
-export const NOTICE_ICONS = { info: Info, passing: CircleCheck, warning: TriangleAlert, critical: OctagonX }
+const { passing, warning, critical } = HEALTH_ICONS
+export const NOTICE_ICONS = { info: Info, passing, warning, critical }
 
 interface NoticeProps {
   tone?: keyof typeof NOTICE_ICONS | undefined
