@@ -4,7 +4,14 @@ import { type Descriptions, section } from '../field-tables.ts'
 import { ACL_BODIES } from './acl-bodies.ts'
 import { ENTERPRISE, INDEXES, MESH_GATEWAY, META, READ_ONLY } from './common.ts'
 import { JWT_REQUIREMENT, PERMISSIONS } from './intention-entries.ts'
-import { CATALOG_CHECK, CATALOG_NODE, CATALOG_SERVICE, CHECK_DEFINITION, SERVICE_DEFINITION } from './services.ts'
+import {
+  CATALOG_CHECK,
+  CATALOG_INDEXES,
+  CATALOG_NODE,
+  CATALOG_SERVICE,
+  CHECK_DEFINITION,
+  SERVICE_DEFINITION,
+} from './services.ts'
 
 const TOKEN = "ACL token, instead of the request's."
 const VERB = '`get`, `set`, `cas`, `delete` or `delete-cas`. The `cas` verbs compare the `ModifyIndex` of the object.'
@@ -25,7 +32,7 @@ const TRANSACTION_OPERATION = section('Operation', {
       ExpireAfter: 'Deletes the key after this time.',
     },
   ],
-  Node: ['An operation on a node.', { Verb: VERB, Node: ['The node.', { ...CATALOG_NODE, ...INDEXES }] }],
+  Node: ['An operation on a node.', { Verb: VERB, Node: ['The node.', { ...CATALOG_NODE, ...CATALOG_INDEXES }] }],
   Service: [
     'An operation on a service instance.',
     { Verb: VERB, Node: 'Name of its node.', Service: ['The instance.', CATALOG_SERVICE] },

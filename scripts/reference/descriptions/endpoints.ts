@@ -15,10 +15,11 @@ export const ENDPOINT_NOTES: Readonly<Record<string, string>> = {
   'PUT /v1/catalog/register':
     'This is for nodes without an agent: an agent removes from its node whatever it does not know.',
   'PUT /v1/event/fire/{name}': 'The body is the payload. Events are gossiped: they are not stored, and may be lost.',
+  'GET /v1/follow': 'See [event streams](../http-api.md#event-streams).',
   'PUT /v1/acl/bootstrap': 'It works only once in a cluster.',
 }
 
-const CONFIG_CAS = 'Apply only if the ModifyIndex of the entry equals this value'
+const CAS = 'Check-and-set: apply only if ModifyIndex equals this value'
 const TAG = 'Tag that instances must have; may be repeated'
 const TAGGED = ['catalog/service', 'catalog/connect', 'health/service', 'health/connect', 'health/ingress']
 
@@ -35,7 +36,9 @@ export const PARAMETER_NOTES: Readonly<Record<string, string>> = {
   'GET /v1/agent/metrics?format': '`prometheus` returns the text format of Prometheus',
   'GET /v1/agent/health/service/id/{id}?format': '`text` returns only the status',
   'GET /v1/agent/health/service/name/{name}?format': '`text` returns only the status',
-  'DELETE /v1/config/{kind}/{name}?cas': CONFIG_CAS,
+  'DELETE /v1/config/{kind}/{name}?cas': CAS,
+  'PUT /v1/operator/autopilot/configuration?cas': CAS,
+  ...Object.fromEntries(['node', 'service', 'tag'].map((name) => [`GET /v1/event/list?${name}`, 'Has no effect'])),
   ...Object.fromEntries(TAGGED.map((path) => [`GET /v1/${path}/{service}?tag`, TAG])),
 }
 

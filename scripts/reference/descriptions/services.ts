@@ -137,13 +137,19 @@ export const SERVICE_DEFINITION: Descriptions = section('Service', {
   Token: 'ACL token with which the agent syncs the service to the catalog.',
 })
 
+export const CATALOG_INDEXES: Descriptions = {
+  ...INDEXES,
+  ModifyIndex:
+    'In a transaction: the index that the verbs `cas` and `delete-cas` compare. Otherwise set by the servers.',
+}
+
 const PEER_NAME = 'Set by the servers on what is imported from a peer.'
 
 export const CATALOG_SERVICE = section('Catalog service', {
   Service: SERVICE_NAME,
   ...SERVICE_SETTINGS,
   PeerName: PEER_NAME,
-  ...INDEXES,
+  ...CATALOG_INDEXES,
 })
 
 export const CATALOG_CHECK = section('Catalog check', {
@@ -170,7 +176,7 @@ export const CATALOG_CHECK = section('Catalog check', {
     }),
   ],
   PeerName: PEER_NAME,
-  ...INDEXES,
+  ...CATALOG_INDEXES,
 })
 
 export const CATALOG_NODE: Descriptions = {

@@ -78,6 +78,9 @@ suite('the names of dns.md', () => {
       return (await consul.health.service('billing', { peer: 'east' })).value.length > 0
     })
 
+    // A new leader enables virtual IPs in the background.
+    await until('db has a virtual IP', async () => (await lookUp(agent, 'db.virtual.consul')).answers!.length > 0)
+
     assert.ok(EXAMPLES.length > 20)
     for (const { name, type, answer } of EXAMPLES) {
       const { answers = [] } = await lookUp(agent, name, type)

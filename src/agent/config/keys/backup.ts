@@ -51,7 +51,11 @@ export const BACKUP_KEYS = [
     RELOAD,
   ),
   string(`${BLOCK}.local_storage.path`, 'Directory in which the leader stores backups.', RELOAD),
-  block(AWS_STORAGE)(`${BLOCK}.aws_storage`, 'The [S3 bucket](backups.md#s3) that stores backups instead.', RELOAD),
+  block(AWS_STORAGE)(
+    `${BLOCK}.aws_storage`,
+    'The [S3 bucket](backups.md#s3) that stores backups, instead of a directory.',
+    RELOAD,
+  ),
   block(BACKUP_DESTINATIONS)(
     `${BLOCK}.backup_destinations`,
     '[Several destinations](backups.md#several-destinations) for each backup.',
