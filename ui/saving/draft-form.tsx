@@ -100,7 +100,7 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
         event.currentTarget.requestSubmit()
       }}
     >
-      {!subject.isNew && readFailure}
+      {!subject.isNew && draft.failure?.kind !== 'error' && readFailure}
       {conflict && (
         <ConflictView draft={draft} conflict={conflict} maySave={mayWrite && !invalid} mayProceed={mayProceed} />
       )}

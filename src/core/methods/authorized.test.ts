@@ -66,7 +66,7 @@ function withData() {
   cluster.call('FederationState.Apply', { Op: 'upsert', State: { ...State, ...indexes } })
   cluster.call('KVS.RetentionApply', { Op: 'set', Rule: RETENTION })
   cluster.call('KVS.Apply', { Op: 'set', DirEnt: entryOf(SECRET) })
-  for (const Op of ['set', 'delete'] as const) cluster.call('KVS.Apply', { Op, DirEnt: entryOf(`${SECRET}/deleted`) })
+  for (const Op of ['set', 'delete'] as const) cluster.call('KVS.Apply', { Op, DirEnt: entryOf(EXTERNAL) })
   for (const Entry of ENTRIES) cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
   const provider = completeEntry({ Kind: 'jwt-provider', Name: SECRET })
   const Listeners = [{ Port: 1, Protocol: 'http', Services: [{ Name: SECRET }] }]
