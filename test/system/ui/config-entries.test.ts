@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, afterEach, before, suite, test } from 'node:test'
 import type { Page } from 'playwright-core'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { checkAppearance } from './appearance.ts'
 import { browsing, skip } from './browser.ts'
 import { answer, beforeNextWrite, button, save, setSources, sourcesOf } from './mesh-steps.ts'
@@ -191,5 +192,43 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
     await checkAppearance(page)
     await go('config')
     await page.getByRole('row', { name: /^lost/ }).getByText('Problem').waitFor()
+  })
+})
+
+suite('config entries in the web UI of a secondary datacenter', { skip, timeout: 120_000 }, () => {
+  const { open, errors } = browsing()
+  const agents: AgentProcess[] = []
+  after(() => Promise.all(agents.map((agent) => agent.kill())))
+
+  test("saves are checked against the primary's index, not the copy's", async () => {
+    const primary = await startAgentProcess(['-dev', '-node=x'])
+    agents.push(primary)
+    const entry = { Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'api', Action: 'allow' }] }
+    // Takes the primary's index beyond any that the secondary reaches.
+    for (let count = 0; count < 100; count++) await primary.http('PUT', '/v1/kv/a', String(count))
+    await primary.http('PUT', '/v1/config', JSON.stringify(entry))
+    const join = `-retry-join-wan=127.0.0.1:${primary.ports.serfWan}`
+    const secondary = await startAgentProcess([
+      '-dev',
+      '-node=y',
+      '-datacenter=dc2',
+      '-hcl=primary_datacenter="dc1"',
+      join,
+    ])
+    agents.push(secondary)
+    const root = `http://127.0.0.1:${secondary.ports.http}/ui/dc2`
+    const stored = async () => JSON.parse((await primary.http('GET', '/v1/config/service-intentions/web')).body)
+
+    const page = await open(`${root}/intentions`)
+    await page.getByRole('link', { name: 'api → web' }).click()
+    await page.getByText('Changes are written in the primary datacenter, dc1').waitFor()
+    await page.getByRole('radio', { name: 'Deny' }).check()
+    await save(page)
+    assert.equal((await stored()).Sources[0].Action, 'deny')
+    await page.goto(`${root}/config/service-intentions/web`)
+    await page.getByRole('textbox', { name: 'Entry as JSON' }).fill(JSON.stringify({ ...entry, Meta: { from: 'dc2' } }))
+    await save(page)
+    assert.deepEqual((await stored()).Meta, { from: 'dc2' })
+    assert.deepEqual(errors, [])
   })
 })

@@ -56,7 +56,7 @@ suite('intentions in the web UI', { skip, timeout: 300_000 }, () => {
     await setSources(ui, 'web', [{ Name: 'shop', Permissions: [READS], Description: 'Catalog pages' }, IMPORTED])
     await setSources(ui, '*', [{ Name: '*', Action: 'allow' }])
     const [imported, shop, all] = ['api (peer west) → web', 'shop → web', 'All services (*) → All services (*)']
-    await listed(imported, shop, all)
+    await listed(shop, imported, all)
     await checkAppearance(page)
     await page.getByRole('searchbox').fill('CATALOG')
     await listed(shop)

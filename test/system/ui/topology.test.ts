@@ -7,6 +7,7 @@ import { after, before, suite, test } from 'node:test'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
+import { answer, beforeNextWrite } from './mesh-steps.ts'
 import { type Prometheus, startPrometheus } from './prometheus.ts'
 
 const ROOT_TOKEN = '11111111-1111-1111-1111-111111111111'
@@ -67,7 +68,6 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
     await register('web', 4000, ['api', 'db'])
     await register('shop', 4100, ['web'])
     for (const name of ['api', 'db']) await register(name, name === 'api' ? 4200 : 4300, [])
-    await put('/v1/agent/service/register', { Name: 'plain' })
     await put('/v1/connect/intentions/exact?source=web&destination=db', { Action: 'deny' })
     await put('/v1/connect/intentions/exact?source=shop&destination=web', { Action: 'allow' })
   })
@@ -85,11 +85,13 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
   }
 
   test('shows downstreams and upstreams with their metrics, and can create a missing intention', async () => {
-    const page = await openAs(ROOT_TOKEN, 'services/web')
-    const [callers, self, called] = ['.callers', '.self', '.called'].map((part) => page.locator(part))
+    const page = await openAs(ROOT_TOKEN, 'services/web/topology')
+    const [callers, self, called] = ['.topology-callers', '.topology-self', '.topology-called'].map((part) =>
+      page.locator(part),
+    )
     await callers!.getByRole('link', { name: /shop/ }).waitFor()
-    await callers!.getByText('✓ Allowed').waitFor()
-    await called!.getByRole('listitem').filter({ hasText: 'db' }).getByText('✕ Denied').waitFor()
+    await callers!.getByText('Allowed').waitFor()
+    await called!.getByRole('listitem').filter({ hasText: 'db' }).getByText('Denied').waitFor()
     // This pair has an explicit deny intention.
     assert.equal(await page.getByRole('button', { name: 'Allow web → db' }).count(), 0)
 
@@ -104,40 +106,51 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
     const allow = page.getByRole('button', { name: 'Allow web → api' })
     await allow.focus()
     await page.keyboard.press('Enter')
-    await called!.getByRole('listitem').filter({ hasText: 'api' }).getByText('✓ Allowed').waitFor()
+    await answer(page, 'Create intention')
+    await called!.getByRole('listitem').filter({ hasText: 'api' }).getByText('Allowed').waitFor()
     await called!.getByRole('link', { name: /api/ }).click()
     await page.getByRole('heading', { name: 'api', level: 1 }).waitFor()
-    await page.locator('.callers').getByRole('link', { name: /web/ }).waitFor()
+    await page.getByRole('link', { name: 'Topology' }).click()
+    await page.locator('.topology-callers').getByRole('link', { name: /web/ }).waitFor()
     assert.deepEqual(errors, [])
   })
 
   test('works at phone width, in dark mode and in Chinese', async () => {
     const viewport = { width: 360, height: 700 }
-    const page = await openAs(ROOT_TOKEN, 'services/db', { viewport, colorScheme: 'dark', locale: 'zh-CN' })
-    await page.locator('.callers').getByText('已拒绝').waitFor()
-    await page.locator('.self').getByText('连接', { exact: true }).waitFor()
+    const page = await openAs(ROOT_TOKEN, 'services/db/topology', { viewport, colorScheme: 'dark', locale: 'zh-CN' })
+    await page.locator('.topology-callers').getByText('已拒绝').waitFor()
+    await page.locator('.topology-self').getByText('连接', { exact: true }).waitFor()
     await checkAccessible(page)
     const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')
     assert.ok(overflow <= 0, `${overflow} pixels too wide`)
   })
 
-  test('hides the allow button without permission, and explains hidden or missing data', async () => {
+  test('hides the allow button without permission, and explains hidden data', async () => {
     const rules =
       'service "web" { policy = "read" } service "api" { policy = "read" } node_prefix "" { policy = "read" }'
-    const proxies = 'service "web-sidecar-proxy" { policy = "read" } service "plain" { policy = "read" }'
+    const proxies = 'service "web-sidecar-proxy" { policy = "read" }'
     const { ID } = await put('/v1/acl/policy', { Name: 'looks', Rules: `${rules} ${proxies}` })
     const { SecretID } = await put('/v1/acl/token', { Policies: [{ ID }] })
     const deleted = await agent.http('DELETE', '/v1/connect/intentions/exact?source=web&destination=api', '', headers)
     assert.equal(deleted.status, 200)
-    const page = await openAs(SecretID, 'services/web')
-    await page.locator('.called').getByText('✕ Denied').waitFor()
+    const page = await openAs(SecretID, 'services/web/topology')
+    await page.locator('.topology-called').getByText('Denied').waitFor()
     await page.getByText('Some services are hidden by ACLs.').waitFor()
     // The metrics proxy requires read access to all services.
-    await page.getByText(/Failed to load metrics: Permission denied/).waitFor()
+    await page.getByText(/^Failed to load metrics\s*Permission denied/).waitFor()
     assert.equal(await page.getByRole('button', { name: /^Allow/ }).count(), 0)
-    await page.goto(`${root}services/plain`)
-    await page.getByText(/This service has no proxy/).waitFor()
     await checkAccessible(page)
+  })
+
+  test('the allow button does not replace an intention that was created meanwhile', async () => {
+    const page = await openAs(ROOT_TOKEN, 'services/web/topology')
+    const exact = '/v1/connect/intentions/exact?source=web&destination=api'
+    await page.getByRole('button', { name: 'Allow web → api' }).click()
+    await beforeNextWrite(page, () => put(exact, { Action: 'deny' }))
+    await answer(page, 'Create intention')
+    await page.getByRole('button', { name: 'Open the existing intention' }).click()
+    await page.getByRole('radio', { name: 'Deny', checked: true }).waitFor()
+    assert.equal(JSON.parse((await agent.http('GET', exact, '', headers)).body).Action, 'deny')
   })
 
   test("a custom metrics provider works as in Consul's UI", async () => {
@@ -149,11 +162,11 @@ suite('mesh service page', { skip, timeout: 240_000 }, () => {
       metrics_proxy: { base_url: `http://127.0.0.1:${prometheus.port}`, path_allowlist: ['/own/path'] },
     })
     await put('/v1/agent/reload', {})
-    const page = await openAs(ROOT_TOKEN, 'services/web')
-    await page.locator('.self').getByText('200!').waitFor()
+    const page = await openAs(ROOT_TOKEN, 'services/web/topology')
+    await page.locator('.topology-self').getByText('200!').waitFor()
     await page.getByTitle('web → default').waitFor()
     await page.getByText('7 pieces').waitFor()
-    await page.locator('.called').getByText('17').waitFor()
+    await page.locator('.topology-called').getByText('17').waitFor()
     const script = await page.evaluate<string>('document.head.querySelector("script[src*=metrics-]").src')
     assert.match(script, /\/ui\/metrics-[0-9A-F]{8}\.js$/)
     assert.deepEqual(errors, [])

@@ -59,6 +59,8 @@ test('without its own intention, a pair falls back to the most specific wildcard
   assert.equal(fallbackOf(all, pair('*', 'web')), all[0])
   assert.equal(fallbackOf(all, pair('*', '*')), undefined)
   assert.equal(fallbackOf(all, pair('api', 'web', 'west')), undefined)
+  const denyAll = intention('*', '*', { Action: 'deny' })
+  assert.equal(fallbackOf([denyAll], pair('api', 'web', 'west')), denyAll)
 })
 
 test("a peer's source is not the local service of that name", () => {

@@ -80,8 +80,9 @@ export function precedenceOf({ source, destination }: Pair): number {
 }
 
 /**
- * The intention that decides for a pair if it has none of its own. A wildcard source covers only the services of its own
- * cluster. @returns undefined if the default policy decides
+ * The intention that decides for a pair if it has none of its own. The local source `*` never allows a peer's service,
+ * but denies it.
+ * @returns undefined if the default policy decides
  */
 export function fallbackOf(all: readonly Intention[], pair: Pair): Intention | undefined {
   const covers = ({ source, peer, group, destination }: Pair) =>
@@ -89,9 +90,13 @@ export function fallbackOf(all: readonly Intention[], pair: Pair): Intention | u
     group === pair.group &&
     [WILDCARD, pair.source].includes(source) &&
     [WILDCARD, pair.destination].includes(destination)
-  return all
+  const [found] = all
     .filter((each) => covers(pairOf(each)) && !isSamePair(pairOf(each), pair))
-    .sort((a, b) => b.Precedence - a.Precedence)[0]
+    .sort((a, b) => b.Precedence - a.Precedence)
+  if (found !== undefined || pair.peer === '') return found
+  const wildcard = { ...pair, source: WILDCARD, peer: '' }
+  const local = findById(all, idOf(wildcard)) ?? fallbackOf(all, wildcard)
+  return local?.Action === 'deny' ? local : undefined
 }
 
 /** Whether an intention can decide on connections to or from a local service. */

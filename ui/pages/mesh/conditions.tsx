@@ -31,8 +31,10 @@ export function Conditions({ match }: { match: RequestMatch }) {
       {conditions.length === 0 && texts.any}
       {conditions.map(({ subject, name, operator, value, isInverted }, at) => (
         <div key={at}>
-          {texts.subjects[subject]} {name && <code>{name}</code>}{' '}
-          {(isInverted ? texts.inverted : texts.operators)[operator]} {value && <code>{value}</code>}
+          {texts.subjects[subject]}
+          {name && ' '}
+          {name && <code>{name}</code>} {(isInverted ? texts.inverted : texts.operators)[operator]}{' '}
+          {value && <code>{value}</code>}
         </div>
       ))}
     </div>
