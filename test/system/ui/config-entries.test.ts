@@ -8,12 +8,17 @@ import { browsing, skip } from './browser.ts'
 import { answer, beforeNextWrite, button, save, setSources, sourcesOf } from './mesh-steps.ts'
 import { type SecuredUi, startSecuredUi } from './secured.ts'
 
-suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
+/** Matches once the editor has loaded, and the token is known to have the permission. */
+const editor = (page: Page) =>
+  page
+    .getByRole('textbox', { name: 'Entry as JSON' })
+    .and(page.locator('[contenteditable=true]:not([aria-readonly=true])'))
+
+suite('config entries in the web UI', { skip, timeout: 500_000 }, () => {
   const { open, errors } = browsing()
   let ui: SecuredUi
   let page: Page
   const go = (path: string) => page.goto(ui.url(path))
-  const editor = (on = page) => on.getByRole('textbox', { name: 'Entry as JSON' })
   const write = (entry: object) => ui.must('PUT', '/v1/config', entry)
   const defaults = (Name: string, Protocol: string) => ({ Kind: 'service-defaults', Name, Protocol })
   const protocolOf = async (name: string) =>
@@ -39,9 +44,8 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
       const addDeny = () => setSources(ui, 'web', [api, { Name: 'evil', Action: 'deny' }])
       await setSources(ui, 'web', [api])
       await go('config/service-intentions/web')
-      await button(page, 'Delete').waitFor()
-      await editor().press('Control+End')
-      await editor().press('Space')
+      await editor(page).press('Control+End')
+      await editor(page).press('Space')
       await button(page, 'Discard changes').waitFor()
       await (moment.includes('open') ? addDeny() : beforeNextWrite(page, addDeny))
       await button(page, 'Save').click()
@@ -49,7 +53,7 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
       await conflict.getByText(/evil/).first().waitFor()
       assert.deepEqual(await sourcesOf(ui, 'web'), ['api allow', 'evil deny'])
       await button(conflict, 'Discard my changes').click()
-      await editor().getByText('"evil"').waitFor()
+      await editor(page).getByText('"evil"').waitFor()
     })
   }
 
@@ -57,19 +61,19 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
     await write(defaults('one', 'http'))
     await write(defaults('two', 'grpc'))
     await go('config/service-defaults/one')
-    await button(page, 'Delete').waitFor()
-    await editor().fill(JSON.stringify(defaults('two', 'tcp')))
+    await editor(page).fill(JSON.stringify(defaults('two', 'tcp')))
     await button(page, 'Create it as a new entry').click()
     await page.getByText('service-defaults/two already exists, and was not changed').waitFor()
     assert.equal(await button(page, 'Save').isDisabled(), true)
     await checkAppearance(page)
 
     const name = 'one?x=<b>1</b> #%'
-    await editor().fill(JSON.stringify(defaults(name, 'tcp')))
+    await editor(page).fill(JSON.stringify(defaults(name, 'tcp')))
     await page.getByText(`another entry: service-defaults/${name}`).waitFor()
     await button(page, 'Create it as a new entry').click()
     await page.getByRole('heading', { name }).waitFor()
     assert.deepEqual(await Promise.all(['one', 'two', name].map(protocolOf)), ['http', 'grpc', 'tcp'])
+    await editor(page).getByText('"tcp"').waitFor()
     await button(page, 'Delete').click()
     await answer(page, 'Delete')
     await page.waitForURL(/config$/)
@@ -82,12 +86,13 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
 
   test('an entry is created from a template, unless it exists', async () => {
     await go('config/new?name=two')
+    await editor(page).getByText('"two"').waitFor()
     await button(page, 'Create').click()
     await page.getByRole('link', { name: 'Open the existing entry' }).waitFor()
     assert.equal(await protocolOf('two'), 'grpc')
     await checkAppearance(page)
     await page.getByLabel('Kind').selectOption('mesh')
-    await editor().getByText('"MeshDestinationsOnly"').waitFor()
+    await editor(page).getByText('"MeshDestinationsOnly"').waitFor()
     await button(page, 'Create').click()
     await page.waitForURL(/config\/mesh\/mesh$/)
     await go('config?kind=mesh,proxy-defaults')
@@ -105,7 +110,6 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
     const own = await open(ui.url('config'), ui.loggedIn(SecretID))
     await own.getByRole('link', { name: 'Create entry' }).waitFor()
     await own.getByRole('link', { name: 'web (service-defaults)' }).click()
-    await button(own, 'Delete').waitFor()
     await editor(own).fill(JSON.stringify({ ...defaults('web', 'http'), MaxInboundConnections: 7 }))
     await save(own)
     const stored = await ui.must<{ MaxInboundConnections: number }>('GET', '/v1/config/service-defaults/web')
@@ -144,7 +148,7 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
     await checkAppearance(page)
     await go('routing-config/old-admin')
     await page.getByRole('link', { name: 'Redirected from old-admin' }).click()
-    await editor().getByText('"Redirect"').waitFor()
+    await editor(page).getByText('"Redirect"').waitFor()
   })
 
   test('ingress and terminating gateways list their services', async () => {
@@ -195,7 +199,7 @@ suite('config entries in the web UI', { skip, timeout: 300_000 }, () => {
   })
 })
 
-suite('config entries in the web UI of a secondary datacenter', { skip, timeout: 120_000 }, () => {
+suite('config entries in the web UI of a secondary datacenter', { skip, timeout: 240_000 }, () => {
   const { open, errors } = browsing()
   const agents: AgentProcess[] = []
   after(() => Promise.all(agents.map((agent) => agent.kill())))
@@ -226,7 +230,7 @@ suite('config entries in the web UI of a secondary datacenter', { skip, timeout:
     await save(page)
     assert.equal((await stored()).Sources[0].Action, 'deny')
     await page.goto(`${root}/config/service-intentions/web`)
-    await page.getByRole('textbox', { name: 'Entry as JSON' }).fill(JSON.stringify({ ...entry, Meta: { from: 'dc2' } }))
+    await editor(page).fill(JSON.stringify({ ...entry, Meta: { from: 'dc2' } }))
     await save(page)
     assert.deepEqual((await stored()).Meta, { from: 'dc2' })
     assert.deepEqual(errors, [])

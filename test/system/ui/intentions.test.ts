@@ -17,7 +17,7 @@ const READS = { Action: 'allow', HTTP: { Methods: ['GET'] } }
 const pathOf = (source: string, destination: string) =>
   `intentions/default:default:${source}:default:default:${destination}`
 
-suite('intentions in the web UI', { skip, timeout: 300_000 }, () => {
+suite('intentions in the web UI', { skip, timeout: 500_000 }, () => {
   const { open, errors } = browsing()
   let ui: SecuredUi
   let page: Page

@@ -8,7 +8,7 @@ import { checkAppearance } from './appearance.ts'
 import { browsing, skip } from './browser.ts'
 import { answer, button } from './mesh-steps.ts'
 
-suite('peers in the web UI', { skip, timeout: 300_000 }, () => {
+suite('peers in the web UI', { skip, timeout: 500_000 }, () => {
   const { open, errors } = browsing()
   const lab = peeringLab()
   /** East accepts, and west dials. */

@@ -108,6 +108,12 @@ suite('commit', () => {
     assert.deepEqual(state.entry?.Sources, [{ Name: 'api', ...DENY }])
   })
 
+  test("explains why Consul's servers refuse an entry with legacy metadata", async () => {
+    const refusal = new ApiError(500, 'Sources[0].LegacyMeta must be omitted')
+    const config = { ...store(entryOf([LOCAL])).config, set: () => Promise.reject(refusal) }
+    await assert.rejects(commit(config, { pair: API, seen: ALLOW, next: DENY }), /change it by its ID/)
+  })
+
   test('gives up on an entry that keeps changing', async () => {
     const { config } = store(entryOf([LOCAL]), ...Array.from({ length: 9 }, () => [LOCAL]))
     await assert.rejects(commit(config, { pair: API, seen: ALLOW, next: DENY }), /keep changing/)

@@ -2,7 +2,7 @@
  * Changes one intention, by check-and-set on the `service-intentions` entry of its destination. The endpoints that write
  * an intention by name are not used: they take no index, and cannot tell a peer's source from the local one.
  */
-import type { ConfigEntries, ConfigEntry } from '../../../src/api/index.ts'
+import { ApiError, type ConfigEntries, type ConfigEntry } from '../../../src/api/index.ts'
 import { readEntry } from '../config/read.ts'
 import { type Pair, type Rule, ruleOf } from './model.ts'
 import { isSameJson } from './same-json.ts'
@@ -103,9 +103,18 @@ export async function commit(
     const cas = entry?.ModifyIndex ?? 0
     const write =
       planned.kind === 'put' ? config.set(planned.entry, { cas }) : config.delete(KIND, destination, { cas })
-    if (await write) return undefined
+    if (await write.catch(explain)) return undefined
   }
   throw new Error(`the intentions of "${destination}" keep changing: nothing was saved, try again`)
+}
+
+/** Leaving the metadata out would satisfy Consul's servers, and silently delete it. */
+function explain(error: unknown): never {
+  if (!(error instanceof ApiError) || !error.body.includes('LegacyMeta must be omitted')) throw error
+  throw new Error(
+    "an intention to this destination has metadata, which Consul's servers cannot keep in a config entry: change it by its ID, through /v1/connect/intentions/ID",
+    { cause: error },
+  )
 }
 
 /** @returns undefined if the pair has no intention */

@@ -39,6 +39,8 @@ interface ListProps {
   live: Live<Intention[]>
   /** Shows only the intentions that concern this service. */
   service?: string | undefined
+  /** Shows only the intentions to these services. Memoize it. */
+  destinations?: readonly string[] | undefined
   linkOf(id: string): string
   /** The Create button, if it is not in the page's header. */
   action?: ComponentChildren
@@ -48,7 +50,7 @@ export function IntentionList(props: ListProps) {
   return <LiveValue live={props.live}>{(all) => <Loaded {...props} all={all} />}</LiveValue>
 }
 
-function Loaded({ live, all, service, linkOf, action }: ListProps & { all: readonly Intention[] }) {
+function Loaded({ live, all, service, destinations, linkOf, action }: ListProps & { all: readonly Intention[] }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const search = useQuery('filter').trim().toLowerCase()
@@ -57,10 +59,10 @@ function Loaded({ live, all, service, linkOf, action }: ListProps & { all: reado
     ...(concerns(each, service!, 'destination') ? ['inbound'] : []),
     ...(concerns(each, service!, 'source') ? ['outbound'] : []),
   ]
-  const own = useMemo(
-    () => all.filter((each) => service === undefined || directionsOf(each).length > 0),
-    [all, service],
-  )
+  const own = useMemo(() => {
+    if (service !== undefined) return all.filter((each) => directionsOf(each).length > 0)
+    return all.filter((each) => destinations?.some((name) => concerns(each, name, 'destination')) ?? true)
+  }, [all, service, destinations])
   const rows = useMemo(() => {
     const admits = (wanted: readonly string[], values: string[]) =>
       wanted.length === 0 || values.some((value) => wanted.includes(value))

@@ -138,7 +138,7 @@ function RuleFields({ rule, errorOf, onChange }: RuleFieldsProps) {
       </div>
       <Picker
         label={texts.methods}
-        placeholder={rule.methods.length === 0 ? texts.allMethods : undefined}
+        placeholder={rule.methods.length === 0 ? texts.allMethods : texts.addMethod}
         options={METHODS.map((value) => ({ value }))}
         selected={rule.methods}
         onChange={(methods) => onChange({ methods })}

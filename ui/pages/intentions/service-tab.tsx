@@ -1,13 +1,14 @@
 /** The Intentions tab of a service: `services/NAME/intentions`, with `create` and `ID` below it. */
 import { Plus } from 'lucide-preact'
-import type { Intention } from '../../../src/api/index.ts'
+import { useMemo } from 'preact/hooks'
+import type { GatewayServiceRow } from '../../../src/api/index.ts'
 import { Button } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { useMayCreate } from '../config/primary.tsx'
 import type { ServiceTabProps } from '../mesh/service-tabs.ts'
 import { CREATE, IntentionForm } from './form.tsx'
-import { IntentionList } from './list.tsx'
+import { IntentionList, useIntentions } from './list.tsx'
 import { useTexts } from './texts.ts'
 
 export default function IntentionsTab(props: ServiceTabProps) {
@@ -27,10 +28,13 @@ export default function IntentionsTab(props: ServiceTabProps) {
 
 function List({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const texts = useTexts()
-  // A terminating gateway enforces the intentions of the services behind it.
+  const live = useIntentions(datacenter)
+  // A terminating gateway enforces the intentions of the services behind it. From Consul's servers, the endpoint that
+  // lists these returns only the first of those without an ID.
   const isGateway = kind === 'terminating-gateway'
-  const path = isGateway ? `/v1/internal/ui/gateway-intentions/${encodeURIComponent(name)}` : '/v1/connect/intentions'
-  const live = useLive<Intention[]>(`${path}?dc=${encodeURIComponent(datacenter)}`)
+  const url = `/v1/catalog/gateway-services/${encodeURIComponent(name)}?dc=${encodeURIComponent(datacenter)}`
+  const linked = useLive<GatewayServiceRow[] | null>(isGateway ? url : undefined)
+  const destinations = useMemo(() => (linked.value ?? []).map(({ Service }) => Service.Name), [linked.value])
   const mayCreate = useMayCreate(datacenter, ['intention'], [name])
   // Other gateways only ever are sources.
   const preset = { source: kind === '' || isGateway ? undefined : name }
@@ -41,8 +45,8 @@ function List({ route: { datacenter }, name, kind }: ServiceTabProps) {
   )
   return (
     <IntentionList
-      live={live}
-      service={isGateway ? undefined : name}
+      live={isGateway && linked.value === undefined ? { ...linked, value: undefined } : live}
+      {...(isGateway ? { destinations } : { service: name })}
       linkOf={(id) => linkTo(datacenter, ['services', name, 'intentions', id])}
       action={create}
     />

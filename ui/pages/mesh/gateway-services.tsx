@@ -23,12 +23,11 @@ import {
 } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
-import { healthOfService, serviceLink } from '../mesh/catalog.ts'
+import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { serviceLink } from '../catalog/links.ts'
 import { Listeners } from './listeners.tsx'
 import type { ServiceTabProps } from './service-tabs.ts'
 import { useTexts } from './texts.ts'
-
-const HEALTH_ORDER = ['critical', 'warning', 'none', 'passing']
 
 export default function GatewayServices(props: ServiceTabProps) {
   const { route, name, kind } = props
@@ -72,7 +71,7 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
     },
     {
       ...{ id: 'Status', header: common.health, width: '10rem' },
-      sortBy: (each) => HEALTH_ORDER.indexOf(healthOfService(each)),
+      sortBy: (each) => HEALTHS.indexOf(healthOfService(each)),
       cell: (each) => (
         <Status health={healthOfService(each)}>{each.InstanceCount > 0 ? undefined : all.noInstances}</Status>
       ),

@@ -7,9 +7,9 @@ import type {
   TcpRoute,
 } from '../../../src/model/config-entries/config-entry.ts'
 import { Badge, Button, Card, Empty, Facts, Icon, LiveValue, Notice, TagList } from '../../components/kit/index.ts'
+import { serviceLink } from '../catalog/links.ts'
 import { entryLink, useEntries, useEntry } from '../config/shared.tsx'
 import { type Condition, problemsOf } from '../config/status.ts'
-import { serviceLink } from '../mesh/catalog.ts'
 import { Conditions } from './conditions.tsx'
 import { fromGatewayMatch } from './request-match.ts'
 import { useTexts } from './texts.ts'

@@ -7,7 +7,8 @@ import { useLive } from '../../live.ts'
 import { hasMetrics, type Stat, type StatsByName } from '../../metrics/provider.ts'
 import { type ServiceMetrics, useServiceMetrics } from '../../metrics/use-service-metrics.ts'
 import { linkTo } from '../../router.ts'
-import { healthOfService, serviceLink } from '../mesh/catalog.ts'
+import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { serviceLink } from '../catalog/links.ts'
 import { Decision } from './decision.tsx'
 import { SeriesChart, Stats } from './metrics.tsx'
 import type { ServiceTabProps } from './service-tabs.ts'
@@ -15,7 +16,6 @@ import { useTexts } from './texts.ts'
 
 /** Number of services shown initially. With a default allow policy there can be thousands. */
 const NEIGHBORS_SHOWN = 12
-const HEALTH_ORDER = ['critical', 'warning', 'passing', 'none']
 
 export default function Topology({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const texts = useTexts()
@@ -83,7 +83,7 @@ function Neighbors({
   const title = side.isCaller ? texts.callers : texts.called
   // What is denied or failing comes first, so that it is never among the hidden.
   const isDenied = ({ Intention }: TopologyEnd) => Number(!Intention.Allowed && !Intention.HasPermissions)
-  const rank = (end: TopologyEnd) => HEALTH_ORDER.indexOf(healthOfService(end))
+  const rank = (end: TopologyEnd) => HEALTHS.indexOf(healthOfService(end))
   const sorted = ends.toSorted((a, b) => isDenied(b) - isDenied(a) || rank(a) - rank(b))
   const shown = showsAll ? sorted : sorted.slice(0, NEIGHBORS_SHOWN)
   const statsOf = ({ Name, Datacenter }: TopologyEnd) =>

@@ -159,7 +159,7 @@ function TokenDialog({ name, token, warnings, onClose }: Generated & { onClose()
         </Notice>
       ))}
       <div class="peer-token">
-        <code>{isShown ? token : '•'.repeat(32)}</code>
+        <code>{isShown ? token : '•'.repeat(24)}</code>
         <Copy text={token} what={texts.tokenWhat}>
           {null}
         </Copy>

@@ -25,12 +25,12 @@ import {
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { serviceLink } from '../catalog/links.ts'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
-import { healthOfService, serviceLink } from '../mesh/catalog.ts'
 import { useTexts } from './texts.ts'
 
-const HEALTHS = ['critical', 'warning', 'passing', 'none'] as const
 const EXPORTS = { kind: 'exported-services', name: 'default' }
 
 export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
