@@ -1,0 +1,174 @@
+/** The overview of clusters that lose servers, peers and backups, and of one whose servers run Consul. */
+import assert from 'node:assert/strict'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { after, suite, test } from 'node:test'
+import type { BackupStatus, HealthHistory } from '../../../src/api/index.ts'
+import { makeTestCa, writeAll } from '../../support/certificates.ts'
+import { settled, startAgentProcess } from '../../support/process.ts'
+import { missing } from '../../support/secured.ts'
+import { makeUntil } from '../../support/until.ts'
+import { checkAccessible } from './accessibility.ts'
+import { browsing, skip } from './browser.ts'
+import { startSecuredUi } from './secured.ts'
+import { expectRows, rowOf, visit } from './tables.ts'
+
+const WAIT_MS = 90_000
+const FAILING = {
+  ...{ Node: 'n1', Address: '10.0.0.1', Service: { Service: 'web' } },
+  Check: { CheckID: 'web', Name: 'HTTP', ServiceID: 'web', Status: 'critical', Output: 'connection refused' },
+}
+
+suite('the overview', { skip, timeout: 600_000 }, () => {
+  const { open, errors } = browsing()
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-overview-'))
+  after(() => rmSync(folder, { recursive: true, force: true }))
+
+  test('follows three servers from health to no leader, and keeps showing what fails and since when', async (t) => {
+    const performance = { raft_multiplier: 3, rpc_hold_timeout: '30s' }
+    const ui = await startSecuredUi({ servers: 3, serverSettings: { performance } })
+    t.after(() => ui.stop())
+    const page = await open(ui.url('cluster'), ui.loggedIn())
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    await page.getByText('keeps its quorum if 1 more server fails').waitFor()
+    await ui.must('PUT', '/v1/catalog/register', FAILING)
+    const before = await ui.must<HealthHistory<string>>('GET', '/v1/internal/ui/health-history?service=web')
+
+    const first = await ui.leader()
+    const next = ui.servers.find((server) => server !== first)!
+    await rowOf(page, next.name).getByRole('button', { name: 'Make leader' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Make leader' }).click()
+    await page.getByRole('row').filter({ hasText: next.name }).getByText('Leader', { exact: true }).waitFor()
+    const kept = await ui.must<HealthHistory<string>>('GET', '/v1/internal/ui/health-history?service=web')
+    assert.deepEqual(
+      [kept.Changes.length, kept.RecordedSince < before.Failing[0]!.Time],
+      [1, true],
+      'a follower kept it',
+    )
+
+    await first.agent.kill('SIGKILL')
+    await page.getByRole('alert').getByText('No failure tolerance left').waitFor()
+    await rowOf(page, first.name).getByText('Unhealthy').waitFor()
+    await checkAccessible(page)
+    await visit(page, ui.url('overview'))
+    await page
+      .getByRole('alert')
+      .getByText(/No failure tolerance left.*service/)
+      .waitFor()
+
+    await next.agent.kill('SIGKILL')
+    await page
+      .getByRole('alert')
+      .getByText(/^No leader/)
+      .waitFor()
+    await page.reload()
+    await page
+      .getByRole('alert')
+      .getByText(/^No leader.*service/)
+      .waitFor()
+    const web = page.getByRole('list', { name: 'Failing services' }).getByRole('listitem')
+    await web.filter({ hasText: 'connection refused' }).locator('time').waitFor()
+    await web.getByRole('link', { name: 'web', exact: true }).click()
+    await expectRows(page, 'Instances', ['web'])
+    await page.getByText('The datacenter has no leader').waitFor()
+    await visit(page, ui.url('overview/server-status'))
+    await expectRows(page, 'Servers', ['dc1-server1', 'dc1-server2', 'dc1-server3'])
+    assert.deepEqual(errors, [])
+  })
+
+  test('describes a dev server without alarm, then its peer, whose imports have pages', async (t) => {
+    const [west, east] = await Promise.all([
+      startAgentProcess(['-dev', '-node=x']),
+      startAgentProcess(['-dev', '-node=x', '-datacenter=east'], { grpc: true }),
+    ])
+    t.after(() => west.kill())
+    t.after(() => east.kill('SIGKILL'))
+    await settled(west)
+    const root = `http://127.0.0.1:${west.ports.http}/ui/`
+    const page = await open(root)
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    await page.getByText('No problems found', { exact: true }).waitFor()
+    await page.getByText('Single server in dev mode. It has no redundancy').waitFor()
+
+    // The same names on both sides.
+    await west.http('PUT', '/v1/agent/service/register', '{"Name":"web","ID":"local"}')
+    await east.http('PUT', '/v1/agent/service/register', '{"Name":"web","ID":"remote"}')
+    const Services = [{ Name: 'web', Consumers: [{ Peer: 'west' }] }]
+    await makeUntil(WAIT_MS)('the clusters are peered', async () => {
+      const exports = JSON.stringify({ Kind: 'exported-services', Name: 'default', Services })
+      const entry = await east.http('PUT', '/v1/config', exports)
+      const token = await east.http('POST', '/v1/peering/token', '{"PeerName":"west"}')
+      if (entry.status !== 200 || token.status !== 200) return false
+      const request = JSON.stringify({ PeerName: 'east', ...JSON.parse(token.body) })
+      return (await west.http('POST', '/v1/peering/establish', request)).status === 200
+    })
+    await visit(page, `${root}dc1/services?filter=web`)
+    await rowOf(page, 'web').filter({ hasText: 'Peer east' }).getByRole('link').click()
+    await expectRows(page, 'Instances', ['remote'])
+    await page.getByRole('link', { name: 'x', exact: true }).click()
+    await page.getByRole('link', { name: /^Service instances/ }).click()
+    await page.getByRole('link', { name: 'remote' }).click()
+    await page.getByRole('heading', { name: 'remote' }).waitFor()
+    await page.locator('main').getByText('Peer east').waitFor()
+    await page.goto(`${root}:east/dc1/services/web/instances`)
+    await expectRows(page, 'Instances', ['remote'])
+    await visit(page, `${root}dc1/services/web/instances`)
+    await expectRows(page, 'Instances', ['local'])
+
+    await east.kill('SIGKILL')
+    await visit(page, `${root}dc1/services?status=unknown`)
+    await rowOf(page, 'web')
+      .filter({ hasText: /Peer east.*Unknown/ })
+      .waitFor()
+    await visit(page, `${root}dc1/overview`)
+    await page.getByRole('alert').getByText('1 peering failing').waitFor()
+    const card = page.locator('section').filter({ has: page.getByRole('heading', { name: 'Peerings' }) })
+    await card.locator('time').waitFor()
+    await card.locator('pre').waitFor()
+    assert.deepEqual(errors, [])
+  })
+
+  test('shows an expiring certificate and the last backup', async (t) => {
+    const ca = await makeTestCa()
+    const pair = await ca.issue({ names: ['server.dc1.consul'], untilDays: 3 })
+    const files = writeAll(join(folder, 'tls'), { ca: ca.cert, cert: pair.cert, key: pair.key })
+    const agent = await startAgentProcess([
+      ...['-dev', '-node=x'],
+      `-hcl=tls { defaults { ca_file = "${files.ca}" cert_file = "${files.cert}" key_file = "${files.key}" } }`,
+      `-hcl=proconsul { snapshot_agent { local_storage { path = "${folder}" } } }`,
+    ])
+    t.after(() => agent.kill())
+    const page = await open(`http://127.0.0.1:${agent.ports.http}/ui/`)
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    await page.getByRole('alert').getByText('1 certificate expiring', { exact: true }).waitFor()
+    const shown = page.locator('.stat').filter({ hasText: 'Last backup' }).locator('time')
+    await shown.waitFor()
+    const [status] = JSON.parse((await agent.http('GET', '/v1/operator/backups')).body) as BackupStatus[]
+    assert.equal(await shown.getAttribute('datetime'), status!.LastSuccess!.Time)
+    await checkAccessible(page)
+  })
+
+  for (const serverKind of ['1.8.7', '1.16.4'] as const) {
+    test(`works without times in front of Consul ${serverKind}`, { skip: missing(serverKind) }, async (t) => {
+      const ui = await startSecuredUi({ serverKind })
+      t.after(() => ui.stop())
+      await ui.must('PUT', '/v1/catalog/register', FAILING)
+      const page = await open(ui.url('overview'), ui.loggedIn())
+      t.after(() => page.context().close())
+      page.setDefaultTimeout(WAIT_MS)
+      const web = page.getByRole('list', { name: 'Failing services' }).getByRole('listitem')
+      await web.getByText('connection refused').waitFor()
+      await page.getByText('These servers do not record when checks change').waitFor()
+      await page.getByText('these servers do not report backups').waitFor()
+      await web.getByRole('link', { name: 'web on n1' }).click()
+      await page.getByRole('list', { name: 'Health checks' }).getByText('connection refused').waitFor()
+      await visit(page, ui.url('nodes'))
+      await rowOf(page, 'dc1-server1').getByText('Leader').waitFor()
+      assert.deepEqual(errors, [])
+    })
+  }
+})
