@@ -6,6 +6,7 @@ import { DenialTracker } from '../../core/acl/denial-tracker.ts'
 import { FAILING_MAX, healthHistoryMethods, LISTED_CHANGES_MAX } from '../../core/methods/health-history.ts'
 import type { Read } from '../../core/methods/table.ts'
 import { CHANGES_MAX } from '../../core/store/catalog/status-changes.ts'
+import { samplePeeringRows } from '../../core/store/testing/peering-samples.ts'
 import type { HealthHistoryRequest } from '../../model/health-history.ts'
 import type { RoleChange } from '../raft/replica.ts'
 import { CATCH_UP_MS, recordStatusChanges } from './health-history.ts'
@@ -138,6 +139,21 @@ test('a service selects its checks and those of its nodes; a node, all on it', (
   assert.deepEqual(ids({ ServiceName: 'WEB' }), ['node', 'web'])
   assert.deepEqual(ids({ Node: 'n1' }), ['node', 'db', 'web'])
   assert.deepEqual(ids({ PeerName: 'east' }), [])
+})
+
+test("a peer's checks are listed with the local ones, and are kept apart from those of the same name", () => {
+  const { cluster, set, state, read } = server()
+  const Peering = { ...samplePeeringRows().peerings[0]!, Name: 'east', DeletedAt: null, State: 0 }
+  cluster.apply({ type: 'PeeringWrite', body: { Peering, SecretsRequest: null } })
+  set(1, '', 'critical')
+  state.now = 2
+  const Check = aCheck({ Node: 'n1', CheckID: 'node', Status: 'critical', PeerName: 'east' })
+  cluster.apply({ type: 'Register', body: { ...aRegistration({ Node: 'n1', PeerName: 'east' }), Check } })
+  const times = (args?: HealthHistoryRequest) => read(args).Failing.map(({ PeerName, Time }) => `${PeerName} ${Time}`)
+  assert.deepEqual(
+    [times(), times({ Node: 'n1' }), times({ PeerName: 'east' })],
+    [[' 1', 'east 2'], [' 1'], ['east 2']],
+  )
 })
 
 test('a token learns nothing of what it may not read', () => {

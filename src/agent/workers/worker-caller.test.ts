@@ -44,7 +44,7 @@ function setUp() {
     caller.peek('KVS.Get', args) ?? (await caller.call('KVS.Get', args))
     return steps.slice(-2)
   }
-  return { main, world, caller, read }
+  return { main, world, caller, read, steps }
 }
 
 test('with a lease, a read catches up after the check', async () => {
@@ -82,4 +82,12 @@ test('the main thread serves other datacenters, and everything while the state i
   assert.deepEqual(await read({ Datacenter: 'dc2' }), ['main'])
   world.loaded = false
   assert.deepEqual(await read({ AllowStale: true }), ['catch up', 'main'])
+})
+
+test('the main thread serves the health history, which only it records', async () => {
+  const { main, caller, steps } = setUp()
+  main.publish(LEADER, 101)
+  assert.equal(caller.peek('Internal.HealthHistory', {}), undefined)
+  await caller.call('Internal.HealthHistory', {})
+  assert.deepEqual(steps, ['main'])
 })

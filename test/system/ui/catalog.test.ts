@@ -37,7 +37,7 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
 
   test('the landing page says what is broken, why, and since a time before it was opened', async () => {
     await page.waitForURL(ui.url('overview'))
-    await page.getByRole('alert').getByText('Single server: no failure tolerance · 5 services failing').waitFor()
+    await page.getByRole('alert').getByText('5 services failing · Single server: no failure tolerance').waitFor()
     const payments = item('Failing services', 'payments')
     await payments.getByText('database pool exhausted').waitFor()
     const { Failing } = await ui.must<HealthHistory<string>>('GET', `${HISTORY}?service=payments`)
@@ -72,7 +72,8 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     assert.doesNotMatch(await limited.locator('main').innerText(), /payments|No check is failing/)
     await limited.evaluate(() => localStorage.removeItem('proconsul.token'))
     for (const path of ['overview', 'services', 'nodes', 'services/web']) {
-      await limited.goto(ui.url(path))
+      await (path === 'overview' ? limited.reload() : visit(limited, ui.url(path)))
+      await pageSettled(limited)
       await limited.locator('main').getByText('Log in to see this').waitFor()
     }
     await limited.context().close()
@@ -229,11 +230,13 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
       .waitFor()
   })
 
-  test('every page is accessible and fits a phone, in both themes and languages', async () => {
-    const instance = 'services/checkout/instances/app-4/checkout-3'
+  test('the pages that all-pages.test.ts lacks are accessible and fit a phone, in both themes and languages', async () => {
     const paths = [
-      ...['overview', 'overview/server-status', 'services', 'services/checkout/instances', 'services/checkout/tags'],
-      ...[`${instance}/health-checks`, `${instance}/upstreams`, 'nodes', 'nodes/doomed', 'nodes/app-1/round-trip-time'],
+      'overview',
+      'nodes/doomed',
+      'nodes/app-1/round-trip-time',
+      'services/checkout/tags',
+      'services/checkout/instances/app-4/checkout-3/upstreams',
     ]
     const phone = await open(ui.url('overview'), {
       ...ui.loggedIn(),

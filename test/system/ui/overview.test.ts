@@ -7,7 +7,7 @@ import { after, suite, test } from 'node:test'
 import type { BackupStatus, HealthHistory } from '../../../src/api/index.ts'
 import { makeTestCa, writeAll } from '../../support/certificates.ts'
 import { settled, startAgentProcess } from '../../support/process.ts'
-import { missing } from '../../support/secured.ts'
+import { MANAGEMENT, missing, PATIENT_GOSSIP, secured } from '../../support/secured.ts'
 import { makeUntil } from '../../support/until.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
@@ -26,8 +26,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
   after(() => rmSync(folder, { recursive: true, force: true }))
 
   test('follows three servers from health to no leader, and keeps showing what fails and since when', async (t) => {
-    const performance = { raft_multiplier: 3, rpc_hold_timeout: '30s' }
-    const ui = await startSecuredUi({ servers: 3, serverSettings: { performance } })
+    const ui = await startSecuredUi({ servers: 3 })
     t.after(() => ui.stop())
     const page = await open(ui.url('cluster'), ui.loggedIn())
     t.after(() => page.context().close())
@@ -58,7 +57,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       .getByText(/No failure tolerance left.*service/)
       .waitFor()
 
-    await next.agent.kill('SIGKILL')
+    await ui.servers.find((server) => server !== first && server !== next)!.agent.kill('SIGKILL')
     await page
       .getByRole('alert')
       .getByText(/^No leader/)
@@ -154,10 +153,18 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
 
   for (const serverKind of ['1.8.7', '1.16.4'] as const) {
     test(`works without times in front of Consul ${serverKind}`, { skip: missing(serverKind) }, async (t) => {
-      const ui = await startSecuredUi({ serverKind })
-      t.after(() => ui.stop())
-      await ui.must('PUT', '/v1/catalog/register', FAILING)
-      const page = await open(ui.url('overview'), ui.loggedIn())
+      const cluster = secured()
+      t.after(() => cluster.stop())
+      const settings = { ...PATIENT_GOSSIP, disable_update_check: true }
+      const server = await cluster.start({ kind: serverKind, name: 'server', server: true, settings })
+      const client = await cluster.start({
+        ...{ kind: 'ours', name: 'client', lan: [server] },
+        settings: { ...settings, ui_config: { enabled: true } },
+      })
+      await cluster.until('a write', async () => (await client.must('PUT', '/v1/catalog/register', FAILING)) === true)
+      const origin = `http://127.0.0.1:${client.ports.http}`
+      const localStorage = [{ name: 'proconsul.token', value: MANAGEMENT }]
+      const page = await open(`${origin}/ui/`, { storageState: { cookies: [], origins: [{ origin, localStorage }] } })
       t.after(() => page.context().close())
       page.setDefaultTimeout(WAIT_MS)
       const web = page.getByRole('list', { name: 'Failing services' }).getByRole('listitem')
@@ -166,8 +173,8 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       await page.getByText('these servers do not report backups').waitFor()
       await web.getByRole('link', { name: 'web on n1' }).click()
       await page.getByRole('list', { name: 'Health checks' }).getByText('connection refused').waitFor()
-      await visit(page, ui.url('nodes'))
-      await rowOf(page, 'dc1-server1').getByText('Leader').waitFor()
+      await visit(page, `${origin}/ui/dc1/nodes`)
+      await rowOf(page, 'server').getByText('Leader').waitFor()
       assert.deepEqual(errors, [])
     })
   }

@@ -38,16 +38,11 @@ suite('web UI pages', { skip, timeout: 240_000 }, () => {
   /** Shared by all cases, because opening pages takes most of the time. */
   let shared: Page | undefined
   for (const [path, shown, chinese] of [
-    ['services', 'web', '服务'],
-    ['services/web', '1 instance', 'web'],
-    ['nodes', 'Leader', '领导者'],
-    ['nodes/x', 'Sessions', '会话'],
     ['kv', 'No keys yet', '还没有键'],
     ['intentions', 'shop', '来源'],
     ['queries', 'nearest-web', '预定义查询'],
     ['config', 'service-defaults', '配置项'],
     ['config/service-defaults/web', 'Save', '保存'],
-    ['cluster', 'All servers are healthy', '一切正常'],
   ] as const) {
     test(`${path}`, async () => {
       const page = shared ?? (await logIn(path))

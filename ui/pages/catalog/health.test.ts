@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HealthCheck, UiService } from '../../../src/api/index.ts'
+import type { HealthCheck, NodeService, UiService } from '../../../src/api/index.ts'
 import { type FailingCheck, Failures, proxyFinder } from './failures.ts'
 import { SERVICE_SEARCH, searcher } from './filters.ts'
 import { healthOfNode } from './health.ts'
@@ -15,7 +15,7 @@ test('a dead node ranks before a failing one, and that before any number of fail
     [check('_node_maintenance', 'critical')],
     [check('a', 'warning', 'web'), check('b', 'warning', 'web')],
     [check('serfHealth', 'passing')],
-  ].map((Checks) => healthOfNode({ Checks }))
+  ].map((Checks) => healthOfNode({ Checks, Services: [] }))
   assert.deepEqual(
     nodes.toReversed().sort((a, b) => a.rank - b.rank),
     nodes,
@@ -24,6 +24,16 @@ test('a dead node ranks before a failing one, and that before any number of fail
     nodes.map(({ condition, failingServices }) => `${condition} ${failingServices}`),
     ['unreachable 0', 'critical 0', 'passing 3', 'maintenance 0', 'none 1', 'passing 0'],
   )
+})
+
+test('an instance and its sidecar count as one service', () => {
+  const Services = [
+    { ID: 'web' },
+    { ID: 'proxy', Proxy: { DestinationServiceID: 'web' } },
+    { ID: 'db' },
+  ] as NodeService[]
+  const found = healthOfNode({ Services, Checks: [check('a', 'critical', 'web'), check('b', 'critical', 'proxy')] })
+  assert.deepEqual([found.failingServices, found.serviceCount], [1, 2])
 })
 
 const failing = (ServiceName: string, Time: string, fields: Partial<FailingCheck> = {}): FailingCheck => ({

@@ -77,14 +77,17 @@ export interface NodeHealth {
   condition: Condition
   /** By those of its services too. */
   worst: Health
-  /** Instances with a failing check of their own. */
+  /** Instances, each together with its sidecar. */
+  serviceCount: number
+  /** Those with a failing check of their own or of their sidecar. */
   failingServices: number
   servicesHealth: Health
   /** Unreachable nodes first, then those with a critical check of their own, then the others by `rankOf`. */
   rank: number
 }
 
-export function healthOfNode({ Checks }: Pick<UiNode, 'Checks'>): NodeHealth {
+export function healthOfNode({ Checks, Services }: Pick<UiNode, 'Checks' | 'Services'>): NodeHealth {
+  const owners = new Map(Services.map((each) => [each.ID, each.Proxy?.DestinationServiceID || each.ID]))
   const ofServices = Checks.filter(({ ServiceID }) => ServiceID !== '')
   const condition = conditionOf(Checks.filter(({ ServiceID }) => ServiceID === ''))
   const counts = countChecks(Checks)
@@ -92,7 +95,9 @@ export function healthOfNode({ Checks }: Pick<UiNode, 'Checks'>): NodeHealth {
   return {
     condition,
     worst: worstOf(counts),
-    failingServices: new Set(ofServices.filter(isFailing).map(({ ServiceID }) => ServiceID)).size,
+    serviceCount: new Set(owners.values()).size,
+    failingServices: new Set(ofServices.filter(isFailing).map(({ ServiceID }) => owners.get(ServiceID) ?? ServiceID))
+      .size,
     servicesHealth: worstOf(countChecks(ofServices)),
     rank: rankOf(counts) - steps * RANK_STEP,
   }

@@ -2,9 +2,10 @@
 import { Crown, Server } from 'lucide-preact'
 import type { RaftServer, UiNode } from '../../../src/api/index.ts'
 import { Badge, Status } from '../../components/kit/index.ts'
+import type { Onset } from './failures.ts'
 import { hostPort } from './filters.ts'
 import { type Condition, type NodeHealth, SERF_HEALTH } from './health.ts'
-import { ConditionStatus, PeerBadge } from './parts.tsx'
+import { ConditionStatus, PeerBadge, Since } from './parts.tsx'
 import { useLeader, useRead } from './reads.ts'
 import { useTexts } from './texts.ts'
 
@@ -44,10 +45,15 @@ export function NodeStatus({ node, condition }: { node: UiNode; condition: Condi
   return <ConditionStatus condition={condition} isNode />
 }
 
-export function NodeServices({ count, health }: { count: number; health: NodeHealth }) {
+export function NodeServices({ health, onset }: { health: NodeHealth; onset?: Onset | undefined }) {
   const texts = useTexts()
-  const { condition, failingServices, servicesHealth } = health
+  const { condition, serviceCount: count, failingServices, servicesHealth } = health
   if (count > 0 && condition === 'unreachable') return <>{texts.servicesUnavailable(count)}</>
   if (failingServices === 0) return <>{texts.serviceCount(count)}</>
-  return <Status health={servicesHealth}>{texts.servicesFailing(failingServices, count)}</Status>
+  return (
+    <span class="catalog-summary">
+      <Status health={servicesHealth}>{texts.servicesFailing(failingServices, count)}</Status>
+      <Since onset={onset} />
+    </span>
+  )
 }

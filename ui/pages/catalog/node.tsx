@@ -75,7 +75,7 @@ function Details({ datacenter, node, tabs, tab }: { datacenter: string; node: Ui
         inline
         facts={[
           [common.address, node.Address && <Copy text={node.Address} what={common.address} />],
-          [texts.services, <NodeServices count={instances.length} health={healthOfNode(node)} />],
+          [texts.services, <NodeServices health={healthOfNode(node)} />],
           [texts.version, versionOf(node)],
           [texts.nodeId, node.ID && <Copy text={node.ID} what={texts.nodeId} />],
         ]}

@@ -75,10 +75,10 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
   )
   if (all.length === 0) return <Empty live={live} icon={Server} title={texts.noNodes} />
 
-  const sinceOf = ({ Node, PeerName, Checks, condition }: Row) => {
-    const own = failures.matching(Checks.filter(({ ServiceID }) => ServiceID === ''))
-    return failures.onset(toneOf(condition) ? causesOf(own) : failures.onNode(Node, PeerName))
-  }
+  const sinceOf = ({ Checks }: Row) =>
+    failures.onset(failures.matching(causesOf(Checks.filter(({ ServiceID }) => ServiceID === ''))))
+  const servicesSinceOf = ({ Node, PeerName }: Row) =>
+    failures.onset(failures.onNode(Node, PeerName).filter(({ ServiceID }) => ServiceID !== ''))
   const columns: Column<Row>[] = [
     {
       id: 'Node',
@@ -88,7 +88,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
         <RowName
           href={nodeLink(datacenter, node.Node, node.PeerName)}
           badges={<NodeBadges node={node} servers={servers} />}
-          detail={<NodeServices count={node.Services.length} health={node} />}
+          detail={<NodeServices health={node} onset={servicesSinceOf(node)} />}
         >
           {node.Node}
         </RowName>
@@ -112,7 +112,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
       sortBy: ({ Address }) => Address,
       cell: ({ Address }) => <span class="mono truncate">{Address}</span>,
     },
-    { id: 'Version', header: texts.version, show: 'wide', width: '100px', sortBy: versionOf, cell: versionOf },
+    { id: 'Version', header: texts.version, show: 'wide', width: '140px', sortBy: versionOf, cell: versionOf },
   ]
   return (
     <>

@@ -1,5 +1,5 @@
 /** What the catalog's pages share: badges, statuses, the time of a failure, and the controls of their lists. */
-import { ArrowLeftRight, DoorOpen, Import, Unplug, Waypoints, Wrench } from 'lucide-preact'
+import { DoorOpen, Handshake, Import, Unplug, Waypoints, Wrench } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import {
   Badge,
@@ -66,7 +66,7 @@ export function Since({ onset }: { onset: Onset | undefined }) {
 export function PeerBadge({ peer }: { peer: string | undefined }) {
   const texts = useTexts()
   return peer ? (
-    <Badge tone="accent" icon={ArrowLeftRight}>
+    <Badge tone="accent" icon={Handshake}>
       {texts.fromPeer(peer)}
     </Badge>
   ) : null

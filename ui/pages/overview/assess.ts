@@ -1,6 +1,7 @@
 /** Judges the parts of the overview. What could not be read is `unchecked`, and never counts as healthy. */
 import type { BackupStatus, CaRoots, CertificateReport, Peering } from '../../../src/api/index.ts'
 import type { AutopilotState } from '../../../src/api/operator.ts'
+import { healthOf } from '../peers/model.ts'
 
 /** Worst first. */
 const VERDICTS = ['critical', 'warning', 'loading', 'unchecked', 'passing'] as const
@@ -95,10 +96,10 @@ export function assessCertificates(
     .sort((a, b) => Date.parse(a.notAfter) - Date.parse(b.notAfter))
 }
 
-/** A peering that waits for its peer, or is being deleted, is no problem unless its stream reports one. */
-export function severityOfPeering({ State, StreamStatus }: Peering): Severity {
-  if (State === 'FAILING') return 'critical'
-  return State === 'TERMINATED' || (State !== 'DELETING' && StreamStatus?.LastError) ? 'warning' : 'passing'
+/** A peering that waits for its peer, or is being deleted, is no problem. */
+export function severityOfPeering(peering: Peering): Severity {
+  const health = healthOf(peering)
+  return health === 'none' ? 'passing' : health
 }
 
 /** The newest good backup of any source. */

@@ -1,5 +1,5 @@
 /** The overview's certificates, peerings and backups. */
-import { Archive, ArrowLeftRight, FileKey } from 'lucide-preact'
+import { Archive, FileKey, Handshake } from 'lucide-preact'
 import type { Peering } from '../../../src/api/index.ts'
 import { Card, Loading, RelativeTime, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
@@ -52,7 +52,7 @@ export function PeeringsCard({ datacenter, peerings }: { datacenter: string; pee
   const { all, live, coverage, isLeaderless } = peerings
   const rank = (peering: Peering) => SEVERITIES.indexOf(severityOfPeering(peering))
   return (
-    <Card title={texts.peerings} icon={ArrowLeftRight}>
+    <Card title={texts.peerings} icon={Handshake}>
       {all
         .toSorted((a, b) => rank(a) - rank(b))
         .slice(0, PEERINGS_MAX)
@@ -132,7 +132,14 @@ export function BackupsCard({ backups: { all, live, coverage } }: { backups: Bac
           </div>
         </div>
       ))}
-      {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noBackups}</p>}
+      {all.length === 0 && coverage === 'passing' && (
+        <>
+          <p class="quiet">{texts.noBackups}</p>
+          <p class="quiet small">
+            {texts.scheduleWith} <code>proconsul.snapshot_agent</code> {texts.or} <code>consul snapshot agent</code>
+          </p>
+        </>
+      )}
       {coverage === 'loading' && <Loading />}
       {live.unsupported && <Unchecked>{texts.backupsUnsupported}</Unchecked>}
       <ReadFailure live={live} permission="operator:read" />

@@ -61,12 +61,14 @@ function Change({ datacenter, change }: { datacenter: string; change: HealthChan
   const { Status: status, ServiceName, Node, Name, CheckID, Output, PeerName } = change
   const detail = [ServiceName && texts.onNode(Node), Name || CheckID, Output].filter(Boolean).join(' · ')
   return (
-    <li>
+    <li class="overview-change">
       <div class="catalog-heading">
         {status === '' && <Status health="none">{texts.deregistered}</Status>}
         {status === 'passing' && <Status health="passing">{texts.recovered}</Status>}
         {status !== '' && status !== 'passing' && <ConditionStatus condition={conditionOf([change])} isNode />}
-        <a href={checkLink(datacenter, change)}>{ServiceName || Node}</a>
+        <a class="overview-name" href={checkLink(datacenter, change)}>
+          {ServiceName || Node}
+        </a>
         <PeerBadge peer={PeerName} />
         <Since onset={change} />
       </div>

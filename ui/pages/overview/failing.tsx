@@ -1,11 +1,12 @@
 /** The overview's failing nodes and services, each with its checks' output and the time at which it began to fail. */
 import { Boxes, HeartPulse, Server } from 'lucide-preact'
-import { Button, Card, Loading, Status } from '../../components/kit/index.ts'
+import { Badge, Button, Card, Loading, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
 import type { FailingCheck, Failures } from '../catalog/failures.ts'
 import { causesOf, conditionOf, healthOfService } from '../catalog/health.ts'
 import { checkLink, nodeLink, serviceLink } from '../catalog/links.ts'
-import { CheckOutput, ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
+import { ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
+import { useTexts as useCatalogTexts } from '../catalog/texts.ts'
 import type { Checks, FailingService } from './reads.ts'
 import { useTexts } from './texts.ts'
 import { ReadFailure, Unchecked } from './unchecked.tsx'
@@ -78,6 +79,7 @@ function FailingNode({
   services,
 }: Props & { own: FailingCheck[]; services: FailingService[] }) {
   const texts = useTexts()
+  const catalog = useCatalogTexts()
   const { Node, PeerName } = own[0]!
   const causes = causesOf(own)
   const affected = services.filter(({ checks }) => checks.includes(own[0]!)).map(({ service }) => service.Name)
@@ -85,15 +87,18 @@ function FailingNode({
   return (
     <li class="overview-failure">
       <div class="catalog-heading">
-        <ConditionStatus condition={conditionOf(own)} isNode />
-        <a href={nodeLink(datacenter, Node, PeerName)}>
-          <strong>{Node}</strong>
+        <ConditionStatus condition={conditionOf(own)} isNode compact />
+        <a class="overview-name" href={nodeLink(datacenter, Node, PeerName)}>
+          {Node}
         </a>
+        {conditionOf(own) === 'unreachable' && <Badge tone="critical">{catalog.unreachable}</Badge>}
         <PeerBadge peer={PeerName} />
         <Since onset={failures.onset(causes)} />
       </div>
-      {causes.slice(0, CHECKS_MAX).map(({ CheckID, Name, Output }) => (
-        <CheckOutput key={CheckID} text={[Name || CheckID, Output].filter(Boolean).join(': ')} />
+      {causes.slice(0, CHECKS_MAX).map((check) => (
+        <div key={check.CheckID} class="overview-check">
+          {check.Name || check.CheckID} <Output check={check} />
+        </div>
       ))}
       {affected.length > 0 && (
         <p class="quiet small">{texts.affects(affected.slice(0, AFFECTED_MAX).join(texts.separator) + more)}</p>
@@ -109,26 +114,27 @@ function Service({ datacenter, failures, service, checks }: Props & FailingServi
   return (
     <li class="overview-failure">
       <div class="catalog-heading">
-        <Status health={healthOfService(service)} />
-        <a href={serviceLink(datacenter, Name, PeerName)}>
-          <strong>{Name}</strong>
+        <Status health={healthOfService(service)} compact />
+        <a class="overview-name" href={serviceLink(datacenter, Name, PeerName)}>
+          {Name}
         </a>
         <PeerBadge peer={PeerName} />
         <Since onset={failures.onset(checks)} />
       </div>
       {worstFirst.slice(0, CHECKS_MAX).map((check) => (
         <div key={`${check.Node}\0${check.CheckID}`} class="overview-check">
-          <p class="quiet small">
-            <a href={checkLink(datacenter, check)}>
-              {check.ServiceID ? `${check.ServiceID} ${texts.onNode(check.Node)}` : check.Node}
-            </a>
-            {' · '}
-            {conditionOf([check]) === 'unreachable' ? texts.nodeUnreachable : check.Name || check.CheckID}
-          </p>
-          {check.ServiceID !== '' && check.Output && <CheckOutput text={check.Output} />}
+          <a href={checkLink(datacenter, check)} title={check.Name}>
+            {check.ServiceID ? `${check.ServiceID} ${texts.onNode(check.Node)}` : check.Node}
+          </a>{' '}
+          {conditionOf([check]) === 'unreachable' ? texts.nodeUnreachable : <Output check={check} />}
         </div>
       ))}
       {checks.length > CHECKS_MAX && <p class="quiet small">{texts.moreChecks(checks.length - CHECKS_MAX)}</p>}
     </li>
   )
+}
+
+/** The start of a check's output. Its page has all of it. */
+function Output({ check: { Output: output, Name } }: { check: FailingCheck }) {
+  return <code title={output}>{output || Name}</code>
 }

@@ -249,7 +249,7 @@ function Members({ datacenter, members }: { datacenter: string; members: readonl
           width: '110px',
           cell: ({ Tags }) => (Tags.role === 'consul' ? texts.server : texts.client),
         },
-        { id: 'Version', header: texts.version, width: '110px', sortBy: versionOf, cell: versionOf },
+        { id: 'Version', header: texts.version, width: '150px', sortBy: versionOf, cell: versionOf },
       ]}
     />
   )
