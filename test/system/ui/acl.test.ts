@@ -8,7 +8,6 @@ import { checkAccessible } from './accessibility.ts'
 import { button, editable, field, save, saveDuring, saved, shown } from './acl-steps.ts'
 import { browsing, skip } from './browser.ts'
 import { type SecuredUi, startSecuredUi } from './secured.ts'
-import { pageSettled } from './settled.ts'
 
 const MARKUP = '<img src=x> a/b?c#d 100%'
 const WEB_RULES = 'service "web" { policy = "write" }'
@@ -186,6 +185,10 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
 
   test('creates a policy and a role, and lists what uses them', async () => {
     await edit('policies/create')
+    await field(page, 'Name').fill('team/web')
+    await button(page, 'Save').click()
+    await shown(page, 'already exists')
+    assert.doesNotMatch(await page.getByRole('alert').innerText(), /may have been applied/)
     await field(page, 'Name').fill('nodes')
     await field(page, 'Rules').fill('node "x" { policy = "read" }')
     // A datacenter that is typed but not picked must not be dropped, which would widen the policy.
@@ -256,6 +259,7 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
     const before = await get<AclAuthMethod>('auth-method/sso')
     const conflict = await saveDuring(page, () => put('auth-method/sso', { ...before, MaxTokenTTL: '1h' }))
     await shown(conflict, 'MaxTokenTTL')
+    await checkAccessible(page)
     await button(conflict, 'Overwrite with my version').click()
     await saved(page)
     const stored = await get<AclAuthMethod>('auth-method/sso')
@@ -295,39 +299,5 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
 
     await put(`policy/${web.ID}`, { Name: web.Name, Rules: 'service_prefix "w" { policy = "deny" }' })
     await shown(answer, 'service_prefix "w" { policy = "deny" }')
-  })
-
-  test('every page is accessible in both themes, and fits a phone in Chinese', async () => {
-    const token = `tokens/${member.AccessorID}`
-    const paths = [
-      ...[
-        'tokens',
-        token,
-        `${token}/permissions`,
-        'explain',
-        'policies',
-        `policies/${web.ID}`,
-        'roles',
-        `roles/${team.ID}`,
-      ],
-      ...[
-        'auth-methods',
-        ...['auth-method', 'binding-rules', 'binding-rules/create', 'edit'].map((tab) => `auth-methods/sso/${tab}`),
-      ],
-    ]
-    const phone = await open(ui.url('acls/roles'), {
-      ...{ ...ui.loggedIn(), locale: 'zh-CN', colorScheme: 'dark', viewport: { width: 375, height: 700 } },
-    })
-    for (const path of paths) {
-      await Promise.all(
-        [page, phone].map(async (each) => {
-          await each.goto(ui.url(`acls/${path}`))
-          await pageSettled(each)
-          await checkAccessible(each)
-          assert.ok((await each.evaluate<number>('document.documentElement.scrollWidth - innerWidth')) <= 0, path)
-        }),
-      )
-    }
-    await shown(phone, '绑定规则')
   })
 })

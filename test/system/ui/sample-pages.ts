@@ -34,5 +34,9 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['acls/roles/:role', 'feature-flags'],
   ['acls/auth-methods', 'CI jobs'],
   ['acls/auth-methods/ci/auth-method', 'Tokens for builds'],
+  ['acls/auth-methods/ci/binding-rules', 'on-call'],
+  ['acls/auth-methods/ci/binding-rules/create', 'Selector'],
+  ['acls/tokens/:token/permissions', 'deploy/web/'],
+  ['acls/explain', 'global-management'],
   ['nowhere', 'No page has this address'],
 ]

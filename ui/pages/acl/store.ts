@@ -45,6 +45,16 @@ export const PATHS: Record<Kind, string> = {
   'binding-rules': 'binding-rule',
 }
 
+/** Validation errors have the status 500, like those after which a write may have been applied. */
+const REFUSED =
+  /invalid |no such ACL|failed to parse|identity |not permitted|cannot (be used|change|toggle|find|specify)|immutable|expiration|cas needs/i
+
+function asRefusal(error: unknown): never {
+  throw error instanceof ApiError && error.status === 500 && REFUSED.test(error.body)
+    ? new ApiError(400, error.body)
+    : error
+}
+
 /** Indexes differ between datacenters, so a version is a valid condition only where it was read. */
 const readIn = new WeakMap<object, string>()
 const primaries = new Map<string, string>()
@@ -123,18 +133,22 @@ export function storeOf<S extends Stored>(datacenter: string, kind: Kind): Store
     async write(id, request, base) {
       if (base !== null) {
         const where = readIn.get(base) ?? datacenter
-        const stored = await conditionally(where, id, base, (options) => api(where).update(id, request, options))
+        const stored = await conditionally(where, id, base, (options) =>
+          api(where).update(id, request, options).catch(asRefusal),
+        )
         return stored && from(where, stored)
       }
       const where = isReplicated(request) ? await primaryOf(datacenter) : datacenter
-      const create = (options?: AclWriteOptions) => api(where).create(request, options)
+      const create = (options?: AclWriteOptions) => api(where).create(request, options).catch(asRefusal)
       // Only an auth method is replaced by creating one of the same name.
       const stored = kind === 'auth-methods' ? await conditionally(where, id, null, create) : await create()
       return stored && from(where, stored)
     },
     async remove(id, base) {
       const where = readIn.get(base) ?? datacenter
-      return (await conditionally(where, id, base, (options) => api(where).delete(id, options))) !== false
+      return (
+        (await conditionally(where, id, base, (options) => api(where).delete(id, options).catch(asRefusal))) !== false
+      )
     },
   }
 }
