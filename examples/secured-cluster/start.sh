@@ -80,6 +80,7 @@ has_leader() { grep -q 'cluster leadership acquired' server-?.log; }
 has_three_voters() { [ "$(consul operator raft list-peers | grep -cw true)" = 3 ]; }
 knows_client() { consul catalog nodes -http-addr="https://$net.21:8501" | grep client-1 >/dev/null; }
 secret() { awk '/^SecretID/ { print $2 }'; }
+bootstrap() { consul acl bootstrap | secret >management.token; }
 
 # Creates a token from the flags after $2, and makes it the token of type $2 on the agent $1.
 give_token() {
@@ -103,7 +104,7 @@ for node in "${servers[@]}" client-1; do start_agent "$node"; done
 
 export CONSUL_HTTP_ADDR=https://$net.11:8501 CONSUL_CACERT=$PWD/consul-agent-ca.pem
 retry has_leader
-consul acl bootstrap | secret >management.token
+retry bootstrap
 export CONSUL_HTTP_TOKEN_FILE=$PWD/management.token
 for node in "${servers[@]}" client-1; do retry give_token "$node" agent -node-identity="$node:dc1"; done
 retry give_token client-1 dns -templated-policy=builtin/dns

@@ -25,6 +25,7 @@ cd "$0"
 mkdir changes work root
 mount -t overlay overlay -o lowerdir=/,upperdir=changes,workdir=work root
 mount -t proc proc root/proc
+mount -t tmpfs none root/run
 mount --rbind /dev root/dev
 hostname "$1"
 shift
@@ -39,7 +40,9 @@ done
 rm -rf root/etc/resolv.conf root/etc/apt/sources.list* root/var/lib/man-db/auto-update
 echo 'nameserver 127.0.0.1' >root/etc/resolv.conf
 echo "$pid"
-cat`
+# Not the last command, which the shell would exec: as PID 1, it must stay to reap orphans.
+cat
+exit`
 const NAMESPACES = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
 
 /** The workstation keeps this machine's files, except for its resolver's. */

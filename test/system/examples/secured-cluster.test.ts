@@ -17,7 +17,8 @@ import { makeUntil } from '../../support/until.ts'
 const WAIT_MS = 120_000
 const PROMETHEUS = installed('prometheus', 'usr/bin')
 /** Whether these fire depends on the machine's load and disk, or on how soon autopilot removes a dead server. */
-const IGNORED_ALERTS = /ServerUnhealthy|SlowWrites|AgentBusy|DiskFilling|FrequentElections|RegistrationsDenied/
+const IGNORED_ALERTS =
+  /ServerUnhealthy|LimitReached|SlowWrites|AgentBusy|DiskFilling|FrequentElections|RegistrationsDenied/
 
 let cluster: ExampleCluster
 let shell: Shell
@@ -65,7 +66,7 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
   const untilFiring = (...expected: string[]) =>
     until(`exactly these alerts: ${expected}`, async () => {
       const names = (await query('count by (alertname) (ALERTS)')).map(({ metric }) => metric.alertname!)
-      firing = String(names.filter((name) => !IGNORED_ALERTS.test(name)).sort())
+      firing = String(names.filter((name) => expected.includes(name) || !IGNORED_ALERTS.test(name)).sort())
       return firing === String(expected.sort())
     })
 
