@@ -8,21 +8,22 @@
  * `:token`, `:policy`, `:role` and `:query` stand for the sample's IDs.
  * `--consul` shows the same data in the UI of the binary in `REAL_CONSUL_1_16`.
  */
-import { mkdirSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Browser, chromium, type Page } from 'playwright-core'
 import { BROWSER, QUIET } from '../test/system/ui/browser.ts'
 import { loadSample, samplePath } from '../test/system/ui/sample.ts'
 import { SAMPLE_PAGES } from '../test/system/ui/sample-pages.ts'
-import { type SecuredUi, startSecuredUi } from '../test/system/ui/secured.ts'
+import { MANAGEMENT, type SecuredUi, startSecuredUi } from '../test/system/ui/secured.ts'
 import { pageSettled } from '../test/system/ui/settled.ts'
 
 /** File name, path and view. */
 const DOCS_IMAGES = [
   ['web-ui-overview', 'overview', '1280'],
   ['web-ui-services', 'services', '1280'],
-  ['web-ui-service', 'services/api/topology', '1280-dark'],
+  ['web-ui-service', 'services/api/routing', '1280-dark'],
   ['web-ui-key-value', 'kv/shop/settings.yaml/edit', '1280'],
 ] as const
 /** Time for what loads without a placeholder, such as permissions and the editor. */
@@ -66,10 +67,13 @@ async function openView(browser: Browser, ui: SecuredUi, view: string): Promise<
 }
 
 const kind = flags.consul ? '1.16.4' : 'ours'
+const backups = mkdtempSync(join(tmpdir(), 'proconsul-screenshots-'))
+const snapshot_agent = { token: MANAGEMENT, local_storage: { path: backups } }
 const ui = await startSecuredUi({
   servers: Number(flags.servers ?? (isForDocs ? 3 : 1)),
   serverKind: kind,
   clientKind: kind,
+  serverSettings: isForDocs ? { proconsul: { snapshot_agent } } : {},
 })
 try {
   const sample = await loadSample(ui)
@@ -90,4 +94,5 @@ try {
   }
 } finally {
   await ui.stop()
+  rmSync(backups, { recursive: true, force: true })
 }

@@ -1,5 +1,6 @@
 /** Checks a page against the automatable WCAG 2.1 AA rules with axe-core. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import type { Page } from 'playwright-core'
 
@@ -11,11 +12,10 @@ const AXE = createRequire(import.meta.url).resolve('axe-core/axe.min.js')
 
 export async function checkAccessible(page: Page): Promise<void> {
   // The page's content security policy blocks script tags, but not `page.evaluate`.
-  const { readFileSync } = await import('node:fs')
-  await page.evaluate(readFileSync(AXE, 'utf8'))
+  if (await page.evaluate('window.axe === undefined')) await page.evaluate(readFileSync(AXE, 'utf8'))
   const { violations } = await page.evaluate<Result>(
     // Preloading would copy style sheets into the page, which its content security policy forbids.
-    "axe.run({ preload: false, runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'] })",
+    "axe.run({ preload: false, resultTypes: ['violations'], runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa'] })",
   )
   const descriptions = violations.map(
     ({ id, help, nodes }) => `${id}: ${help}\n  ${nodes.map(({ html }) => html).join('\n  ')}`,
