@@ -39,8 +39,26 @@ async function copyExample(name: string, checkout: string): Promise<string> {
 
 const withoutTokens = (text: string) => text.replace(/token \d+/g, 'token N')
 
+/** Any server may resolve a token, and one that lags does not know a new one. A reader is never that fast. */
+async function tokensAreReplicated({ env, net }: ExampleCluster): Promise<void> {
+  const { length } = (await connect({ env }).acl.tokens.list()).value
+  for (const host of [11, 12, 13]) {
+    const { tokens } = connect({ env, address: `https://${net}.${host}:8501` }).acl
+    await makeUntil(WAIT_MS)(
+      'the tokens are replicated',
+      async () => (await tokens.list({ stale: true })).value.length >= length,
+    )
+  }
+}
+
 /** @returns everything that was printed, once the commands and their background jobs have ended */
-async function followReadme(context: TestContext, name: string, env: Record<string, string>): Promise<string> {
+async function followReadme(
+  context: TestContext,
+  name: string,
+  cluster: ExampleCluster,
+  PATH = process.env.PATH,
+): Promise<string> {
+  const env = { ...cluster.env, PATH }
   const checkout = mkdtempSync(join(tmpdir(), 'proconsul-readme-'))
   const steps = consoleSteps(await copyExample(name, checkout))
   const shell = spawn('bash', [], { cwd: checkout, env: { ...process.env, TMPDIR: checkout, ...env }, detached: true })
@@ -76,6 +94,7 @@ async function followReadme(context: TestContext, name: string, env: Record<stri
       if (!isShown() && /^curl -s [\d.:]+$/.test(command)) await type(command)
       return isShown()
     })
+    if (command.includes('acl token create')) await tokensAreReplicated(cluster)
   }
   shell.stdin.end()
   await until('the background jobs have exited', async () => !running)
@@ -90,7 +109,7 @@ suite('the examples with services', { concurrency: true }, () => {
   after(() => cluster?.stop())
 
   test('node-service: discovery, handover, a lost session and fencing, with least privileges', async (context) => {
-    const output = await followReadme(context, 'node-service', cluster.env)
+    const output = await followReadme(context, 'node-service', cluster)
     const tokens = (pattern: RegExp) => Array.from(output.matchAll(pattern), ([, token]) => Number(token))
     const terms = tokens(/leading with token (\d+)/g)
     assert.equal(terms.length, 3, output)
@@ -109,7 +128,7 @@ suite('the examples with services', { concurrency: true }, () => {
 
   test('envoy: an intention allows, and then denies', { skip: NO_ENVOY }, async (context) => {
     const PATH = `${dirname(envoyBinary()!)}:${process.env.PATH}`
-    const output = await followReadme(context, 'envoy', { ...cluster.env, PATH })
+    const output = await followReadme(context, 'envoy', cluster, PATH)
     assert.match(output, /web got 200: hello from api\n.*web got 403: RBAC: access denied\n/s)
   })
 })
