@@ -16,6 +16,8 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['nodes/app-1/lock-sessions', 'billing-leader'],
   ['kv/shop/', 'settings.yaml'],
   ['kv/shop/settings.yaml/edit', 'currency'],
+  ['kv/shop/settings.yaml/edit?tab=history', 'retries'],
+  ['kv/shop/?tab=deleted', 'banner'],
   ['kv/shop/create', 'Value'],
   ['queries', 'nearest-redis'],
   ['queries/:query', 'OnlyPassing'],

@@ -65,6 +65,7 @@ export const KEYS: readonly (readonly [key: string, value: string])[] = [
   ['shop/settings.yaml', shopSettings(3, '2s')],
   ['shop/features/new-search', 'true'],
   ['shop/features/one-click-checkout', 'false'],
+  ['shop/banner', 'Summer sale'],
   ['shop/maintenance', 'false'],
   ['shop/payments/limits.json', JSON.stringify({ perMinute: 600, burst: 50, currencies: ['EUR', 'USD'] }, null, 2)],
   ['deploy/web/version', '203'],

@@ -7,7 +7,7 @@ import { generateKeyPairSync } from 'node:crypto'
 import type { SecuredAgent } from '../../support/secured.ts'
 import { CONFIG_ENTRIES, KEYS, POLICIES } from './sample-settings.ts'
 
-type Writer = Pick<SecuredAgent, 'must'>
+type Writer = Pick<SecuredAgent, 'must' | 'request'>
 type Status = 'warning' | 'critical'
 
 interface SampleService {
@@ -94,7 +94,10 @@ export function samplePath(path: string, sample: Sample): string {
 export async function loadSample(agent: Writer): Promise<Sample> {
   for (const entry of CONFIG_ENTRIES) await agent.must('PUT', '/v1/config', entry)
   await Promise.all(Object.entries(SERVICES).map(([name, service], at) => register(agent, name, service, at)))
+  // Consul has no history, and refuses this.
+  await agent.request('PUT', '/v1/kv-retention/shop/?versions=20')
   for (const [key, value] of KEYS) await agent.must('PUT', `/v1/kv/${key}`, value)
+  await agent.must('DELETE', '/v1/kv/shop/banner')
   const session = { Name: 'billing-leader', Node: 'app-1', NodeChecks: ['disk'], LockDelay: '15s' }
   const lock = await agent.must<{ ID: string }>('PUT', '/v1/session/create', session)
   await agent.must('PUT', `/v1/kv/locks/billing?acquire=${lock.ID}`, 'billing-1')
