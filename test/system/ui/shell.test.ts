@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { BrowserContextOptions, Page } from 'playwright-core'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
 import { loadSample } from './sample.ts'
@@ -175,6 +176,29 @@ suite('web UI shell', { skip, timeout: 600_000 }, () => {
       },
       ui.loggedIn(SecretID),
     )
+  })
+
+  test('copying works without the Clipboard API, which plain HTTP lacks', () =>
+    on('nodes/app-1/health-checks', async (page) => {
+      await page.evaluate('delete Navigator.prototype.clipboard')
+      await page.getByRole('button', { name: /^Copy address/i }).click()
+      await page.getByRole('searchbox').press('Control+v')
+      await page.waitForURL(/filter=10\.0\.1\.11/)
+    }))
+
+  test("with Consul's servers, the search finds keys by prefix and on request", { skip: NO_CONSUL_1_16 }, async (t) => {
+    const mixed = await startSecuredUi({ serverKind: '1.16.4' })
+    t.after(() => mixed.stop())
+    await mixed.must('PUT', '/v1/kv/app/db/port', '5432')
+    const page = await open(mixed.url('nowhere'), mixed.loggedIn())
+    await pageSettled(page)
+    await page.keyboard.press('/')
+    await search(page).fill('app/d')
+    await selected(page, /^app\/db\/$/)
+    await search(page).fill('port')
+    await option(page, /^Search all keys/).click()
+    await option(page, 'app/db/port').waitFor()
+    await page.context().close()
   })
 
   suite('with many keys', () => {
