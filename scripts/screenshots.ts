@@ -24,10 +24,10 @@ const DOCS_IMAGES = [
   ['web-ui-overview', 'overview', '1280'],
   ['web-ui-services', 'services', '1280'],
   ['web-ui-service', 'services/api/routing', '1280-dark'],
-  ['web-ui-key-value', 'kv/shop/settings.yaml/edit', '1280'],
+  ['web-ui-key-value', 'kv/shop/settings.yaml/edit?tab=history', '1280'],
 ] as const
 /** Time for what loads without a placeholder, such as permissions and the editor. */
-const GRACE_MS = 500
+const GRACE_MS = 1000
 const LOAD_TIMEOUT_MS = 15_000
 
 const { values: flags, positionals } = parseArgs({
@@ -83,7 +83,7 @@ try {
     const page = await openView(browser, ui, view)
     for (const [name, path] of ofView) {
       await page.goto(ui.url(samplePath(path, sample)))
-      if (flags.consul) await page.waitForTimeout(5 * GRACE_MS)
+      if (flags.consul) await page.waitForTimeout(2 * GRACE_MS)
       else await Promise.race([pageSettled(page), page.waitForTimeout(LOAD_TIMEOUT_MS)]).catch(() => {})
       await page.waitForTimeout(GRACE_MS)
       const file = join(out, `${name}.png`)

@@ -1,7 +1,11 @@
 /** The frame of the web UI and its kit: landing page, size, navigation, preferences, long tables and the search. */
 import assert from 'node:assert/strict'
+import { globSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { gzipSync } from 'node:zlib'
 import type { BrowserContextOptions, Page } from 'playwright-core'
+import { ROOT } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { checkAccessible } from './accessibility.ts'
 import { browsing, skip } from './browser.ts'
@@ -51,7 +55,9 @@ suite('web UI shell', { skip, timeout: 600_000 }, () => {
         files.filter(({ name }) => !name.startsWith(`${ui.origin}/`)),
         [],
       )
-      const bytes = files.reduce((sum, { encodedBodySize }) => sum + encodedBodySize, 0)
+      // The shared worker's script is not among the page's resources.
+      const worker = gzipSync(readFileSync(globSync(join(ROOT, 'dist/ui/worker-*.js'))[0]!))
+      const bytes = files.reduce((sum, { encodedBodySize }) => sum + encodedBodySize, worker.length)
       assert.ok(bytes > 20_000 && bytes <= FIRST_PAGE_BYTES_MAX, `${bytes} bytes`)
       await page.goto(`${ui.origin}/ui/dc1`)
       await page.waitForURL(ui.url('overview'))
