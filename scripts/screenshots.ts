@@ -67,7 +67,7 @@ async function openView(browser: Browser, ui: SecuredUi, view: string): Promise<
 }
 
 const kind = flags.consul ? '1.16.4' : 'ours'
-const backups = mkdtempSync(join(tmpdir(), 'proconsul-screenshots-'))
+const backups = mkdtempSync(join(tmpdir(), 'backups-'))
 const snapshot_agent = { token: MANAGEMENT, local_storage: { path: backups } }
 const ui = await startSecuredUi({
   servers: Number(flags.servers ?? (isForDocs ? 3 : 1)),
