@@ -204,7 +204,7 @@ const NOT_COVERED = [
     'DELETE /v1/kv-history/{key}',
   ],
   ...['GET /v1/kv-retention', 'PUT /v1/kv-retention/{prefix}', 'DELETE /v1/kv-retention/{prefix}'],
-  ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback'],
+  ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback', 'GET /v1/internal/ui/oidc-auth-methods'],
 ]
 
 suite('the OpenAPI description of endpoints that need special setup', { skip, timeout: 300_000 }, () => {
