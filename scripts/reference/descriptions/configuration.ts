@@ -119,7 +119,7 @@ export const CA_SETTINGS: readonly (readonly [string, string, string, string, st
     'DeleteOnExit',
     'boolean',
     '`aws-pca`',
-    'Deletes a created CA when it is no longer used. For tests.',
+    'Deletes the CA after a rotation has replaced it, even one from `existing_arn`.',
   ],
 ]
 
