@@ -138,7 +138,10 @@ suite('credentials and scope', () => {
     writeFileSync(path, ' from-file\n')
     assert.equal(await tokenOf([], { CONSUL_HTTP_TOKEN: 'env' }), 'env')
     assert.equal(await tokenOf(['-token=flag'], { CONSUL_HTTP_TOKEN: 'env' }), 'flag')
-    assert.equal(await tokenOf(['-token=flag'], { CONSUL_HTTP_TOKEN_FILE: path }), 'from-file')
+    assert.equal(await tokenOf([], { CONSUL_HTTP_TOKEN: 'env', CONSUL_HTTP_TOKEN_FILE: path }), 'from-file')
+    assert.equal(await tokenOf(['-token=flag'], { CONSUL_HTTP_TOKEN_FILE: path }), 'flag')
+    assert.equal(await tokenOf(['-token=flag'], { CONSUL_HTTP_TOKEN_FILE: '/none/such' }), 'flag')
+    assert.equal(await tokenOf(['-token='], { CONSUL_HTTP_TOKEN_FILE: path }), 'from-file')
     assert.equal(await tokenOf(['-token=flag', `-token-file=${path}`], {}), 'from-file')
     // An empty flag, as from an unset shell variable, counts as not set.
     assert.equal(await tokenOf(['-token='], { CONSUL_HTTP_TOKEN: 'env' }), 'env')

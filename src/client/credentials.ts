@@ -11,12 +11,13 @@ export class ClientConfigError extends Error {
   override name = 'ClientConfigError'
 }
 
+/** Uses the first that is set, as Consul does: `tokenFile`, `token`, CONSUL_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN. */
 export function readToken(
   options: { token?: string; tokenFile?: string },
   env: Readonly<Record<string, string | undefined>>,
 ): string | undefined {
   const token = options.token || env.CONSUL_HTTP_TOKEN
-  const file = options.tokenFile || env.CONSUL_HTTP_TOKEN_FILE
+  const file = options.tokenFile || (options.token ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
   if (file === undefined || file === '') return token
   return readText(file, `Error loading token file ${file} `).trim() || token
 }

@@ -24,7 +24,7 @@ export interface ConnectOptions {
   address?: string
   /** ACL token. Default: CONSUL_HTTP_TOKEN. */
   token?: string
-  /** File containing the token; takes precedence over `token`. Default: CONSUL_HTTP_TOKEN_FILE. */
+  /** File containing the token; takes precedence over `token`. Default, without `token`: CONSUL_HTTP_TOKEN_FILE. */
   tokenFile?: string
   datacenter?: string
   /** Default: CONSUL_NAMESPACE. */
