@@ -143,6 +143,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       store,
       caller: dispatch,
       members,
+      health: leader.healthSummary,
       token: internalToken,
     }),
   )

@@ -29,7 +29,8 @@ import { keyringOperation } from './keyring-handlers.ts'
 import type { OperatorHandlers } from './operator.ts'
 import type { Handlers } from './routing.ts'
 
-function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
+/** The `LastContact` of `Status.RaftStats`. */
+export function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
   if (role === 'leader') return '0'
   return lastContact === null ? 'never' : formatGoDuration(Math.round((now - lastContact) * NANOS_PER_MS))
 }

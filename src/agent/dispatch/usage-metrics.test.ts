@@ -11,7 +11,6 @@ test('usage is recounted only after the catalog has changed', async () => {
   const store = makeStore(memoryRows())
   const requests: string[] = []
   const replies = {
-    'Operator.ServerHealth': { Healthy: true, FailureTolerance: 1, Servers: null },
     'Operator.Usage': { Usage: { dc1: { Nodes: 3, Services: 2, ServiceInstances: 7, ConnectServiceInstances: null } } },
   }
   let due = () => {}
@@ -36,6 +35,7 @@ test('usage is recounted only after the catalog has changed', async () => {
       },
     } as unknown as Caller,
     members: () => [],
+    health: async () => ({ Healthy: true, FailureTolerance: 1 }),
     token: '',
   })
   const tick = async () => {
@@ -50,7 +50,7 @@ test('usage is recounted only after the catalog has changed', async () => {
   assert.ok(Number.isNaN(value('state.nodes')), 'no value before the first count')
   await tick()
   await tick()
-  assert.deepEqual(requests, ['Operator.ServerHealth', 'Operator.Usage', 'Operator.ServerHealth'])
+  assert.deepEqual(requests, ['Operator.Usage'])
   assert.deepEqual(
     ['state.nodes', 'consul.state.services', 'state.service_instances', 'autopilot.healthy'].map(value),
     [3, 2, 7, 1],

@@ -8,8 +8,9 @@ import { INSTANCE_KINDS } from '../../core/store/catalog/usage.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
-import type { OperatorHealthReply, ServiceUsage } from '../../model/operator.ts'
+import type { ServiceUsage } from '../../model/operator.ts'
 import type { Caller } from '../../model/rpc.ts'
+import type { HealthSummary } from '../leader/server-health.ts'
 
 const COUNT_MS = 10_000
 
@@ -20,7 +21,8 @@ export interface UsageDeps {
   store: Pick<Store, 'read' | 'count'>
   caller: Pick<Caller, 'call'>
   members(): readonly SerfMember[]
-  /** The token for this server's own RPCs. */
+  health(): Promise<HealthSummary | undefined>
+  /** The token for this server's own RPCs. No other server accepts it. */
   token: string
 }
 
@@ -31,7 +33,7 @@ export function measureUsage(deps: UsageDeps): () => void {
     for (const prefix of ['', 'consul.']) host.metrics.gauge(prefix + name, read, { datacenter, ...labels })
   }
   let usage: ServiceUsage | undefined
-  let health: OperatorHealthReply | undefined
+  let health: HealthSummary | undefined
   let countedIndexes = ''
   let cancel: Cancel = () => {}
   let stopped = false
@@ -59,9 +61,8 @@ export function measureUsage(deps: UsageDeps): () => void {
   host.metrics.gauge('autopilot.healthy', () => Number(health?.Healthy ?? Number.NaN))
   host.metrics.gauge('autopilot.failure_tolerance', () => health?.FailureTolerance ?? Number.NaN)
 
-  /** Followers fetch the health from the leader and report the same values, as in Consul. */
   async function fetchHealth(): Promise<void> {
-    health = await caller.call('Operator.ServerHealth', { Token: token }).catch(() => undefined)
+    health = await deps.health()
   }
 
   async function count(): Promise<void> {

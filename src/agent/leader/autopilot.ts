@@ -20,7 +20,7 @@ import {
   type ServerIdentity,
   serverOf,
 } from '../../core/leader/autopilot.ts'
-import { assess, type ClusterHealth, type ServerSample } from '../../core/leader/health.ts'
+import { assess, type ClusterHealth } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AutopilotConfig } from '../../model/autopilot.ts'
@@ -28,11 +28,13 @@ import { ConsulError } from '../../model/errors.ts'
 import type { OperatorHealthReply } from '../../model/operator.ts'
 import type { ServerStats } from '../../model/status.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { contactText } from '../dispatch/handlers.ts'
 import type { MemberEvent } from '../gossip/pool.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
+import { type HealthSummary, healthFromFollower, sampleServers } from './server-health.ts'
 
 /** Consul's intervals. */
 const HEALTH_MS: Millis = 2_000
@@ -69,6 +71,8 @@ export interface Autopilot extends Duty {
    * @throws ConsulError if this server no longer leads, or a server's Raft protocol is too old
    */
   health(): Promise<OperatorHealthReply>
+  /** The health for the gauges, on any server. Undefined while the cluster has no autopilot configuration. */
+  summary(): Promise<HealthSummary | undefined>
 }
 
 export function makeAutopilot(deps: AutopilotDeps): Autopilot {
@@ -139,8 +143,10 @@ export function makeAutopilot(deps: AutopilotDeps): Autopilot {
   /** @returns undefined if the server does not respond in time */
   async function statsOf(id: string, address: string): Promise<ServerStats | undefined> {
     if (id === nodeId) {
-      const { lastIndex, lastTerm } = replica.status()
-      return { LastContact: '0', LastIndex: lastIndex, LastTerm: lastTerm, DiskError: replica.diskError() }
+      const status = replica.status()
+      const { lastIndex, lastTerm } = status
+      const LastContact = contactText(status, host.now())
+      return { LastContact, LastIndex: lastIndex, LastTerm: lastTerm, DiskError: replica.diskError() }
     }
     return pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS }).catch((error: unknown) => {
       log.debug('failed to get the stats of a server', { id, error: messageOf(error) })
@@ -148,19 +154,14 @@ export function makeAutopilot(deps: AutopilotDeps): Autopilot {
     })
   }
 
+  const sampling = () => ({ datacenter: config.datacenter, peers: peers(), members: deps.members(), statsOf })
+
   async function checkHealth(): Promise<void> {
     const autopilotConfig = settings()
     if (autopilotConfig === undefined || lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) return
     const ownGeneration = generation
     const { lastIndex, lastTerm } = replica.status()
-    const samples = await Promise.all(
-      peers().map(async (peer): Promise<ServerSample> => {
-        const member = deps.members().find((each) => each.status !== 'left' && identify(each)?.id === peer.id)
-        const identity = member && identify(member)
-        const stats = identity?.alive ? await statsOf(peer.id, peer.address) : undefined
-        return { peer, member, identity, stats }
-      }),
-    )
+    const samples = await sampleServers(sampling())
     if (generation !== ownGeneration) return
     lastHealth = assess({
       servers: samples,
@@ -254,6 +255,12 @@ export function makeAutopilot(deps: AutopilotDeps): Autopilot {
         throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
       }
       return lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
+    },
+    async summary() {
+      if (leading) return firstCheck.then(() => lastHealth?.reply)
+      const config = settings()
+      if (config === undefined) return undefined
+      return healthFromFollower({ ...sampling(), leader: replica.role().leader?.address ?? '', config, host })
     },
   }
 }

@@ -24,7 +24,7 @@ import type { Pool } from '../rpc/pool.ts'
 import { aclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
-import { makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
+import { type Autopilot, makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
@@ -59,7 +59,7 @@ export interface LeaderDeps {
   disposables: Disposables
 }
 
-export function openLeader(deps: LeaderDeps): Leader {
+export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilot['summary'] } {
   const {
     config,
     host,
@@ -179,6 +179,7 @@ export function openLeader(deps: LeaderDeps): Leader {
     renewSession: timers.renew,
     queueCoordinate: timers.queueCoordinate,
     health: autopilot.health,
+    healthSummary: autopilot.summary,
     ca,
     expiry: expiry.env,
     reassert,

@@ -71,6 +71,8 @@ test('Prometheus scrapes it, and alerts on real faults', { skip: !PROMETHEUS && 
     })
 
   await until('all four agents are up', async () => (await query('up == 1')).length === 4)
+  const tolerant = 'consul_autopilot_failure_tolerance == 1'
+  await until('followers also report the tolerance', async () => (await query(tolerant)).length === 3)
   await untilFiring('ConsulNoRecentBackup')
 
   // Fix that, and cause other faults: a peer that never connects, a body over its limit, and a stopped server.
