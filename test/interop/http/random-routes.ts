@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out, so that the seeded requests stay those that were recorded. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/oidc-|agent\/metrics\/certificates|exported-services|operator\/backups|kv-)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|operator\/backups|kv-)/.test(
       pattern,
     ),
 )
