@@ -15,20 +15,24 @@ export function exported(keys: readonly Key[]): string {
 }
 
 /** Quoted before parsing, to keep all digits. Quotes within a string are escaped, so it cannot match there. */
-const FLAGS = /"flags"\s*:\s*(-?\d[\d.eE+-]*)/g
+const FLAGS = /"flags"\s*:\s*(-?\d[\d.eE+-]*)/gi
 
 /** @throws if the text is not a valid export */
 export function readExported(text: string): Key[] {
   const rows: unknown = JSON.parse(text.replace(/^\ufeff/, '').replace(FLAGS, '"flags":"$1"'))
   if (!Array.isArray(rows)) throw new Error('not a KV export: expected a JSON array')
   const keys = rows.map((row: Record<string, unknown> | null): Key => {
-    const { key: Key, flags, value, expires_at } = row ?? {}
+    // As in `consul kv import`, field names are case-insensitive, so the response of `?recurse` is accepted too.
+    const fields = Object.entries(row ?? {}).map(([name, each]) => [name.toLowerCase(), each] as const)
+    const { key: Key, flags, value, expires_at } = Object.fromEntries(fields.filter(([, each]) => each !== null))
     if (typeof Key !== 'string' || Key === '') throw new Error('not a KV export: an entry has no "key"')
     const invalid = (field: string) => new Error(`not a KV export: invalid "${field}" of ${JSON.stringify(Key)}`)
     const Flags = parseFlags(String(flags ?? 0))
     if (Flags === undefined) throw invalid('flags')
     const ExpiresAt = expires_at ? String(expires_at) : undefined
     if (ExpiresAt !== undefined && Number.isNaN(Date.parse(ExpiresAt))) throw invalid('expires_at')
+    // The digits of a number would pass for base64.
+    if (typeof (value ?? '') !== 'string') throw invalid('value')
     try {
       return { Key, Flags, Value: bytesOf({ text: String(value ?? ''), binary: true }), ExpiresAt }
     } catch {

@@ -81,12 +81,20 @@ test('an export is read back exactly', () => {
   )
 })
 
+test('field names of an export are case-insensitive, as in `consul kv import`', () => {
+  const expected = [{ Key: 'a', Flags: 3304740253564472344n, Value: Uint8Array.of(97), ExpiresAt: undefined }]
+  for (const key of ['key', 'Key'])
+    assert.deepEqual(readExported(`[{"${key}": "a", "Flags": 3304740253564472344, "Value": "YQ=="}]`), expected)
+})
+
 test('an invalid export is refused with the reason', () => {
   for (const [text, reason] of [
     ['{}', /JSON array/],
     ['[null]', /no "key"/],
     ['[{"key": "a", "flags": -1}]', /"flags" of "a"/],
     ['[{"key": "a", "value": "*"}]', /"value" of "a"/],
+    ['[{"key": "a", "value": 8080}]', /"value" of "a"/],
+    ['[{"key": "a", "value": true}]', /"value" of "a"/],
     ['[{"key": "a", "expires_at": "soon"}]', /"expires_at" of "a"/],
   ] as const)
     assert.throws(() => readExported(text), reason)

@@ -1,6 +1,7 @@
 /** The menu of a key or folder: export, import, rename, copy and delete. */
 import { ChevronDown, Copy, Download, type LucideIcon, PenLine, Trash2, Upload } from 'lucide-preact'
 import { useRef, useState } from 'preact/hooks'
+import { textOfFile } from '../../../src/base/file-text.ts'
 import { download } from '../../components/download.ts'
 import { Checkbox, Icon, Popover, TextField, toast, useCommonTexts } from '../../components/kit/index.ts'
 import { hasUnsaved, navigate } from '../../router.ts'
@@ -40,7 +41,8 @@ export function TreeActions({ datacenter, name, mayWrite }: KvProps & { mayWrite
   const onFile = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
     const chosen = currentTarget.files?.[0]
     currentTarget.value = ''
-    if (chosen !== undefined) void reporting(async () => setOpen(readExported(await chosen.text())))
+    if (chosen === undefined) return
+    void reporting(async () => setOpen(readExported(textOfFile(new Uint8Array(await chosen.arrayBuffer())))))
   }
   const onClose = () => setOpen(undefined)
   const button = (
