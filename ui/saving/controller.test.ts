@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from 'fast-check'
 import { ApiError } from '../../src/api/index.ts'
-import { Controller, type Subject } from './controller.ts'
+import { Controller, isUnclear, type Subject } from './controller.ts'
 import { conflictIn, isDirty, valueIn } from './state.ts'
 
 interface Row {
@@ -201,6 +201,24 @@ test('repeating a save whose response was lost is no conflict', async () => {
   store.afterRead = () => {}
   assert.equal(await editor.save(), true)
   assert.deepEqual([view(), store.writes.length], [{ value: 'mine', ...SAVED }, 1])
+})
+
+test('a validation error, which has the status 500, is not reported as a write that may have been applied', async () => {
+  for (const [status, body, isUncertain] of [
+    [500, "rpc error making call: Sources[0].Action must be set to 'allow' or 'deny'", false],
+    [500, 'rpc error making call: Bad ConnectTimeout: must be >= 0', false],
+    [500, 'Must provide a Service name to query', false],
+    [500, 'No cluster leader', false],
+    [500, 'rpc error making call: leadership lost while committing log', true],
+    [500, 'raft apply failed: raft is already shutdown', true],
+    [500, 'rpc error making call: EOF', true],
+    [500, 'rpc error making call: i/o deadline reached', true],
+    [500, 'rpc error making call: read ECONNRESET', true],
+    [500, '', true],
+    [504, 'upstream error', true],
+  ] as const)
+    assert.equal(isUnclear(new ApiError(status, body)), isUncertain, body)
+  assert.equal(isUnclear(new TypeError('Failed to fetch')), true)
 })
 
 test('a rejected write keeps the draft', async () => {

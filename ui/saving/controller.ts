@@ -218,3 +218,16 @@ function failureOf(error: unknown): Failure {
   const isUncertain = error instanceof ApiError ? error.status >= 500 : error instanceof TypeError
   return { kind: 'error', error, isUncertain }
 }
+
+/** How servers report a lost leadership, a timeout or a broken connection. */
+const INTERRUPTED =
+  /leadership|raft|shutdown|timed out|i\/o |deadline|\bEOF\b|\bE[A-Z]{4,}\b|connection (reset|closed|lost)|broken pipe|canceled|stream|\btimeout\b|^\s*$/
+
+/**
+ * Whether to tell the user that a write may have been applied. Validation errors have the status 500 too, and only their
+ * text sets them apart. The editor's state does not rely on that, and assumes the worst of every server error.
+ */
+export function isUnclear(error: unknown): boolean {
+  if (!(error instanceof ApiError)) return error instanceof TypeError
+  return error.status > 500 || (error.status === 500 && INTERRUPTED.test(error.body))
+}

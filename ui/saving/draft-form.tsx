@@ -16,6 +16,7 @@ import {
 } from '../components/kit/index.ts'
 import { useUnsaved } from '../router.ts'
 import { ConflictView } from './conflict.tsx'
+import { isUnclear } from './controller.ts'
 import { useTexts } from './texts.ts'
 import type { Draft } from './use-draft.ts'
 
@@ -142,7 +143,7 @@ function FailureNotice<S, D>({ draft: { failure, subject, conflict } }: { draft:
   return (
     <Notice tone="critical" title={texts.failed}>
       <p>{reasonOf(failure.error)}</p>
-      {failure.isUncertain && conflict === undefined && (
+      {isUnclear(failure.error) && conflict === undefined && (
         <p>{subject.isNew ? texts.uncertainCreation : texts.uncertain}</p>
       )}
     </Notice>
