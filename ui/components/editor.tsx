@@ -12,6 +12,8 @@ interface EditorProps {
   text: string
   language: Language
   readOnly?: boolean
+  /** The text is data, of which a pasted byte order mark is a part. Otherwise it is dropped, because parsers reject it. */
+  keepsBom?: boolean
   onText(text: string): void
   /** Lets the user choose the language. */
   onLanguage?: ((language: Language) => void) | undefined
@@ -22,8 +24,11 @@ const LINES_MAX = 32
 /** Debounce delay of the syntax check. */
 const CHECK_AFTER_MS = 200
 
-export function Editor({ label, text, language, readOnly = false, onText, onLanguage }: EditorProps) {
+export function Editor(props: EditorProps) {
+  const { label, text, language, readOnly = false, keepsBom, onLanguage } = props
   const texts = useTexts()
+  const onText = (next: string) =>
+    props.onText(keepsBom || text.startsWith('\ufeff') ? next : next.replace(/^\ufeff/, ''))
   const error = useSyntaxError(language, text)
   const endings = endingsName(text)
   const facts = [
@@ -62,7 +67,7 @@ export function Editor({ label, text, language, readOnly = false, onText, onLang
   )
 }
 
-type FieldProps = Required<Omit<EditorProps, 'onLanguage'>> & { isInvalid: boolean }
+type FieldProps = Required<Omit<EditorProps, 'onLanguage' | 'keepsBom'>> & { isInvalid: boolean }
 
 function Field(props: FieldProps) {
   const { label, text, language, readOnly, isInvalid } = props

@@ -84,6 +84,29 @@ suite('config entries in the web UI', { skip, timeout: 500_000 }, () => {
     )
   })
 
+  test('a name in another case, which would detach the intentions from their service, is saved only if confirmed', async () => {
+    const Sources = [{ Name: 'evil', Action: 'deny' }]
+    const storedName = async () => (await ui.must<{ Name: string }>('GET', '/v1/config/service-intentions/cart')).Name
+    await setSources(ui, 'cart', Sources)
+    await go('config/service-intentions/cart')
+    await editor(page).fill(JSON.stringify({ Kind: 'service-intentions', Name: 'Cart', Sources }))
+    await button(page, 'Save').click()
+    await page.getByRole('dialog').getByText('Rename cart to Cart?').waitFor()
+    assert.equal(await storedName(), 'cart')
+    await answer(page, 'Rename')
+    await ui.until('it is renamed', async () => (await storedName()) === 'Cart')
+    await page.getByRole('status').getByText('Saved').waitFor()
+  })
+
+  test('a pasted file with a BOM and CRLF is saved', async () => {
+    await write(defaults('pasted', 'http'))
+    await go('config/service-defaults/pasted')
+    await editor(page).press('Control+a')
+    await page.keyboard.insertText(`\ufeff${JSON.stringify(defaults('pasted', 'grpc'))}\r\n`)
+    await save(page)
+    assert.equal(await protocolOf('pasted'), 'grpc')
+  })
+
   test('an entry is created from a template, unless it exists', async () => {
     await go('config/new?name=two')
     await editor(page).getByText('"two"').waitFor()

@@ -72,6 +72,16 @@ suite('intentions in the web UI', { skip, timeout: 500_000 }, () => {
     assert.deepEqual(await sourcesOf(ui, '*'), ['* deny'])
   })
 
+  test('editing a description keeps its line breaks', async () => {
+    await setSources(ui, 'notes', [{ Name: 'api', Action: 'allow', Description: 'one\ntwo' }])
+    await go('intentions/default:default:api:default:default:notes')
+    await page.getByRole('textbox', { name: 'Description' }).press('Control+End')
+    await page.keyboard.type('!')
+    await save(page)
+    assert.equal((await entryOf('notes')).Sources[0]!.Description, 'one\ntwo!')
+    await ui.must('DELETE', '/v1/config/service-intentions/notes')
+  })
+
   test("editing or deleting a peer's source leaves the local one of that name alone", async () => {
     await setSources(ui, 'billing', [API, IMPORTED])
     await go('intentions/peer:west:default:api:default:default:billing')

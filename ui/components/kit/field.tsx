@@ -1,6 +1,6 @@
 /** Labelled form controls. Plain `input`, `select` and `textarea` elements have the same style. */
 import type { ComponentChildren, ComponentProps } from 'preact'
-import { useId } from 'preact/hooks'
+import { useId, useRef } from 'preact/hooks'
 import { classes, Icon, type IconType } from './icon.tsx'
 
 export interface FieldProps {
@@ -46,6 +46,9 @@ interface TextFieldProps
 }
 
 export function TextField({ label, help, error, onChange, type = 'text', mono, rows, ...rest }: TextFieldProps) {
+  // An `input` would delete the line breaks of a stored value at the first keystroke. The text area then stays, to keep the focus.
+  const hadBreaks = useRef(false)
+  hadBreaks.current ||= type === 'text' && /[\r\n]/.test(rest.value)
   const shared = {
     ...rest,
     class: classes(mono && 'mono'),
@@ -57,10 +60,10 @@ export function TextField({ label, help, error, onChange, type = 'text', mono, r
   return (
     <Field label={label} help={help} error={error}>
       {(control) =>
-        rows === undefined ? (
+        rows === undefined && !hadBreaks.current ? (
           <input {...control} {...shared} type={type as 'text'} />
         ) : (
-          <textarea {...control} {...shared} rows={rows} />
+          <textarea {...control} {...shared} rows={rows ?? 3} />
         )
       }
     </Field>

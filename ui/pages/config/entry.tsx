@@ -4,11 +4,12 @@ import { useState } from 'preact/hooks'
 import type { ConfigEntry } from '../../../src/api/index.ts'
 import { agentOf, isForbidden, reasonOf } from '../../agent.ts'
 import { Editor } from '../../components/editor.tsx'
-import { Badge, Button, Empty, Notice, PageHeader, toast } from '../../components/kit/index.ts'
+import { Badge, Button, confirm, Empty, Notice, PageHeader, toast } from '../../components/kit/index.ts'
 import { linkTo, navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { settings } from '../../settings.ts'
+import { syntaxError } from '../../values.ts'
 import { isSameEntry, targetOf, textOf } from './document.ts'
 import { type EntryId, isKind, KINDS, writeAccess } from './kinds.ts'
 import { PrimaryNotice, primaryConfig, useMayWrite } from './primary.tsx'
@@ -47,6 +48,13 @@ export function Entry({ datacenter, id }: EntryProps) {
   })
   const target = draft.value === undefined ? id : targetOf(draft.value)
   const isThis = typeof target !== 'string' && isSameEntry(target, id)
+  // The servers find the entry whatever the case of its name, but apply it only to the service of exactly that name.
+  const confirmSpelling = () => {
+    const stored = draft.base?.Name
+    if (typeof target === 'string' || !stored || stored === target.name) return true
+    const question = { title: texts.respell(stored, target.name), body: texts.respellHelp(stored) }
+    return confirm({ ...question, action: texts.rename, danger: true })
+  }
   const create = linkTo(datacenter, ['config', 'new'], { kind, name })
   return (
     <>
@@ -68,6 +76,7 @@ export function Entry({ datacenter, id }: EntryProps) {
           draft={draft}
           mayWrite={mayWrite === true}
           invalid={!isThis}
+          beforeSave={confirmSpelling}
           deleteQuestion={{ title: texts.deleteQuestion(labelOf(id)), body: texts.deleteHelp }}
           missing={
             <Empty
@@ -94,7 +103,9 @@ export function Entry({ datacenter, id }: EntryProps) {
                 </Notice>
               ))}
               <Editor label={texts.editor} text={text} language="json" readOnly={!mayWrite} onText={draft.edit} />
-              {(target === 'kind' || target === 'name') && <Notice tone="warning">{texts.problems[target]}</Notice>}
+              {typeof target === 'string' && syntaxError('json', text) === undefined && (
+                <Notice tone="warning">{texts.problems[target]}</Notice>
+              )}
               {typeof target !== 'string' && !isThis && (
                 <OtherEntry key={labelOf(target)} datacenter={datacenter} id={target} text={text} />
               )}

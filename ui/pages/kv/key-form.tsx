@@ -52,6 +52,7 @@ export function KeyFields({ name, draft, expires, mayExpire, readOnly, onEdit }:
         text={draft.text}
         language={draft.binary ? 'text' : (language ?? languageOf(name, draft.text))}
         readOnly={readOnly}
+        keepsBom
         onText={(text) => onEdit({ text })}
         onLanguage={draft.binary ? undefined : setLanguage}
       />
