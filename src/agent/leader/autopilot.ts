@@ -20,7 +20,7 @@ import {
   type ServerIdentity,
   serverOf,
 } from '../../core/leader/autopilot.ts'
-import { assess, type ClusterHealth } from '../../core/leader/health.ts'
+import { assess, type ClusterHealth, type HealthSummary } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AutopilotConfig } from '../../model/autopilot.ts'
@@ -34,7 +34,7 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { handOverOnDiskError } from './autopilot-handover.ts'
 import type { Duty } from './leadership.ts'
-import { type HealthSummary, healthFromFollower, sampleServers } from './server-health.ts'
+import { healthFromFollower, sampleServers } from './server-health.ts'
 
 /** Consul's intervals. */
 const HEALTH_MS: Millis = 2_000

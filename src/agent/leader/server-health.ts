@@ -4,10 +4,9 @@
  */
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { type Peer, serverOf } from '../../core/leader/autopilot.ts'
-import { assess, type ServerSample } from '../../core/leader/health.ts'
+import { assess, type HealthSummary, type ServerSample } from '../../core/leader/health.ts'
 import type { Host } from '../../host/host.ts'
 import type { AutopilotConfig } from '../../model/autopilot.ts'
-import type { OperatorHealthReply } from '../../model/operator.ts'
 import type { ServerStats } from '../../model/status.ts'
 
 export interface SampleDeps {
@@ -28,8 +27,6 @@ export function sampleServers({ datacenter, peers, members, statsOf }: SampleDep
     }),
   )
 }
-
-export type HealthSummary = Pick<OperatorHealthReply, 'Healthy' | 'FailureTolerance'>
 
 /**
  * The cluster's health as a follower sees it. Servers are compared with the leader, so without a leader that responds

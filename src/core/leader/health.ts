@@ -44,6 +44,8 @@ export interface ClusterHealth {
   health: Map<string, Health>
 }
 
+export type HealthSummary = Pick<OperatorHealthReply, 'Healthy' | 'FailureTolerance'>
+
 export function assess({ servers, leader, criteria, before, now, date }: HealthInputs): ClusterHealth {
   const health = new Map<string, Health>()
   const listed = servers.map(({ peer, member, identity, stats }): ServerHealth => {
