@@ -59,7 +59,7 @@ test('a short-lived certificate is a problem only if nothing renews it', () => {
       { subtype: 'service', name: 'renewed', not_after: at(3), auto_renewable: true },
       { subtype: 'tls', name: 'manual', not_after: at(4), auto_renewable: false },
     ],
-  } as CertificateReport
+  } as unknown as CertificateReport
   assert.deepEqual(
     assessCertificates(roots, report, 0).map(({ name, severity }) => `${name} ${severity}`),
     ['expired critical', 'stuck critical', 'renewed passing', 'manual critical', 'root warning'],
