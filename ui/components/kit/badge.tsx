@@ -79,14 +79,3 @@ export function TagList({ tags, max = Infinity }: { tags: readonly string[] | nu
     </span>
   )
 }
-
-/** A bar that shows the shares of passing, warning and critical. It is decorative: put the numbers beside it. */
-export function HealthBar(counts: { passing: number; warning: number; critical: number }) {
-  return (
-    <span class="health-bar" aria-hidden="true">
-      {(['passing', 'warning', 'critical'] as const).map(
-        (health) => counts[health] > 0 && <i key={health} class={health} style={{ flexGrow: counts[health] }} />,
-      )}
-    </span>
-  )
-}

@@ -40,7 +40,7 @@ export function Copy({ text, what, children = <code>{text}</code> }: CopyProps) 
 }
 
 /** @returns whether the browser allowed it */
-export async function copyText(text: string): Promise<boolean> {
+async function copyText(text: string): Promise<boolean> {
   try {
     await navigator.clipboard.writeText(text)
     return true

@@ -1,9 +1,9 @@
 /** The component kit, from which all pages are built. Its styles are in `ui/styles`. */
 export { defineTexts, useLanguage } from '../../texts/define.ts'
 export { LiveValue } from '../live-value.tsx'
-export { Badge, HEALTH_ICONS, type Health, HealthBar, Status, TagList, type Tone } from './badge.tsx'
+export { Badge, type Health, Status, TagList } from './badge.tsx'
 export { Actions, Button } from './button.tsx'
-export { Copy, copyText } from './copy.tsx'
+export { Copy } from './copy.tsx'
 export { Dialog, useModal } from './dialog.tsx'
 export { Checkbox, Field, RadioCards, SelectField, TextField } from './field.tsx'
 export { classes, Icon, type IconType } from './icon.tsx'
