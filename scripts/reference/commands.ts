@@ -35,7 +35,7 @@ export async function commandPages(): Promise<Page[]> {
   const list = (file: string, members: Listed[]) =>
     table(
       ['command', 'purpose'],
-      members.map((each) => [link(file, each), escaped(each.synopsis)]),
+      members.map((each) => [link(file, each), escaped(purpose(each))]),
     )
   const pages = subjects.map(([{ file, title }, members]) =>
     page(`commands/${file}.md`, `Commands: ${title}`, [
@@ -61,6 +61,11 @@ export async function commandPages(): Promise<Page[]> {
     table(['subject', 'commands'], index),
   ])
   return [...pages, end]
+}
+
+/** The synopses of top-level commands are Consul's usage text, so the manual takes the start of their description. */
+function purpose({ name, synopsis, about }: Listed): string {
+  return name.includes(' ') ? synopsis : about.split(/[.:](?:\s|$)/)[0]!.replace(/\s+/g, ' ')
 }
 
 const COMMON: ReadonlySet<Flag> = new Set(ALL_HTTP_FLAGS)

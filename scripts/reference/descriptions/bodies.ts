@@ -13,7 +13,7 @@ import {
   SERVICE_DEFINITION,
 } from './services.ts'
 
-const TOKEN = "ACL token, instead of the request's."
+const TOKEN = 'Has no effect: send the token in a header.'
 const VERB = '`get`, `set`, `cas`, `delete` or `delete-cas`. The `cas` verbs compare the `ModifyIndex` of the object.'
 const UNUSED = 'Accepted for older clients; has no effect.'
 
@@ -35,9 +35,13 @@ const TRANSACTION_OPERATION = section('Operation', {
   Node: ['An operation on a node.', { Verb: VERB, Node: ['The node.', { ...CATALOG_NODE, ...CATALOG_INDEXES }] }],
   Service: [
     'An operation on a service instance.',
-    { Verb: VERB, Node: 'Name of its node.', Service: ['The instance.', CATALOG_SERVICE] },
+    {
+      Verb: VERB,
+      Node: 'Name of its node.',
+      Service: ['The instance. Its `Connect` and `TaggedAddresses` are dropped.', CATALOG_SERVICE],
+    },
   ],
-  Check: ['An operation on a check.', { Verb: VERB, Check: ['The check.', CATALOG_CHECK] }],
+  Check: ['An operation on a check.', { Verb: VERB, Check: ['The check. Its `Type` is dropped.', CATALOG_CHECK] }],
 })
 
 const PREPARED_QUERY = section('Prepared query', {
@@ -86,13 +90,13 @@ const PREPARED_QUERY = section('Prepared query', {
 
 const INTENTION = section('Intention', {
   SourceName: 'Name of the calling service, or `*`.',
-  SourcePeer: 'Peer in which that service runs.',
+  SourcePeer: 'Refused, or ignored in a write by name: name the peer in a `service-intentions` entry.',
   DestinationName: 'Name of the called service, or `*`.',
   Action: '`allow` or `deny`.',
-  Permissions: PERMISSIONS,
-  JWT: ['A JWT that requests must have.', JWT_REQUIREMENT],
+  Permissions: [`${PERMISSIONS[0]} Only in a write by name.`, PERMISSIONS[1]],
+  JWT: ['Has no effect here: require a JWT in a permission, or in the `service-intentions` entry.', JWT_REQUIREMENT],
   Description: 'Free text of up to 512 bytes.',
-  Meta: META,
+  Meta: `${META} A write by name cannot change it.`,
   SourceType: 'Always `consul`.',
   SourceNS: 'Always `default`.',
   DestinationNS: 'Always `default`.',
@@ -134,9 +138,10 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
   }),
   SessionRequest: section('Session', {
     Name: 'Free text for operators.',
-    TTL: 'The session ends if it is not renewed within this time, from `10s` to `24h`. The servers may allow twice as long.',
+    TTL: 'The session ends if it is not renewed within this time, from `session_ttl_min` (`10s`) to `24h`. The servers may allow twice as long.',
     Behavior: 'What happens to its locked keys when it ends: `release` (default) or `delete`.',
-    LockDelay: 'Time after its end during which these keys cannot be locked; `15s` by default, at most `60s`.',
+    LockDelay:
+      'Time after its end during which these keys cannot be locked; `15s` by default. More than `60s` acts as `60s`.',
     Node: "The node that it belongs to; the agent's by default.",
     NodeChecks: 'IDs of node checks whose failure ends the session; `["serfHealth"]` by default.',
     ServiceChecks: ['Service checks whose failure ends it.', { ID: 'ID of the check.', Namespace: ENTERPRISE }],
@@ -150,7 +155,7 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
   ConnectAuthorizationRequest: section('Connection to authorize', {
     Target: 'Name of the called service.',
     ClientCertURI: "The SPIFFE ID in the caller's certificate.",
-    ClientCertSerial: 'Serial number of that certificate, as hexadecimal bytes with colons.',
+    ClientCertSerial: 'Serial number of that certificate. Has no effect: certificates are not revoked.',
   }),
   DiscoveryChainOverrides: section('Chain overrides', {
     OverrideProtocol: 'Compiles the chain for this protocol.',
@@ -182,8 +187,8 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
   KeyringRequest: section('Keyring request', {
     Key: 'The gossip key, in base64.',
     RelayFactor: 'Number of other members that relay each response, 0 to 5.',
-    LocalOnly: 'Only for listing keys.',
-    Token: TOKEN,
+    LocalOnly: 'Must be false. To list only local keys, use the query parameter.',
+    Token: 'ACL token, used only if the request has none and the agent no default token.',
   }),
   GivenAutopilotConfiguration: section('Autopilot configuration', {
     CleanupDeadServers: 'Removes failed servers from the Raft configuration.',

@@ -65,7 +65,8 @@ export const ENVOY_EXTENSIONS = [
   "Extensions that modify Envoy's configuration, in order.",
   {
     Name: '`builtin/aws/lambda`, `builtin/ext-authz`, `builtin/lua`, `builtin/property-override` or `builtin/wasm`.',
-    Required: 'If the extension fails, the proxy gets no new configuration. Otherwise the extension is skipped.',
+    Required:
+      "If the extension fails, the service's own proxy gets no new configuration. Otherwise, and for `builtin/aws/lambda`, it is skipped.",
     Arguments: 'The settings of the [extension](../envoy.md#extensions).',
     ConsulVersion: 'Applies it only with these Consul versions, such as `>= 1.16.0`.',
     EnvoyVersion: 'Applies it only to these Envoy versions.',

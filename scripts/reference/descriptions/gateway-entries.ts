@@ -12,7 +12,8 @@ const SDS = [
 ] as const
 
 const INGRESS_TLS = section('Ingress TLS', {
-  Enabled: "Serves TLS, with a certificate of the mesh's CA.",
+  Enabled:
+    "Serves TLS, with a certificate of the mesh's CA unless `SDS` names one. A listener cannot turn off the gateway's.",
   SDS,
   ...TLS_VERSIONS,
 })
@@ -54,7 +55,10 @@ const PARENTS = ['The gateways to which the route attaches.', REFERENCE] as cons
 
 const FILTERS = section('Route filters', {
   Headers: ['Changes to the headers of requests.', HEADER_CHANGES],
-  URLRewrite: ['Rewrites the path.', { Path: 'Replaces the matched prefix.' }],
+  URLRewrite: [
+    'Rewrites the path.',
+    { Path: 'Replaces the matched prefix. That of a service is ignored if its rule has several services.' },
+  ],
 })
 
 const ROUTE_MATCH = section('Route match', {
@@ -88,7 +92,7 @@ export const GATEWAY_ENTRIES = {
           Port: 'Port to listen on.',
           Protocol: "`tcp` (default), `http`, `http2` or `grpc`. Must be the services' protocol.",
           Services: ['The services behind it; only one with `tcp`.', INGRESS_SERVICE],
-          TLS: ["Overrides the gateway's TLS settings.", INGRESS_TLS],
+          TLS: ["Overrides the gateway's TLS settings, field by field.", INGRESS_TLS],
         },
       ],
       TLS: ['TLS of all listeners.', INGRESS_TLS],
@@ -103,9 +107,9 @@ export const GATEWAY_ENTRIES = {
         {
           Name: 'Name of the service, or `*` for all.',
           CAFile: "File on the gateway's host with the CA that verifies the service. Enables TLS to it.",
-          CertFile: 'File with a client certificate for the service.',
+          CertFile: 'File with a client certificate for the service. Requires `CAFile` and `KeyFile`.',
           KeyFile: 'File with its private key.',
-          SNI: "The server name to send, which the service's certificate must have.",
+          SNI: "The server name to send, which the service's certificate must have. Without it, any certificate of the CA is accepted.",
         },
       ],
     },
@@ -123,7 +127,10 @@ export const GATEWAY_ENTRIES = {
           TLS: [
             'TLS of the listener.',
             {
-              Certificates: ['The certificates to serve. Without any, the listener is plaintext.', REFERENCE],
+              Certificates: [
+                "The certificates to serve. Without any, the listener is plaintext, or serves the gateway's mesh certificate if another TLS field is set.",
+                REFERENCE,
+              ],
               MinVersion: 'Minimum version: `TLSv1_0` to `TLSv1_3`, or `TLS_AUTO`.',
               MaxVersion: 'Maximum version, with the same values.',
               CipherSuites: 'Cipher suites for TLS 1.2 and earlier, by their IANA names.',
@@ -145,7 +152,7 @@ export const GATEWAY_ENTRIES = {
           Matches: ['The rule takes the requests that satisfy any of these; all by default.', ROUTE_MATCH],
           Filters: ['Changes to these requests.', FILTERS],
           Services: [
-            'Where they go.',
+            'Where they go. A rule without services is ignored.',
             {
               Name: 'Name of the service.',
               Weight: 'Its share, relative to the other weights; 1 by default.',

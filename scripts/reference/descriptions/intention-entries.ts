@@ -25,21 +25,25 @@ export const JWT_REQUIREMENT = section('JWT requirement', {
 })
 
 export const PERMISSIONS = [
-  'Rules for HTTP requests, instead of `Action`. The first that matches decides.',
+  'Rules for HTTP requests, instead of `Action`. The first that matches decides; if none does, the default ACL policy. Not for the destination `*`.',
   section('Permission', {
     Action: '`allow` or `deny`.',
-    HTTP: ['The requests that it applies to. All conditions must hold.', HTTP_MATCH],
-    JWT: ['A JWT that these requests must have.', JWT_REQUIREMENT],
+    HTTP: ['The requests that it applies to. Required; all conditions must hold.', HTTP_MATCH],
+    JWT: [
+      'With `allow`: a JWT without which these requests are denied. With `deny`: limits the denial to requests with this JWT, but only under default allow.',
+      JWT_REQUIREMENT,
+    ],
   }),
 ] as const
 
 const LEGACY = 'Set by the servers on an intention that was created with an ID.'
 
 const REMOTE_KEYS = section('Remote key set', {
-  URI: 'URL of the key set.',
-  RequestTimeoutMs: 'Timeout of a fetch.',
+  URI: "URL of the key set. The server's certificate is verified only with `TrustedCA`.",
+  RequestTimeoutMs: 'Timeout of a fetch; 5000 by default.',
   CacheDuration: 'Time for which Envoy caches the keys.',
-  FetchAsynchronously: 'Fetches the keys before the first request needs them.',
+  FetchAsynchronously:
+    'Starts the listener without waiting for the first fetch. Envoy fetches the keys in advance either way.',
   RetryPolicy: [
     'Retries of a failed fetch.',
     {
@@ -50,10 +54,11 @@ const REMOTE_KEYS = section('Remote key set', {
   JWKSCluster: [
     'How Envoy connects to that URL.',
     {
-      DiscoveryType: '`STRICT_DNS` (default), `STATIC`, `LOGICAL_DNS`, `EDS` or `ORIGINAL_DST`.',
+      DiscoveryType:
+        '`STRICT_DNS` (default for a name), `LOGICAL_DNS`, or for an IP address `STATIC` (default). With `EDS` or `ORIGINAL_DST`, the provider accepts no JWT.',
       ConnectTimeout: 'Timeout for connecting; `5s` by default.',
       TLSCertificates: [
-        "What verifies the server's certificate: exactly one of the two fields.",
+        "What verifies the server's certificate: exactly one of the two fields. Without it, any certificate is accepted.",
         section('Key server CA', {
           TrustedCA: [
             'CA certificates, from exactly one source.',
@@ -65,7 +70,7 @@ const REMOTE_KEYS = section('Remote key set', {
             },
           ],
           CaCertificateProviderInstance: [
-            "A certificate provider from Envoy's bootstrap configuration.",
+            'Not implemented by Envoy: with it and an HTTPS URL, the provider accepts no JWT.',
             { InstanceName: 'Name of the provider.', CertificateName: 'Name of the certificate.' },
           ],
         }),
@@ -77,7 +82,7 @@ const REMOTE_KEYS = section('Remote key set', {
 export const AUTHORIZATION_ENTRIES = {
   'service-intentions': {
     summary:
-      'Says which services may call a service. `Name` is that of the destination, or `*` for all. Without a matching source, the default ACL policy decides.',
+      'Says which services may call a service. `Name` is that of the destination, or `*` for all. Without a matching source here or in the entry `*`, the default ACL policy decides.',
     fields: {
       Sources: [
         'One intention for each caller.',
@@ -122,7 +127,7 @@ export const AUTHORIZATION_ENTRIES = {
             {
               Name: 'Name of the header.',
               ValuePrefix: 'Text in front of the JWT.',
-              Forward: 'Passes the header on to the application.',
+              Forward: 'Passes the header on to the application. The value of the last header location applies to all.',
             },
           ],
           QueryParam: ['In a query parameter.', { Name: 'Name of the parameter.' }],

@@ -16,7 +16,8 @@ export const PASSIVE_HEALTH_CHECK = [
     Interval: 'Time between evaluations; `10s` by default.',
     MaxFailures: 'Consecutive failures after which an instance is ejected; 5 by default.',
     EnforcingConsecutive5xx: 'Chance that it is then ejected, in percent; 100 by default.',
-    MaxEjectionPercent: 'Share of the instances that may be ejected, in percent; 10 by default.',
+    MaxEjectionPercent:
+      'Share of the instances that may be ejected, in percent; 10 by default, and 100 for an upstream in a peer.',
     BaseEjectionTime: 'Duration of an ejection, which is multiplied by the number of ejections; `30s` by default.',
   }),
 ] as const
@@ -86,14 +87,16 @@ const UPSTREAM_CONFIG = section('Upstream settings', {
   PassiveHealthCheck: PASSIVE_HEALTH_CHECK,
   MeshGateway: MESH_GATEWAY,
   BalanceOutboundConnections: BALANCE,
-  EnvoyListenerJSON: "Replaces the upstream's listener with this one, in Envoy's JSON.",
-  EnvoyClusterJSON: "Replaces the upstream's cluster with this one, in Envoy's JSON.",
+  EnvoyListenerJSON:
+    "Replaces the upstream's listener with this one, in Envoy's JSON. Ignored if a router, splitter or resolver customizes the upstream.",
+  EnvoyClusterJSON: "Replaces the upstream's cluster with this one, in Envoy's JSON. Ignored in the same cases.",
 })
 
 const PROXY: Descriptions = {
   Mode: PROXY_MODE,
   TransparentProxy: TRANSPARENT_PROXY,
-  MutualTLSMode: '`strict` (default), or `permissive`: a transparent proxy also accepts traffic without mutual TLS.',
+  MutualTLSMode:
+    '`strict` (default), or `permissive`: a transparent proxy also accepts traffic without mutual TLS, to which intentions do not apply.',
   MeshGateway: MESH_GATEWAY,
   Expose: EXPOSE,
   EnvoyExtensions: ENVOY_EXTENSIONS,
@@ -142,7 +145,8 @@ export const DEFAULTS_ENTRIES = {
         'Settings of transparent proxies.',
         { MeshDestinationsOnly: 'Blocks their traffic to destinations that are not in the mesh.' },
       ],
-      AllowEnablingPermissiveMutualTLS: 'Lets entries set `MutualTLSMode` to `permissive`.',
+      AllowEnablingPermissiveMutualTLS:
+        'Lets entries change `MutualTLSMode` to `permissive`. Turning it off does not affect those that have it.',
       TLS: [
         'TLS between proxies.',
         {
@@ -176,10 +180,10 @@ const REMOTE_TARGET: Descriptions = {
 
 const ROUTE_DESTINATION = section('Route destination', {
   ...TARGET,
-  PrefixRewrite: 'Replaces the matched path or prefix.',
-  RequestTimeout: 'Timeout of the whole request, including retries; `15s` by default.',
+  PrefixRewrite: 'Replaces the matched path or prefix. Requires `PathExact` or `PathPrefix`.',
+  RequestTimeout: "Timeout of the whole request, including retries; the resolver's by default, otherwise `15s`.",
   IdleTimeout: 'Time for which a request may be idle.',
-  NumRetries: 'Maximum number of retries.',
+  NumRetries: 'Maximum number of retries; 1 by default. Has no effect without one of the `RetryOn` fields.',
   RetryOnConnectFailure: 'Retries if no connection can be made.',
   RetryOnStatusCodes: 'Retries on these HTTP statuses.',
   RetryOn:
@@ -204,7 +208,7 @@ const LOAD_BALANCER = section('Load balancer', {
       Field: '`header`, `cookie` or `query_parameter`.',
       FieldValue: 'Name of that header, cookie or parameter.',
       CookieConfig: [
-        'Generates the cookie if a request lacks it.',
+        'With `Session` or `TTL`, generates the cookie if a request lacks it.',
         { Session: 'Generates a session cookie.', TTL: 'Lifetime of any other cookie.', Path: 'Path of the cookie.' },
       ],
       SourceIP: "Hashes the caller's IP address instead of a field.",
@@ -251,7 +255,10 @@ export const ROUTING_ENTRIES = {
         },
       ],
       DefaultSubset: 'The subset for traffic that names none; all instances by default.',
-      Redirect: ['Sends all traffic elsewhere. Excludes `Failover`.', REMOTE_TARGET],
+      Redirect: [
+        'Sends all traffic elsewhere. Excludes `Failover`. A subset or a peer needs an explicit `Service`.',
+        REMOTE_TARGET,
+      ],
       Failover: [
         'Where traffic goes while no instance is healthy, by subset. `*` is for all others.',
         {
@@ -263,7 +270,8 @@ export const ROUTING_ENTRIES = {
         },
       ],
       ConnectTimeout: 'Timeout for connecting to an instance; `5s` by default.',
-      RequestTimeout: 'Timeout of an HTTP request; `15s` by default.',
+      RequestTimeout:
+        'Timeout of an HTTP request; `15s` by default. Behind a splitter, it applies only if all splits have the same.',
       LoadBalancer: ['How requests are spread over the instances.', LOAD_BALANCER],
       PrioritizeByLocality: BY_LOCALITY,
     },

@@ -43,10 +43,12 @@ const CHECK_SETTINGS: Descriptions = {
   AliasNode: "Alias check: the node of that service, or the node to mirror. The agent's own by default.",
   SuccessBeforePassing: 'Consecutive successes before the check passes; 1 by default.',
   FailuresBeforeWarning: 'Consecutive failures before the check warns; `FailuresBeforeCritical` by default.',
-  FailuresBeforeCritical: 'Consecutive failures before the check is critical; 1 by default.',
+  FailuresBeforeCritical:
+    'Consecutive failures before the check is critical; 1 by default. The first result of a new check applies regardless of thresholds.',
   DeregisterCriticalServiceAfter:
     'Deregisters the service once the check has been critical for this long, at least `1m`.',
-  OutputMaxSize: 'Maximum bytes of output to store; 4096 by default.',
+  OutputMaxSize:
+    "Maximum bytes of output to store. The default and the upper limit are the agent's `check_output_max_size` (4096).",
 }
 
 export const CHECK_DEFINITION = section('Check', {
@@ -77,7 +79,7 @@ const UPSTREAM = section('Upstream', {
 })
 
 const PROXY = section('Proxy', {
-  DestinationServiceName: 'Name of the service that the proxy represents. A sidecar inherits it.',
+  DestinationServiceName: "The service whose identity the proxy has. A sidecar's default is its service.",
   DestinationServiceID: 'ID of the instance whose sidecar this is. A sidecar inherits it.',
   LocalServiceAddress: 'Address at which the proxy reaches the application; `127.0.0.1` by default.',
   LocalServicePort: "Port at which it reaches the application. A sidecar's default is its service's port.",
@@ -109,7 +111,10 @@ const SERVICE_SETTINGS: Descriptions = {
   Meta: META,
   Weights: [
     'Weights in SRV records and in the load balancing of Envoy.',
-    { Passing: 'Weight while all checks pass; 1 by default.', Warning: 'Weight while a check warns; 1 by default.' },
+    {
+      Passing: 'Weight while all checks pass; 1 by default.',
+      Warning: 'Weight while a check warns; 1 by default, but 0 in a request that sets only `Passing`.',
+    },
   ],
   EnableTagOverride: "Keeps tags that were changed in the catalog, instead of restoring the agent's.",
   Locality: LOCALITY,
@@ -120,7 +125,7 @@ const SERVICE_SETTINGS: Descriptions = {
     {
       Native: 'The application speaks mutual TLS itself, without a proxy.',
       SidecarService: [
-        'Also registers a sidecar proxy, as `ID-sidecar-proxy`, with a free port and checks. May be empty.',
+        'Also registers a sidecar proxy, as `ID-sidecar-proxy`, with a free port and checks. May be empty. Only agents do so, not the catalog.',
         () => SERVICE_DEFINITION,
       ],
     },

@@ -14,7 +14,7 @@ const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 const bootstrap = command({
   usage: 'consul acl bootstrap [options] [SECRET]',
   about:
-    "Creates the cluster's first management token. This works only once, unless the bootstrap is reset on the servers. SECRET is the path of a file, or - for standard input, containing the UUID to use as the token's secret ID. If it is omitted, a secret ID is generated.",
+    "Creates the cluster's first management token. This works only once, unless the bootstrap is reset on the servers. SECRET is the path of a file, or - for standard input, whose content, a UUID, becomes the token's secret ID. Without it, the servers generate one.",
   flags: [...HTTP, FORMAT],
   async run(io, flags, args) {
     if (args.length > 1) {

@@ -131,7 +131,7 @@ Filter by node or by node metadata:
       valueName: 'key=value',
       help: 'Show only services on nodes with this metadata. If repeated, all pairs must match.',
     },
-    { name: 'tags', kind: 'bool', help: "Show each service's tags as a comma-separated list." },
+    { name: 'tags', kind: 'bool', help: 'Also print the tags of each service, joined by commas.' },
   ],
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1

@@ -44,7 +44,7 @@ const proxy = command({
     stringFlag('pprof-addr', 'Accepted for compatibility with Consul, and ignored.'),
     boolFlag('register', 'Register the proxy with the agent while it runs. Requires -listen.'),
     stringFlag('register-id', 'Suffix for the registered service ID, to distinguish multiple proxies.'),
-    stringFlag('service', 'Name of the service that the proxy represents.'),
+    stringFlag('service', 'The service whose identity the proxy has.'),
     stringFlag(
       'service-addr',
       'Address of the local service that inbound connections are forwarded to. Used with -listen and -service.',

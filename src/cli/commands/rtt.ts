@@ -12,7 +12,7 @@ import { CLIENT_FLAGS } from '../http-flags.ts'
 const rtt: Command = command({
   usage: 'consul rtt [options] node1 [node2]',
   about:
-    "Estimates the round-trip time between two nodes from their network coordinates. If node2 is omitted, the agent's own node is used.",
+    "Prints the round-trip time that the network coordinates of two nodes predict. If node2 is omitted, the agent's own node is used.",
   flags: [...CLIENT_FLAGS, boolFlag('wan', 'Use WAN coordinates. Specify each server as name.datacenter.')],
   async run(io, flags, names) {
     if (names.length < 1 || names.length > 2) {

@@ -9,7 +9,9 @@ export const NODE_KEYS = [
     'Datacenter that is authoritative for ACLs, config entries, intentions and the root CA.',
     { defaultText: '`datacenter`' },
   ),
-  string('node_name', 'Name of this node; must be unique in the datacenter.', { defaultText: 'the host name' }),
+  string('node_name', "The node's name, which no other node of the datacenter may have.", {
+    defaultText: 'the host name',
+  }),
   string('node_id', 'UUID of this node.', { defaultText: 'generated, and stored in `data_dir`' }),
   boolean('disable_host_node_id', 'Generates a random node ID instead of deriving it from the host.', {
     default: true,
