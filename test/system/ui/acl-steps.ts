@@ -15,7 +15,8 @@ export async function save(page: Page): Promise<void> {
   await saved(page)
 }
 
-export const saved = (page: Page): Promise<void> => page.getByRole('status').getByText('Saved').waitFor()
+export const saved = (page: Page): Promise<void> =>
+  page.getByRole('status').getByText('Saved', { exact: true }).waitFor()
 
 /**
  * Saves, and runs `change` while the write is on its way to the agent. No live update can warn of that change, so only

@@ -4,7 +4,7 @@ import { after, afterEach, before } from 'node:test'
 import type { Page } from 'playwright-core'
 import { type Consul, connect } from '../../../src/api/index.ts'
 import type { DatacenterOptions } from '../../support/envoy/datacenter.ts'
-import { checkAccessible } from './accessibility.ts'
+import { checkAppearance } from './appearance.ts'
 import { browsing } from './browser.ts'
 import { MANAGEMENT, type SecuredUi, startSecuredUi } from './secured.ts'
 
@@ -45,21 +45,6 @@ export function kvPages(options?: DatacenterOptions) {
       const pair = await entry(key)
       return pair === null ? undefined : Buffer.from(pair.Value).toString()
     },
-    /** Checks the page on a desktop in light colours, and on a phone in dark ones. */
-    async checkLooks() {
-      const { page } = all
-      const check = async () => {
-        await page.waitForFunction(
-          'document.documentElement.scrollWidth <= innerWidth && !document.getAnimations().length',
-        )
-        await checkAccessible(page)
-      }
-      await check()
-      await page.emulateMedia({ colorScheme: 'dark' })
-      await page.setViewportSize({ width: 375, height: 720 })
-      await check()
-      await page.emulateMedia({ colorScheme: 'light' })
-      await page.setViewportSize({ width: 1280, height: 720 })
-    },
+    checkLooks: () => checkAppearance(all.page),
   })
 }

@@ -1,17 +1,12 @@
 /** Steps that the browser tests of intentions and config entries share. */
-import type { Locator, Page } from 'playwright-core'
+import type { Page } from 'playwright-core'
+import { button, save } from './acl-steps.ts'
 import type { SecuredUi } from './secured.ts'
 
-export const button = (within: Page | Locator, name: string): Locator =>
-  within.getByRole('button', { name, exact: true })
+export { button, save }
 
 /** Answers the open confirmation. */
 export const answer = (page: Page, name: string): Promise<void> => button(page.getByRole('dialog'), name).click()
-
-export async function save(page: Page): Promise<void> {
-  await button(page, 'Save').click()
-  await page.getByRole('status').getByText('Saved', { exact: true }).waitFor()
-}
 
 /** Makes a concurrent change at the worst moment: after the page has sent its next write, and before that arrives. */
 export async function beforeNextWrite(page: Page, change: () => Promise<unknown>): Promise<void> {

@@ -58,7 +58,7 @@ suite('pages during an outage', { skip, timeout: 240_000 }, () => {
     await editing.getByText('The agent is not responding').waitFor({ state: 'detached' })
     await quorum.until('writes work', async () => (await own.ask('PUT', '/v1/kv/x', 'x')).body.trim() === 'true')
     await editing.getByRole('button', { name: 'Save' }).click()
-    await editing.getByText('Saved').waitFor()
+    await editing.getByText('Saved', { exact: true }).waitFor()
     await quorum.until('it is stored', async () => (await own.ask('GET', '/v1/kv/app?raw')).body === 'typed by hand')
     await reading.getByRole('link', { name: own.name }).waitFor()
     await assertRecovered('after-restart')
