@@ -62,8 +62,7 @@ export function usePermissionState(
  * @returns the results in the same order; undefined where not yet known
  */
 export function usePermissions(datacenter: string, accesses: readonly AclAccess[]): (boolean | undefined)[] {
-  usePreference('token')
-  const token = getPreference('token')
+  const token = usePreference('token')
   const connected = useConnected()
   const [, rerender] = useState({})
   const keys = accesses.map(({ Resource, Access, Segment = '' }) =>

@@ -53,8 +53,8 @@ let position = positionOfEntry() ?? 0
 let shown = location.href
 history.replaceState({ position }, '')
 
-/** Asks the user if a form has unsaved changes. Call it before anything else that discards the page. */
-export function mayLeave(): boolean {
+/** Asks the user if a form has unsaved changes. */
+function mayLeave(): boolean {
   const [form] = unsaved
   return form === undefined || confirm(form.question)
 }
@@ -115,7 +115,7 @@ export function useUnsaved(question: string | undefined): void {
   }, [question])
 }
 
-/** Whether a form has unsaved changes. Such a form stays open even if its object changes or is deleted. */
+/** Whether a form has unsaved changes. */
 export function hasUnsaved(): boolean {
   return unsaved.size > 0
 }

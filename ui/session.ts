@@ -1,5 +1,5 @@
 /** The user's token, theme and language, stored in the browser's localStorage. */
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 
 const listeners = new Set<() => void>()
 
@@ -36,9 +36,10 @@ export function setPreference<K extends keyof Preferences>(name: K, value: Prefe
 }
 
 export function usePreference<K extends keyof Preferences>(name: K): Preferences[K] {
-  const [value, setValue] = useState(getPreference(name))
-  useEffect(() => onPreferenceChange(() => setValue(getPreference(name))), [name])
-  return value
+  const [, setValue] = useState(getPreference(name))
+  // A plain effect would miss a change before the next paint.
+  useLayoutEffect(() => onPreferenceChange(() => setValue(getPreference(name))), [name])
+  return getPreference(name)
 }
 
 /** @returns a function that unsubscribes */

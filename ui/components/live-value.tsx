@@ -1,9 +1,7 @@
 /** Renders a live read: its value, or a loading, not-found, forbidden or error state. */
 import { FileQuestionMark } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
-import { useRef } from 'preact/hooks'
 import type { Live } from '../live.ts'
-import { hasUnsaved } from '../router.ts'
 import { Button } from './kit/button.tsx'
 import { Empty, Forbidden, Loading, Notice } from './kit/notice.tsx'
 import { useCommonTexts } from './kit/texts.ts'
@@ -22,14 +20,10 @@ export function LiveValue<T>({ live, missing, children }: LiveValueProps<T>) {
       {live.failure}
     </Notice>
   )
-  // A form with unsaved changes stays open when its object is deleted.
-  const lastValue = useRef<T | undefined>(undefined)
-  if (live.value !== undefined || !hasUnsaved()) lastValue.current = live.value
-  if (lastValue.current !== undefined) {
+  if (live.value !== undefined) {
     return (
       <>
         {failure}
-        {live.missing && <Notice tone="warning">{texts.deleted}</Notice>}
         {live.refresh !== undefined && (
           <Notice
             actions={
@@ -41,7 +35,7 @@ export function LiveValue<T>({ live, missing, children }: LiveValueProps<T>) {
             {texts.tooLarge}
           </Notice>
         )}
-        {children(lastValue.current)}
+        {children(live.value)}
       </>
     )
   }
