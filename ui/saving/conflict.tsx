@@ -29,8 +29,9 @@ export function ConflictView<S, D>({ draft, conflict, maySave, mayProceed }: Con
     }
   }, [changes, kind, opened, theirs, mine])
   const overwrite = async () => {
+    if (!(await mayProceed())) return
     draft.rebase(draft.value!)
-    if (await mayProceed()) await draft.save()
+    await draft.save()
   }
   return (
     <section class="conflict stack" aria-label={texts.conflict} tabIndex={-1}>

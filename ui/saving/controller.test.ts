@@ -290,3 +290,15 @@ test('in any interleaving, no write replaces a value that the user has not seen,
     { seed: 1, numRuns: 1000 },
   )
 })
+
+test('resolving a conflict does not overwrite a change that arrived during the confirmation', async () => {
+  const { store, editor, view } = await editing('opened', 'mine')
+  store.put('seen')
+  await editor.refresh()
+  const seen = editor.state.latest
+  store.put('unseen')
+  await editor.refresh()
+  editor.rebase('mine', seen)
+  assert.equal(await editor.save(), false)
+  assert.deepEqual([view().conflict, store.writes], ['changed', []])
+})

@@ -81,9 +81,9 @@ export class Controller<S, D> {
     this.#apply({ kind: 'discard' })
   }
 
-  /** Resolves a conflict with this draft, without saving it. */
-  rebase(draft: D): void {
-    if (!this.state.isBusy && !this.subject.isNew) this.#apply({ kind: 'rebase', draft })
+  /** Resolves a conflict with this draft, without saving it. @param seen the version that the conflict showed */
+  rebase(draft: D, seen = this.state.latest): void {
+    if (!this.state.isBusy && !this.subject.isNew) this.#apply({ kind: 'rebase', draft, seen })
   }
 
   tokenChanged(): void {

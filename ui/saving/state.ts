@@ -47,8 +47,8 @@ export type Event<S, D> =
   | { kind: 'written'; stored?: S }
   | { kind: 'failed'; failure: Failure | undefined }
   | { kind: 'end' }
-  /** The user has seen the conflict, and continues with this draft on top of the latest version. */
-  | { kind: 'rebase'; draft: D }
+  /** The user has seen the conflict, and continues with this draft on top of the version that it showed. */
+  | { kind: 'rebase'; draft: D; seen: S | null | undefined }
   | { kind: 'discard' }
   /** The token changed: forget what the previous one has read, unless edits are based on it. */
   | { kind: 'forget' }
@@ -89,7 +89,7 @@ export function step<S, D>(shape: Shape<S, D>, state: State<S, D>, event: Event<
     case 'end':
       return { ...state, isBusy: false }
     case 'rebase':
-      return { ...state, base: state.latest, draft: event.draft, sent: undefined, failure: undefined }
+      return { ...state, base: event.seen, draft: event.draft, sent: undefined, failure: undefined }
     case 'discard':
       return state.isBusy ? state : { ...initialState<S, D>(undefined), base: state.latest, latest: state.latest }
     case 'forget':

@@ -28,7 +28,7 @@ export interface Draft<S, D> extends Pick<State<S, D>, 'base' | 'latest' | 'isBu
   subject: Subject<S, D>
   edit(draft: D): void
   discard(): void
-  /** Resolves the conflict with this draft, without saving it. */
+  /** Resolves the conflict of this render with this draft, without saving it. A later change conflicts again. */
   rebase(draft: D): void
   /** @returns whether it was saved; errors are in `failure` */
   save(): Promise<boolean>
@@ -71,7 +71,7 @@ export function useDraft<S, D>(options: DraftOptions<S, D>): Draft<S, D> {
     subject: options,
     edit: (draft) => controller.edit(draft),
     discard: () => controller.discard(),
-    rebase: (draft) => controller.rebase(draft),
+    rebase: (draft) => controller.rebase(draft, latest),
     save: () => controller.save(),
     remove: (stored) => controller.remove(stored),
     refresh: () => void controller.refresh(),
