@@ -121,6 +121,14 @@ suite('requests', () => {
     assert.equal(escapePath('a/..b/.c'), 'a/..b/.c')
   })
 
+  test('the keys "." and ".." are refused, because fetch would resolve them', async (t) => {
+    const sent = t.mock.method(globalThis, 'fetch', async () => new Response('true'))
+    const { kv } = connect({ address: 'http://127.0.0.1:1', transport: fetchTransport })
+    for (const key of ['.', '..']) await assert.rejects(kv.delete(key, { recurse: true }), RangeError)
+    assert.equal(sent.mock.callCount(), 0)
+    for (const key of ['./', 'a/..', '...', '.a']) assert.equal(await kv.delete(key), true)
+  })
+
   test("escapePath keeps the characters that Go's client keeps", () => {
     assert.equal(escapePath("a/b$&+,:;=@-_.~!'()*?#%é "), 'a/b$&+,:;=@-_.~%21%27%28%29%2A%3F%23%25%C3%A9%20')
   })

@@ -205,6 +205,8 @@ export function escapePath(text: string): string {
 }
 
 const DOT_SEGMENT = /(?:^|\/)\.\.?(?:\/|$)/
+/** A name that is only a dot segment has no slash to escape. */
+const DOT_NAME = /^[^?]*\/v1\/[^?]*\/\.\.?(?:[/?]|$)/
 
 /** Bytes that are not valid UTF-8 are represented as lone surrogates (base/text.ts). */
 function escapeBytes(text: string): string {
@@ -270,6 +272,8 @@ async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
 
 /** The default transport, based on `fetch`. */
 export const fetchTransport: Transport = async ({ url, body: requestBody, streamed, ...request }) => {
+  // The key "." would become the root, and a recursive delete would remove all keys.
+  if (DOT_NAME.test(url)) throw new RangeError('the names "." and ".." cannot be used in the path of a URL')
   const isStream = requestBody !== undefined && typeof requestBody !== 'string' && !(requestBody instanceof Uint8Array)
   const sent = isStream ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
   // Disable compression for streams: Consul's log stream would declare gzip but arrive uncompressed.
