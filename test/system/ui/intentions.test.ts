@@ -266,6 +266,13 @@ suite('intentions in the web UI', { skip, timeout: 500_000 }, () => {
     await button(own, 'Create').click()
     await own.getByRole('link', { name: 'cron → web' }).waitFor()
 
+    // Other intentions are hidden from this token, and its service has none.
+    await ui.must('DELETE', '/v1/config/service-intentions/*')
+    const fresh = await ui.token('service "fresh" { policy = "write" intentions = "write" }')
+    const tab = await open(ui.url('services/fresh/intentions'), ui.loggedIn(fresh.SecretID))
+    await tab.getByText('Some results are hidden by ACLs.').waitFor()
+    await tab.getByRole('link', { name: 'Create intention' }).waitFor()
+
     const anonymous = await open(ui.url('intentions'))
     await anonymous.getByText('Log in to see this').waitFor()
   })

@@ -61,7 +61,8 @@ export default function Service({ route }: { route: Route }) {
     const instances = own.value.length === 0 && peer ? (endpoints.value ?? []) : own.value
     return withProxies(instances, endpoints.value ?? [])
   }, [own.value, endpoints.value, isLoading, peer])
-  const props = { route, name, peer, live: { ...own, value } }
+  const failure = own.failure ?? endpoints.failure
+  const props = { route, name, peer, live: { ...own, value, failure, filtered: own.filtered || endpoints.filtered } }
 
   const tab = TABS.find((each) => each === (first || 'instances'))
   // Early versions of Consul's UI had `services/NAME/NODE/ID`.

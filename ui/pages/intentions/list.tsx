@@ -80,8 +80,9 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
 
   if (own.length === 0) {
     return (
-      <Empty live={live} icon={ArrowRightLeft} title={texts.none} actions={action}>
-        {texts.noneHelp}
+      // The read covers all services, so it is filtered for any token that may create intentions for only this one.
+      <Empty live={action ? undefined : live} icon={ArrowRightLeft} title={texts.none} actions={action}>
+        {texts.noneHelp} {live.filtered && common.filtered}
       </Empty>
     )
   }
