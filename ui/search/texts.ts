@@ -1,19 +1,19 @@
 /** The strings of the search. */
-import { defineTexts } from '../texts/define.ts'
+import { counted, defineTexts } from '../texts/define.ts'
 
 export const useTexts = defineTexts({
   en: {
     results: 'Results',
     groups: { services: 'Services', nodes: 'Nodes', keys: 'Keys', pages: 'Pages' },
     failing: 'Failing services',
-    instances: (count: number) => (count === 1 ? '1 instance' : `${count} instances`),
+    instances: (count: number) => counted(count, 'instance'),
     peer: (name: string) => `peer ${name}`,
     showAll: (count: number) => `Show all ${count.toLocaleString('en')}`,
     scan: 'Search all keys',
     scanHelp: 'So far, most were only compared by their start',
     scanning: (count: number) => `Searched ${count.toLocaleString('en')} keys…`,
     searching: 'Searching…',
-    found: (count: number) => (count === 1 ? '1 result' : `${count} results`),
+    found: (count: number) => counted(count, 'result'),
     nothing: 'No service, node or key matches.',
     anonymous: 'Log in to search what anonymous requests may not read.',
     move: 'move',

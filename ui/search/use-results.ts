@@ -4,6 +4,7 @@ import { useMemo } from 'preact/hooks'
 import type { UiService } from '../../src/api/index.ts'
 import type { Health, IconType } from '../components/kit/index.ts'
 import { useLive } from '../live.ts'
+import { healthOfService } from '../pages/catalog/health.ts'
 import { linkToKey } from '../pages/kv-links.ts'
 import { linkTo } from '../router.ts'
 import { LINKS } from '../shell/links.ts'
@@ -63,7 +64,7 @@ export function useResults(datacenter: string, text: string) {
       label: service.Name,
       icon: Boxes,
       detail: service.PeerName ? texts.peer(service.PeerName) : texts.instances(service.InstanceCount),
-      health: healthOf(service),
+      health: healthOfService(service),
       target: linkTo(datacenter, ['services', service.Name], { peer: service.PeerName }),
     })
     const pages = group(
@@ -81,7 +82,7 @@ export function useResults(datacenter: string, text: string) {
     const withoutProxies = all.filter(({ Kind }) => Kind !== 'connect-proxy')
     if (text === '') {
       const failing = ['critical', 'warning'].flatMap((health) =>
-        withoutProxies.filter((each) => healthOf(each) === health),
+        withoutProxies.filter((each) => healthOfService(each) === health),
       )
       return [{ title: texts.failing, rank: 0, results: failing.slice(0, GROUP_RESULTS_MAX).map(serviceResult) }, pages]
     }
@@ -133,10 +134,4 @@ export function useResults(datacenter: string, text: string) {
     failure: keys.failure ?? lives.find(({ failure, forbidden }) => failure !== undefined && !forbidden)?.failure,
     scanned: keys.scanned,
   }
-}
-
-function healthOf({ ChecksCritical, ChecksWarning, ChecksPassing }: UiService): Health {
-  if (ChecksCritical > 0) return 'critical'
-  if (ChecksWarning > 0) return 'warning'
-  return ChecksPassing > 0 ? 'passing' : 'none'
 }

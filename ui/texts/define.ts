@@ -33,3 +33,8 @@ export interface TextsHook<T> {
 export function defineTexts<T>(all: { en: T; 'zh-CN': NoInfer<T> }): TextsHook<T> {
   return Object.assign(() => all[useLanguage()], { current: () => all[currentLanguage()] })
 }
+
+/** A number with an English noun whose plural ends in "s": "1 key", "2,000 keys". */
+export function counted(count: number, noun: string): string {
+  return `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+}

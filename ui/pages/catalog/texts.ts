@@ -1,7 +1,5 @@
 /** The strings of the pages about services and nodes. */
-import { defineTexts } from '../../texts/define.ts'
-
-const counted = (count: number, noun: string) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+import { counted, defineTexts } from '../../texts/define.ts'
 
 export const useTexts = defineTexts({
   en: {

@@ -18,7 +18,6 @@ import {
 import { type Requested, useRequest } from '../../components/use-request.ts'
 import { useLive } from '../../live.ts'
 import { Diff } from '../../saving/diff.tsx'
-import { toBase64 } from '../../values.ts'
 import { kvAgent } from './agent.ts'
 import { useChangeColumns } from './author.tsx'
 import { reporting } from './deletion.tsx'
@@ -190,10 +189,14 @@ function Versions({ datacenter, name, all, limit, mayWrite, onMore, onRestored }
   )
 }
 
+function isSameValue(a: Uint8Array, b: Uint8Array): boolean {
+  return a.length === b.length && a.every((byte, at) => byte === b[at])
+}
+
 function changeOf(version: KVVersion, before: KVVersion | undefined) {
   if (version.Deleted) return 'deleted'
   if (version.CreateIndex === version.ModifyIndex) return 'created'
-  if (before === undefined || toBase64(before.Value) !== toBase64(version.Value)) return 'changed'
+  if (before === undefined || !isSameValue(before.Value, version.Value)) return 'changed'
   if ((before.Session ?? '') !== (version.Session ?? '')) return version.Session ? 'locked' : 'released'
   return before.Flags === version.Flags ? 'rewritten' : 'flags'
 }

@@ -1,10 +1,10 @@
 /** The strings of the KV pages. Those of the history are in history-texts.ts. */
-import { defineTexts } from '../../texts/define.ts'
+import { counted, defineTexts } from '../../texts/define.ts'
 
 const NAMES_SHOWN = 5
 
 export const number = (count: number) => count.toLocaleString('en')
-export const keys = (count: number) => `${number(count)} ${count === 1 ? 'key' : 'keys'}`
+export const keys = (count: number) => counted(count, 'key')
 const some = (names: readonly string[]) =>
   names.slice(0, NAMES_SHOWN).join(', ') + (names.length > NAMES_SHOWN ? ', …' : '')
 
@@ -51,7 +51,7 @@ export const useTexts = defineTexts({
     expires: 'Expires',
     details: 'Details',
     size: 'Size',
-    bytes: (count: number) => `${number(count)} ${count === 1 ? 'byte' : 'bytes'}`,
+    bytes: (count: number) => counted(count, 'byte'),
     modifyIndex: 'Modify index',
     createIndex: 'Create index',
     lockIndex: 'Lock index',

@@ -1,5 +1,5 @@
 /** The strings of the topology, its metrics, the routing graph and the tabs of gateways. */
-import { defineTexts } from '../../texts/define.ts'
+import { counted, defineTexts } from '../../texts/define.ts'
 
 type StatLabels = Record<'RPS' | 'ER' | 'P50' | 'P99' | 'CR' | 'RX' | 'TX' | 'NR', [short: string, long: string]>
 
@@ -8,7 +8,7 @@ const compact = (language: string) =>
 
 export const useTexts = defineTexts({
   en: {
-    instances: (count: number) => (count === 1 ? '1 instance' : `${count} instances`),
+    instances: (count: number) => counted(count, 'instance'),
     noInstances: 'No instances',
     protocol: 'Protocol',
     peer: (name: string) => `peer ${name}`,

@@ -1,7 +1,5 @@
 /** The strings of the overview and of the servers page. */
-import { defineTexts } from '../../texts/define.ts'
-
-const counted = (count: number, noun: string) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`
+import { counted, defineTexts } from '../../texts/define.ts'
 
 export const useTexts = defineTexts({
   en: {

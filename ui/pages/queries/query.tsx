@@ -21,6 +21,7 @@ import { linkTo, navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
+import { addressOf } from '../catalog/filters.ts'
 import { useTexts } from './texts.ts'
 
 const TEMPLATE: PreparedQuery = {
@@ -144,7 +145,7 @@ function Result({ datacenter, query }: { datacenter: string; query: PreparedQuer
                     id: 'Address',
                     header: common.address,
                     show: 'always',
-                    cell: ({ Node, Service }) => <code>{`${Service.Address || Node.Address}:${Service.Port}`}</code>,
+                    cell: (row) => <code>{addressOf(row)}</code>,
                   },
                 ]}
               />
