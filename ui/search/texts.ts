@@ -10,7 +10,7 @@ export const useTexts = defineTexts({
     peer: (name: string) => `peer ${name}`,
     showAll: (count: number) => `Show all ${count.toLocaleString('en')}`,
     scan: 'Search all keys',
-    scanHelp: 'So far, most were only compared by their start',
+    scanHelp: 'Most keys have only been matched by prefix',
     scanning: (count: number) => `Searched ${count.toLocaleString('en')} keys…`,
     searching: 'Searching…',
     found: (count: number) => counted(count, 'result'),

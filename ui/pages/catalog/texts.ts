@@ -230,7 +230,7 @@ export const useTexts = defineTexts({
       'connect-proxy': 'Sidecar 代理',
       'api-gateway': 'API 网关',
       'ingress-gateway': '入口网关',
-      'terminating-gateway': '终端网关',
+      'terminating-gateway': '终止网关',
       'mesh-gateway': '网格网关',
       'in-mesh': '在网格中',
       'not-in-mesh': '不在网格中',

@@ -35,8 +35,8 @@ export const useTexts = defineTexts({
     replace: 'Replace',
     problems: {
       syntax: 'The text must be a JSON object.',
-      kind: 'Give exactly one Kind.',
-      name: 'Give exactly one Name.',
+      kind: 'Specify exactly one Kind.',
+      name: 'Specify exactly one Name.',
     },
     otherEntry: (id: string) => `This text names another entry: ${id}`,
     otherEntryHelp:

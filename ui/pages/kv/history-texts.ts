@@ -69,7 +69,7 @@ export const useHistoryTexts = defineTexts({
     prefix: 'Prefix',
     prefixHelp: 'Leave it empty for all keys.',
     versionsPerKey: 'Versions per key',
-    badVersions: 'Enter a whole number from 2.',
+    badVersions: 'Enter a whole number of at least 2.',
     age: 'Keep for',
     ageHelp: 'Such as 12h or 30d; empty for no limit.',
     ruleExists: 'This prefix already has a rule. Change it with “consul kv retention”.',
