@@ -33,6 +33,8 @@ interface Read {
   /** The position from which the read resumes. */
   mark: string
   last?: FollowedRead
+  /** The agent rejects every stream that has this URL. */
+  isRefused?: true
   tabs: Set<Tab>
 }
 
@@ -82,7 +84,9 @@ export class Hub {
 
   /** Opens and closes streams to match the reads. A stream whose reads are unchanged stays open. */
   #reconcile(): void {
-    const groups = groupsOf([...this.#reads.values()].filter(({ last }) => last?.Kind !== 'too-large'))
+    const groups = groupsOf(
+      [...this.#reads.values()].filter(({ last, isRefused }) => !isRefused && last?.Kind !== 'too-large'),
+    )
     let due = groups
     if (groups.length > STREAMS_MAX) {
       due = Array.from({ length: STREAMS_MAX }, (_, i) => groups[(this.#turn + i) % groups.length]!)
@@ -126,8 +130,16 @@ export class Hub {
     const headers: Record<string, string> = { 'Last-Event-ID': group.map(({ mark }) => mark).join(',') }
     if (token !== '') headers['X-Consul-Token'] = token
     const response = await fetch(`${this.#apiRoot}/v1/follow?${group.map(parameterOf).join('&')}`, { headers, signal })
-    if (!response.ok || response.body === null) throw new Error(await response.text())
-    return response.body
+    if (response.ok && response.body !== null) return response.body
+    const error = await response.text()
+    // One tab's URL, such as that of the key `../../a`, must not stop the reads of the others.
+    const refused = response.status === 400 && group.find(({ url }) => error.includes(JSON.stringify(url)))
+    if (refused) {
+      refused.isRefused = true
+      this.#publish(group, { Url: refused.url, Kind: 'failure', Body: error, mark: '' })
+      this.#reconcile()
+    }
+    throw new Error(error)
   }
 
   async #receive(group: Group, body: ReadableStream<Uint8Array<ArrayBuffer>>, signal: AbortSignal): Promise<void> {

@@ -71,6 +71,15 @@ suite('the live hub', { timeout: 120_000 }, () => {
     assert.deepEqual(streams, { open: 0, most: 1, opened: 1 })
   })
 
+  test("a read that the agent refuses to follow fails alone, and other tabs' reads stay live", async (context) => {
+    const hub = new Hub(agent.http)
+    await consul.kv.put('beside', 'one')
+    const odd = openTab(context, hub, ROOT, ['/v1/kv/..%2F..%2Fkey'])
+    const other = openTab(context, hub, ROOT, ['/v1/kv/beside?raw'])
+    await odd.until(({ Kind }) => Kind === 'failure')
+    await other.until(({ Body }) => Body === 'one')
+  })
+
   test('more reads than three streams can carry all stay live', async (context) => {
     const streams = watchStreams(context)
     const hub = new Hub(agent.http)
