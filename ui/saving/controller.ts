@@ -82,7 +82,7 @@ export class Controller<S, D> {
   }
 
   /** Resolves a conflict with this draft, without saving it. @param seen the version that the conflict showed */
-  rebase(draft: D, seen = this.state.latest): void {
+  rebase(draft: D, seen: S | null | undefined = this.state.latest): void {
     if (!this.state.isBusy && !this.subject.isNew) this.#apply({ kind: 'rebase', draft, seen })
   }
 
