@@ -90,7 +90,7 @@ const PREPARED_QUERY = section('Prepared query', {
 
 const INTENTION = section('Intention', {
   SourceName: 'Name of the calling service, or `*`.',
-  SourcePeer: 'Refused, or ignored in a write by name: name the peer in a `service-intentions` entry.',
+  SourcePeer: 'Refused: name the peer in a `service-intentions` entry.',
   DestinationName: 'Name of the called service, or `*`.',
   Action: '`allow` or `deny`.',
   Permissions: [`${PERMISSIONS[0]} Only in a write by name.`, PERMISSIONS[1]],

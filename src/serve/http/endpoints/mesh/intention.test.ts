@@ -48,3 +48,11 @@ suite('namespaces and partitions in /v1/connect/intentions/exact', () => {
     assert.deepEqual(await stored(), ['default/web default/db'])
   })
 })
+
+test('a write by name refuses a SourcePeer in its body, instead of allowing the local service of that name', async () => {
+  const api = makeTestHttpApi()
+  const body = '{"Action":"allow","SourcePeer":"partner"}'
+  const { status, text } = await api.request('PUT', '/v1/connect/intentions/exact?source=web&destination=db', { body })
+  assert.deepEqual([status, /SourcePeer/.test(text)], [500, true])
+  assert.deepEqual(JSON.parse((await api.request('GET', '/v1/connect/intentions')).text), [])
+})

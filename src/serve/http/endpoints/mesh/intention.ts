@@ -131,6 +131,7 @@ export async function exactIntention(exchange: Exchange): Promise<HttpResponse> 
     exchange.method === 'PUT'
       ? await readBody(exchange, (reason) => badRequest(`Request decode failed: ${reason}`))
       : null
+  if (intention?.SourcePeer) throw new HttpError(500, 'SourcePeer can only be set in a service-intentions entry')
   await exchange.backend.call('Intention.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
