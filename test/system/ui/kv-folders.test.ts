@@ -88,6 +88,42 @@ suite('folders and history', { skip, timeout: 400_000 }, () => {
     assert.equal(await stored('new/many/1'), 'v')
   })
 
+  test('tree actions say that the token cannot read some keys', async () => {
+    await putMany(['part/open', 'part/secret'])
+    const token = await kv.ui.token('key_prefix "" { policy = "write" } key "part/secret" { policy = "deny" }')
+    const page = await kv.open(kv.ui.url('kv/part/'), kv.ui.loggedIn(token.SecretID))
+    const dialog = page.getByRole('dialog')
+    for (const name of ['Copy', 'Rename', 'Export']) {
+      await button('Actions', page).click()
+      await button(name, page).click()
+      await dialog.getByText('Your token may not read some keys').waitFor()
+      if (name !== 'Export') await dialog.getByRole('button', { name: 'Cancel' }).click()
+    }
+    const [download] = await Promise.all([
+      page.waitForEvent('download'),
+      dialog.getByRole('button', { name: 'Export' }).click(),
+    ])
+    assert.match(readFileSync(await download.path(), 'utf8'), /part\/open/)
+    await page.context().close()
+  })
+
+  test('a name that is not UTF-8 is not copied, unlike one with a real U+FFFD', async () => {
+    await kv.ui.must('PUT', '/v1/kv/latin/caf%E9', 1)
+    await kv.consul.kv.put('real/\ufffd', 'v')
+    const copy = async (folder: string) => {
+      await visit(`kv/${folder}/`)
+      await action('Copy')
+      await editor('New name').fill(`${folder}2/`)
+      await answer('Copy')
+    }
+    await copy('latin')
+    await text('these names are not valid UTF-8')
+    assert.deepEqual(await names('latin2/'), [])
+    await copy('real')
+    await kv.page.waitForURL(/real2/)
+    assert.deepEqual(await names('real2/'), ['real2/\ufffd'])
+  })
+
   test('explains that history is off, and turns it on', async () => {
     await kv.consul.kv.put('app/config', 'replicas = 1')
     const reader = await kv.ui.token('key_prefix "app/" { policy = "read" }')

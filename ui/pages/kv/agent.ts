@@ -22,6 +22,12 @@ const transport: Transport = async (request) => {
   return response.status === OPAQUE ? { status: 404, header, body: new Uint8Array() } : response
 }
 
-export function kvAgent(datacenter: string): Consul {
-  return connect({ address: API_ROOT, token: getPreference('token'), datacenter, transport })
+/** @param onFiltered called for each response from which ACLs removed keys. The anonymous token is not told. */
+export function kvAgent(datacenter: string, onFiltered?: () => void): Consul {
+  const observed: Transport = async (request) => {
+    const response = await transport(request)
+    if (response.header('x-consul-results-filtered-by-acls') === 'true') onFiltered?.()
+    return response
+  }
+  return connect({ address: API_ROOT, token: getPreference('token'), datacenter, transport: observed })
 }

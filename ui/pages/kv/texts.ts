@@ -97,6 +97,9 @@ export const useTexts = defineTexts({
     newName: 'New name',
     moveHelp: 'The full path. Flags and expiry are kept, and no key is overwritten.',
     intoItself: 'A folder cannot be moved or copied into itself.',
+    filtered: 'Your token may not read some keys in this folder. They are left out.',
+    notUtf8: (names: readonly string[]) =>
+      `Nothing was written, because these names are not valid UTF-8: ${some(names)}`,
     saveFirst: 'Save or discard your changes first.',
     lockedKeys: (names: readonly string[]) => `Nothing was renamed, because these keys are locked: ${some(names)}`,
     targetsExist: (names: readonly string[]) => `Nothing was written, because these keys exist: ${some(names)}`,
@@ -194,6 +197,8 @@ export const useTexts = defineTexts({
     newName: '新名称',
     moveHelp: '请填写完整路径。标志和过期时间保持不变，且不会覆盖任何键。',
     intoItself: '不能把文件夹放入其自身。',
+    filtered: '您的令牌无权读取此文件夹中的部分键，这些键不会包含在内。',
+    notUtf8: (names) => `未写入任何键，因为以下键名不是有效的 UTF-8：${some(names)}`,
     saveFirst: '请先保存或放弃您的更改。',
     lockedKeys: (names) => `未重命名任何键，因为以下键已被锁定：${some(names)}`,
     targetsExist: (names) => `未写入任何键，因为以下键已存在：${some(names)}`,

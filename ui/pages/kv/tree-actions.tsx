@@ -3,7 +3,17 @@ import { ChevronDown, Copy, Download, type LucideIcon, PenLine, Trash2, Upload }
 import { useRef, useState } from 'preact/hooks'
 import { textOfFile } from '../../../src/base/file-text.ts'
 import { download } from '../../components/download.ts'
-import { Checkbox, Icon, Popover, TextField, toast, useCommonTexts } from '../../components/kit/index.ts'
+import {
+  Checkbox,
+  confirm,
+  Icon,
+  Notice,
+  Popover,
+  TextField,
+  toast,
+  useCommonTexts,
+} from '../../components/kit/index.ts'
+import { useRequest } from '../../components/use-request.ts'
 import { hasUnsaved, navigate } from '../../router.ts'
 import { linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
@@ -14,7 +24,7 @@ import { baseName, type KvProps } from './frame.tsx'
 import { isFolder, parentOf } from './paths.ts'
 import { agentClock } from './requests.ts'
 import { useTexts } from './texts.ts'
-import { moveKeys, renamed, treeOf, writeKeys } from './trees.ts'
+import { garbledNames, moveKeys, renamed, treeOf, writeKeys } from './trees.ts'
 
 type Item = [label: string, icon: LucideIcon, run: () => unknown]
 
@@ -24,7 +34,21 @@ export function TreeActions({ datacenter, name, mayWrite }: KvProps & { mayWrite
   const [open, setOpen] = useState<'rename' | 'copy' | Key[]>()
   const file = useRef<HTMLInputElement>(null)
   const read = () => treeOf(kvAgent(datacenter), name)
-  const exportTree = async () => download(`${name.replaceAll('/', '-') || 'kv-'}export.json`, exported(await read()))
+  const exportTree = async () => {
+    let isFiltered = false
+    const pairs = await treeOf(
+      kvAgent(datacenter, () => {
+        isFiltered = true
+      }),
+      name,
+    )
+    if (
+      isFiltered &&
+      !(await confirm({ title: `${texts.export} ${name}`, body: texts.filtered, action: texts.export }))
+    )
+      return
+    download(`${name.replaceAll('/', '-') || 'kv-'}export.json`, exported(pairs))
+  }
   const downloadValue = async () => download(baseName(name), (await read())[0]?.Value ?? '')
   const remove = async () => {
     if (await deleteByName(datacenter, name)) navigate(linkToKey(datacenter, parentOf(name)))
@@ -94,6 +118,14 @@ function ImportDialog({ datacenter, keys, onClose }: { datacenter: string; keys:
 function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rename' | 'copy'; onClose(): void }) {
   const texts = useTexts()
   const [typed, setTyped] = useState(name)
+  const hidden = useRequest(`${datacenter}/${name}`, async (signal) => {
+    let isFiltered = false
+    if (isFolder(name))
+      await kvAgent(datacenter, () => {
+        isFiltered = true
+      }).kv.keys(name, { signal })
+    return isFiltered
+  })
   // A key that is moved to a folder keeps its last part.
   const to = isFolder(name) ? typed.replace(/[^/]$/, '$&/') : typed + (typed.endsWith('/') ? baseName(name) : '')
   const isInside = isFolder(name) && to !== name && to.startsWith(name)
@@ -103,6 +135,9 @@ function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rena
     const consul = kvAgent(datacenter)
     const rename = { from: name, to, keepSource: kind === 'copy' }
     const pairs = await treeOf(consul, name)
+    // A link to a name that is not UTF-8 leads to no key.
+    const garbled = pairs.length === 0 && name.includes('\ufffd') ? [name] : await garbledNames(consul, pairs)
+    if (garbled.length > 0) throw new Error(texts.notUtf8(garbled))
     const locked = pairs.filter(({ Session }) => Session).map(({ Key }) => Key)
     if (kind === 'rename' && locked.length > 0) throw new Error(texts.lockedKeys(locked))
     const taken = new Set(
@@ -115,7 +150,8 @@ function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rena
     toast(texts.moved[kind](done))
     navigate(linkToKey(datacenter, to))
   }
-  const invalid = to === '' || to === name || error !== undefined
+  const isChecking = hidden.value === undefined && hidden.failure === undefined
+  const invalid = isChecking || to === '' || to === name || error !== undefined
   return (
     <FormDialog title={`${texts[kind]} ${name}`} action={texts[kind]} invalid={invalid} run={run} onClose={onClose}>
       <TextField
@@ -127,6 +163,7 @@ function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rena
         value={typed}
         onChange={setTyped}
       />
+      {hidden.value && <Notice tone="warning">{texts.filtered}</Notice>}
     </FormDialog>
   )
 }

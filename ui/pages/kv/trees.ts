@@ -93,6 +93,18 @@ export async function treeOf(consul: Consul, name: string): Promise<KVPair[]> {
   return pairs
 }
 
+/** The agent's JSON has U+FFFD for the bytes of a name that are not UTF-8, so such a name does not lead to its key. */
+export async function garbledNames(consul: Consul, pairs: readonly KVPair[]): Promise<string[]> {
+  const suspects = pairs.filter(({ Key }) => Key.includes('\ufffd'))
+  const seen = new Set<string>()
+  const garbled: string[] = []
+  for (const { Key } of suspects) {
+    if (seen.has(Key) || (await consul.kv.get(Key)).value === null) garbled.push(Key)
+    seen.add(Key)
+  }
+  return garbled
+}
+
 function putOf({ Key, Value, Flags, ExpiresAt }: Key, now: number): KVOp {
   return { Verb: 'cas', Key, Value, Flags, Index: 0, ExpireAfter: timeLeft(ExpiresAt, now) }
 }
