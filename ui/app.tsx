@@ -3,7 +3,7 @@ import { Menu, Search } from 'lucide-preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { Badge, Button, cancelConfirmation, Notice, Overlays, RouteContext } from './components/kit/index.ts'
 import { useConnected } from './live.ts'
-import { linkTo, navigate, type Route, useRoute } from './router.ts'
+import { linkTo, navigate, type Route, usePageKey, useRoute } from './router.ts'
 import { useSearch } from './search/use-search.tsx'
 import { CurrentPage } from './shell/current-page.tsx'
 import { Brand, Sidebar } from './shell/sidebar.tsx'
@@ -14,6 +14,7 @@ const focusOn = (id: string) => document.getElementById(id)?.focus({ preventScro
 export function App() {
   const texts = useTexts()
   const route = useLandingRoute(useRoute())
+  const pageKey = usePageKey()
   const connected = useConnected()
   const search = useSearch(route)
   const [drawerOpen, setDrawerOpen] = useDrawer()
@@ -45,7 +46,7 @@ export function App() {
           </div>
         )}
         <main id="content" tabIndex={-1}>
-          <CurrentPage route={route} />
+          <CurrentPage key={pageKey} route={route} />
         </main>
       </div>
       {search.dialog}

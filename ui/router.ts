@@ -54,9 +54,29 @@ let shown = location.href
 history.replaceState({ position }, '')
 
 /** Asks the user if a form has unsaved changes. */
-function mayLeave(): boolean {
+export function mayLeave(): boolean {
   const [form] = unsaved
   return form === undefined || confirm(form.question)
+}
+
+let discards = 0
+const discardListeners = new Set<() => void>()
+
+/** Starts the current page afresh, without its drafts. Ask `mayLeave` first. */
+export function discardPage(): void {
+  discards += 1
+  for (const notify of discardListeners) notify()
+}
+
+/** A key for the current page, which `discardPage` changes. */
+export function usePageKey(): number {
+  const [key, setKey] = useState(discards)
+  useLayoutEffect(() => {
+    const update = () => setKey(discards)
+    discardListeners.add(update)
+    return () => void discardListeners.delete(update)
+  }, [])
+  return key
 }
 
 /** @param options `saved` skips the confirmation about unsaved changes */

@@ -8,7 +8,7 @@ import { logOut, useIdentity, useIdentityWatch } from '../login/identity.ts'
 import { closeLogin, openLogin, useLoginOpen } from '../login/prompt.ts'
 import { useTexts } from '../login/texts.ts'
 import { usePermission } from '../permissions.ts'
-import { linkTo } from '../router.ts'
+import { discardPage, linkTo, mayLeave } from '../router.ts'
 import { usePreference } from '../session.ts'
 import { settings } from '../settings.ts'
 import { Facts, Icon, Popover, RelativeTime, RouteContext, TagList, toast } from './kit/index.ts'
@@ -73,8 +73,11 @@ function Menu({ datacenter, token, close }: MenuProps) {
     close()
     run()
   }
-  const leave = () =>
+  const leave = () => {
+    if (!mayLeave()) return
     logOut(datacenter).catch((error) => toast(texts.notDeleted(reasonOf(error)), { tone: 'critical' }))
+    discardPage()
+  }
   const grants = [
     ...[...(token?.Policies ?? []), ...(token?.Roles ?? [])].map(({ Name }) => Name),
     ...(token?.ServiceIdentities ?? []).map(({ ServiceName }) => `service:${ServiceName}`),

@@ -115,6 +115,23 @@ suite('web UI: login', { skip, timeout: 600_000 }, () => {
     await keepsInput(token, async () => {}, 'Your token has expired')
   })
 
+  test('logging out asks about unsaved input, and then discards it', async () => {
+    await open('acls/policies/create', MANAGEMENT)
+    await editable(page)
+    await field(page, 'Name').fill('draft')
+    let questions = 0
+    page.on('dialog', (dialog) => void (++questions === 1 ? dialog.dismiss() : dialog.accept()))
+    const logOut = async () => {
+      await button(page, /^Account/).click()
+      await button(page, 'Log out').click()
+    }
+    await logOut()
+    assert.deepEqual([await storedToken(page), await field(page, 'Name').inputValue()], [MANAGEMENT, 'draft'])
+    await logOut()
+    await page.waitForFunction("![...document.querySelectorAll('input')].some(({ value }) => value === 'draft')")
+    assert.deepEqual([await storedToken(page), questions], [null, 2])
+  })
+
   test('a stored token that is no longer known can be dropped, on a phone too', async () => {
     page = await browser.open(ui.url('acls/tokens'), { ...ui.loggedIn('gone'), viewport: { width: 375, height: 700 } })
     await button(dialogOf(page), 'Continue without a token').click()
