@@ -1,6 +1,7 @@
 /** The editor of config entries, and the pages that show their effect: the routing graph and the tabs of gateways. */
 import assert from 'node:assert/strict'
 import { after, afterEach, before, suite, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { checkAppearance } from './appearance.ts'
@@ -256,6 +257,35 @@ suite('config entries in the web UI of a secondary datacenter', { skip, timeout:
     await editor(page).fill(JSON.stringify({ ...entry, Meta: { from: 'dc2' } }))
     await save(page)
     assert.deepEqual((await stored()).Meta, { from: 'dc2' })
+    assert.deepEqual(errors, [])
+  })
+
+  test("an edit of a datacenter with another primary is refused, not applied to the agent's", async () => {
+    const [primary] = agents as [AgentProcess]
+    const join = `-retry-join-wan=127.0.0.1:${primary.ports.serfWan}`
+    const unrelated = await startAgentProcess(['-dev', '-node=z', '-datacenter=dc3', join])
+    agents.push(unrelated)
+    const path = '/v1/config/service-intentions/db'
+    const entry = { Kind: 'service-intentions', Name: 'db', Sources: [{ Name: 'api', Action: 'allow' }] }
+    for (const agent of [primary, unrelated]) await agent.http('PUT', '/v1/config', JSON.stringify(entry))
+    const isReady = async (agent: AgentProcess, read: string) => (await agent.http('GET', read)).status === 200
+    while (!(await isReady(primary, `${path}?dc=dc3`)) || !(await isReady(unrelated, `${path}?dc=dc2`)))
+      await sleep(100)
+    while (!(await unrelated.http('GET', '/v1/connect/ca/roots?dc=dc2')).body.includes('BEGIN')) await sleep(100)
+    const actions = () =>
+      Promise.all(
+        [primary, unrelated].map(async (agent) => JSON.parse((await agent.http('GET', path)).body).Sources[0].Action),
+      )
+    const deny = async (agent: AgentProcess, datacenter: string) => {
+      const page = await open(`http://127.0.0.1:${agent.ports.http}/ui/${datacenter}/intentions`)
+      await page.getByRole('link', { name: 'api → db' }).click()
+      await page.getByRole('radio', { name: 'Deny' }).check()
+      await button(page, 'Save').click()
+      await page.getByText(`Use the UI of an agent in ${datacenter}`).waitFor()
+    }
+    await deny(primary, 'dc3')
+    await deny(unrelated, 'dc2')
+    assert.deepEqual(await actions(), ['allow', 'allow'])
     assert.deepEqual(errors, [])
   })
 })

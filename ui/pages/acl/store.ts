@@ -10,6 +10,7 @@ import {
   UnsupportedFeatureError,
 } from '../../../src/api/index.ts'
 import { agentOf, isUnknownToken } from '../../agent.ts'
+import { primaryOf } from '../../primary.ts'
 import { versionOf } from './documents.ts'
 
 export type Kind = 'tokens' | 'policies' | 'roles' | 'auth-methods' | 'binding-rules'
@@ -57,15 +58,6 @@ function asRefusal(error: unknown): never {
 
 /** Indexes differ between datacenters, so a version is a valid condition only where it was read. */
 const readIn = new WeakMap<object, string>()
-const primaries = new Map<string, string>()
-
-async function primaryOf(datacenter: string): Promise<string> {
-  if (!primaries.has(datacenter)) {
-    const { SourceDatacenter } = await agentOf(datacenter).acl.replication()
-    primaries.set(datacenter, SourceDatacenter || datacenter)
-  }
-  return primaries.get(datacenter)!
-}
 
 export function storeOf<S extends Stored>(datacenter: string, kind: Kind): Store<S> {
   function api(where: string): Resource<S> {

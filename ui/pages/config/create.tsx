@@ -29,10 +29,10 @@ export function NewEntry({ datacenter, query }: { datacenter: string; query: URL
   const draft = useDraft<ConfigEntry, string>({
     id: datacenter,
     isNew: true,
-    read: (text) => readEntry(primaryConfig(), idIn(text)),
+    read: async (text) => readEntry(await primaryConfig(datacenter), idIn(text)),
     draftOf: (stored) => (stored === null ? initial : textOf(stored)),
     textOf: (text) => text,
-    write: (text) => primaryConfig().set(text, { cas: 0 }),
+    write: async (text) => (await primaryConfig(datacenter)).set(text, { cas: 0 }),
     onSaved(_, text) {
       toast(texts.created(labelOf(idIn(text))))
       navigate(entryLink(datacenter, idIn(text)), { saved: true })

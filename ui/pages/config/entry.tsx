@@ -5,10 +5,10 @@ import type { ConfigEntry } from '../../../src/api/index.ts'
 import { agentOf, isForbidden, reasonOf } from '../../agent.ts'
 import { Editor } from '../../components/editor.tsx'
 import { Badge, Button, confirm, Empty, Notice, PageHeader, toast } from '../../components/kit/index.ts'
+import { primaryOf } from '../../primary.ts'
 import { linkTo, navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
-import { settings } from '../../settings.ts'
 import { syntaxError } from '../../values.ts'
 import { isSameEntry, targetOf, textOf } from './document.ts'
 import { type EntryId, isKind, KINDS, writeAccess } from './kinds.ts'
@@ -39,8 +39,8 @@ export function Entry({ datacenter, id }: EntryProps) {
     fromText: (text) => text,
     // Earlier servers keep the index of an entry when one of its intentions with an ID is deleted.
     versionOf: (stored) => `${stored.ModifyIndex} ${textOf(stored)}`,
-    write: (text, base) => primaryConfig().set(text, { cas: base?.ModifyIndex ?? 0 }),
-    remove: (base) => primaryConfig().delete(kind, name, { cas: base.ModifyIndex }),
+    write: async (text, base) => (await primaryConfig(datacenter)).set(text, { cas: base?.ModifyIndex ?? 0 }),
+    remove: async (base) => (await primaryConfig(datacenter)).delete(kind, name, { cas: base.ModifyIndex }),
     onRemoved() {
       toast(texts.deleted(labelOf(id)))
       navigate(list, { saved: true })
@@ -120,9 +120,9 @@ export function Entry({ datacenter, id }: EntryProps) {
 /** A token that is local to a secondary datacenter can still read the replicated copy. */
 async function read(datacenter: string, id: EntryId): Promise<ConfigEntry | null> {
   try {
-    return await readEntry(primaryConfig(), id)
+    return await readEntry(await primaryConfig(datacenter), id)
   } catch (error) {
-    if (!isForbidden(error) || datacenter === settings.primaryDatacenter) throw error
+    if (!isForbidden(error) || datacenter === (await primaryOf(datacenter))) throw error
     return readEntry(agentOf(datacenter).config, id)
   }
 }
@@ -144,7 +144,7 @@ function OtherEntry({ datacenter, id, text }: EntryProps & { text: string }) {
   const create = async () => {
     setOutcome('busy')
     try {
-      if (!(await primaryConfig().set(text, { cas: 0 }))) return setOutcome('exists')
+      if (!(await (await primaryConfig(datacenter)).set(text, { cas: 0 }))) return setOutcome('exists')
       toast(texts.created(labelOf(id)))
       navigate(entryLink(datacenter, id), { saved: true })
     } catch (error) {

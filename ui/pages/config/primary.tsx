@@ -1,12 +1,14 @@
 /**
- * Config entries, and so intentions, are written in the primary datacenter whichever one is on screen. A replicated copy
+ * Config entries, and so intentions, are written in the primary of the datacenter on screen. A replicated copy
  * has other indexes, so editors also read, and check permissions, there.
  */
+import { useContext } from 'preact/hooks'
 import type { AclAccess, ConfigEntries } from '../../../src/api/index.ts'
 import { agentOf } from '../../agent.ts'
-import { defineTexts, Notice } from '../../components/kit/index.ts'
+import { defineTexts, Notice, RouteContext } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { usePermissions } from '../../permissions.ts'
+import { primaryOf, usePrimary } from '../../primary.ts'
 import { settings } from '../../settings.ts'
 
 /** With more services than this, checking each costs more than a Create button that may lead to a refusal. */
@@ -15,20 +17,42 @@ const NAMES_CHECKED_MAX = 60
 const useTexts = defineTexts({
   en: {
     notice: (name: string) => `Changes are written in the primary datacenter, ${name}, and replicated from there.`,
+    unrelated: (name: string) =>
+      `Nothing was written: this agent is not known to share a primary datacenter with ${name}. Use the UI of an agent in ${name}.`,
   },
-  'zh-CN': { notice: (name) => `更改会写入主数据中心 ${name}，再从那里复制。` },
+  'zh-CN': {
+    notice: (name) => `更改会写入主数据中心 ${name}，再从那里复制。`,
+    unrelated: (name) => `未写入任何内容：无法确认此代理与 ${name} 使用同一主数据中心。请使用 ${name} 中代理的界面。`,
+  },
 })
 
-export const primaryConfig = (): ConfigEntries => agentOf(settings.primaryDatacenter).config
+/** `PUT /v1/config` ignores `?dc` and writes in the agent's own primary, so writes for any other are refused. */
+export async function primaryConfig(datacenter: string): Promise<ConfigEntries> {
+  const primary = await primaryOf(datacenter)
+  const { config } = agentOf(primary)
+  const guarded =
+    <A extends unknown[], R>(write: (...args: A) => Promise<R>) =>
+    async (...args: A) => {
+      if (primary !== (await primaryOf(settings.datacenter))) throw new Error(useTexts.current().unrelated(datacenter))
+      return write(...args)
+    }
+  return { ...config, set: guarded(config.set), delete: guarded(config.delete) }
+}
 
 export function PrimaryNotice({ datacenter }: { datacenter: string }) {
   const texts = useTexts()
-  return datacenter === settings.primaryDatacenter ? null : <Notice>{texts.notice(settings.primaryDatacenter)}</Notice>
+  const primary = usePrimary(datacenter) ?? datacenter
+  return primary === datacenter ? null : <Notice>{texts.notice(primary)}</Notice>
+}
+
+function usePrimaryPermissions(datacenter: string, accesses: readonly AclAccess[]): (boolean | undefined)[] {
+  const primary = usePrimary(datacenter)
+  return usePermissions(primary ?? datacenter, primary === undefined && settings.acl ? [] : accesses)
 }
 
 /** @returns undefined until it is known; false without an `access` */
 export function useMayWrite(access: AclAccess | undefined): boolean | undefined {
-  const [allowed] = usePermissions(settings.primaryDatacenter, access ? [access] : [])
+  const [allowed] = usePrimaryPermissions(useContext(RouteContext).datacenter, access ? [access] : [])
   return access !== undefined && allowed
 }
 
@@ -51,5 +75,5 @@ export function useMayCreate(datacenter: string, resources: readonly string[], n
       .slice(0, Resource === 'mesh' ? 1 : NAMES_CHECKED_MAX)
       .map((Segment) => ({ Resource, Access: 'write', Segment })),
   )
-  return usePermissions(settings.primaryDatacenter, accesses).includes(true) || all.length > NAMES_CHECKED_MAX
+  return usePrimaryPermissions(datacenter, accesses).includes(true) || all.length > NAMES_CHECKED_MAX
 }

@@ -99,7 +99,11 @@ function Editor(props: FormProps & { live: Live<Intention[]>; opened: Pair | und
     textOf: ({ pair, fields }) =>
       JSON.stringify({ ...(isNew && { Intention: pairLabel(pair) }), ...ruleOfDraft(fields) }, null, 2),
     async write({ pair, fields }, base) {
-      const refusal = await commit(primaryConfig(), { pair, seen: base?.rule, next: ruleOfDraft(fields) })
+      const refusal = await commit(await primaryConfig(datacenter), {
+        pair,
+        seen: base?.rule,
+        next: ruleOfDraft(fields),
+      })
       if (refusal?.kind === 'spelling') throw new Error(texts.spelling(pairLabel(refusal.stored)))
       return refusal === undefined
     },
@@ -128,7 +132,7 @@ function Editor(props: FormProps & { live: Live<Intention[]>; opened: Pair | und
   }
 
   const remove = async () => {
-    if (await removeIntention(pair, draft.base!.rule, all)) toList()
+    if (await removeIntention(datacenter, pair, draft.base!.rule, all)) toList()
   }
   const isReadOnly = !isNew && allowed !== true && !draft.isDirty
   return (
@@ -197,7 +201,7 @@ function Editor(props: FormProps & { live: Live<Intention[]>; opened: Pair | und
 
 async function read(datacenter: string, pair: Pair): Promise<Stored | null> {
   try {
-    const rule = await readRule(primaryConfig(), pair)
+    const rule = await readRule(await primaryConfig(datacenter), pair)
     return rule ? { pair, rule } : null
   } catch (error) {
     if (!isForbidden(error)) throw error

@@ -1,7 +1,7 @@
 /** The table of intentions with its search and filters, for the whole datacenter or for one service. */
 import { ArrowRightLeft, Network, Trash2 } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
-import { useMemo } from 'preact/hooks'
+import { useContext, useMemo } from 'preact/hooks'
 import type { Intention } from '../../../src/api/index.ts'
 import {
   Badge,
@@ -11,6 +11,7 @@ import {
   Filter,
   LiveValue,
   NoMatch,
+  RouteContext,
   RowName,
   SearchBox,
   SortMenu,
@@ -174,6 +175,7 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
 function DeleteButton({ intention, all }: { intention: Intention; all: readonly Intention[] }) {
   const texts = useTexts()
   const pair = pairOf(intention)
+  const { datacenter } = useContext(RouteContext)
   if (!useMayWrite(intentionAccess(pair.destination))) return null
   return (
     <Button
@@ -181,7 +183,7 @@ function DeleteButton({ intention, all }: { intention: Intention; all: readonly 
       small
       icon={Trash2}
       label={texts.deleteLabel(pairLabel(pair))}
-      onClick={() => removeIntention(pair, intention, all)}
+      onClick={() => removeIntention(datacenter, pair, intention, all)}
     />
   )
 }

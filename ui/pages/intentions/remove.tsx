@@ -14,7 +14,12 @@ import { useTexts } from './texts.ts'
  * @param shown the rule on screen. If the stored one differs, the user is asked again, with a diff.
  * @returns whether it was deleted. Errors are shown.
  */
-export async function removeIntention(pair: Pair, shown: Rule, all: readonly Intention[]): Promise<boolean> {
+export async function removeIntention(
+  datacenter: string,
+  pair: Pair,
+  shown: Rule,
+  all: readonly Intention[],
+): Promise<boolean> {
   const texts = useTexts.current()
   const ask = (title: string, body: ComponentChildren) =>
     confirm({ title, body, action: useCommonTexts.current().delete, danger: true })
@@ -24,7 +29,7 @@ export async function removeIntention(pair: Pair, shown: Rule, all: readonly Int
   let droppable: string[] = []
   try {
     for (;;) {
-      const refusal = await commit(primaryConfig(), { pair, seen, next: undefined }, droppable)
+      const refusal = await commit(await primaryConfig(datacenter), { pair, seen, next: undefined }, droppable)
       if (refusal?.kind === 'conflict') {
         const [before, after] = [seen, refusal.current].map((rule) => JSON.stringify(rule, null, 2))
         if (!(await ask(texts.changed, <Diff before={before!} after={after!} />))) return false

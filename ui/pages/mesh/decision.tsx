@@ -36,13 +36,13 @@ export function Decision({ datacenter, service, pair, intention }: DecisionProps
         )}
       </a>
       {/* An exact deny intention is deliberate, so do not offer to override it. */}
-      {!Allowed && !HasPermissions && !HasExact && <AllowButton pair={pair} href={own} />}
+      {!Allowed && !HasPermissions && !HasExact && <AllowButton datacenter={datacenter} pair={pair} href={own} />}
     </>
   )
 }
 
 /** @param href the page of the pair's intention, in case it has got one meanwhile */
-function AllowButton({ pair, href }: { pair: Pair; href: string }) {
+function AllowButton({ datacenter, pair, href }: { datacenter: string; pair: Pair; href: string }) {
   const texts = useTexts().topology
   const words = useIntentionTexts()
   const [isBusy, setBusy] = useState(false)
@@ -52,7 +52,11 @@ function AllowButton({ pair, href }: { pair: Pair; href: string }) {
     if (!(await confirm(question))) return
     setBusy(true)
     try {
-      const refusal = await commit(primaryConfig(), { pair, seen: undefined, next: { Action: 'allow' } })
+      const refusal = await commit(await primaryConfig(datacenter), {
+        pair,
+        seen: undefined,
+        next: { Action: 'allow' },
+      })
       if (refusal === undefined) toast(words.created(pairLabel(pair)))
       else if (refusal.kind === 'spelling') toast(words.spelling(pairLabel(refusal.stored)), { tone: 'critical' })
       else toast(words.exists, { tone: 'critical', action: { label: words.openExisting, run: () => navigate(href) } })
