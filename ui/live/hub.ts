@@ -26,6 +26,8 @@ const STREAMS_MAX = 3
 const TURN_MS = 1000
 /** Reconnect backoff; the last delay repeats. */
 const BACKOFF_MS = [200, 500, 1000, 2000]
+/** The agent sends a keepalive every 10 seconds. A frozen agent or a lost route never closes the connection. */
+const IDLE_TIMEOUT_MS = 25_000
 
 interface Read {
   token: string
@@ -111,15 +113,17 @@ export class Hub {
 
   async #follow(group: Group, signal: AbortSignal): Promise<void> {
     for (let failures = 0; !signal.aborted; failures++) {
+      const attempt = new Attempt(signal)
       try {
-        const body = await this.#open(group, signal)
+        const body = await this.#open(group, attempt.signal)
         failures = 0
         this.#setConnected(true)
         // The agent ends a stream when it stops, or when this client is too slow. The next one resumes from the marks.
-        await this.#receive(group, body, signal)
+        await this.#receive(group, body, attempt)
       } catch {
         if (!signal.aborted) this.#setConnected(false)
       }
+      attempt.abort()
       if (signal.aborted) return
       await new Promise((done) => setTimeout(done, BACKOFF_MS[Math.min(failures, BACKOFF_MS.length - 1)]))
     }
@@ -142,11 +146,13 @@ export class Hub {
     throw new Error(error)
   }
 
-  async #receive(group: Group, body: ReadableStream<Uint8Array<ArrayBuffer>>, signal: AbortSignal): Promise<void> {
+  async #receive(group: Group, body: ReadableStream<Uint8Array<ArrayBuffer>>, attempt: Attempt): Promise<void> {
     const reader = body.pipeThrough(new TextDecoderStream()).getReader()
     for (let text = ''; ; ) {
       const { value, done } = await reader.read()
-      if (done || signal.aborted) return
+      attempt.signal.throwIfAborted()
+      if (done) return
+      attempt.resetTimeout()
       const { reads, rest } = parseEvents(text + value)
       text = rest
       for (const result of reads) this.#publish(group, result)
@@ -166,6 +172,28 @@ export class Hub {
     if (this.#connected === connected) return
     this.#connected = connected
     for (const tab of this.#tabs.keys()) tab({ kind: 'connection', connected })
+  }
+}
+
+/** One connection of a stream. It is aborted with the stream, or when it has been idle for too long. */
+class Attempt {
+  readonly #controller = new AbortController()
+  readonly signal = this.#controller.signal
+  #timer: ReturnType<typeof setTimeout> | undefined
+
+  constructor(stream: AbortSignal) {
+    stream.addEventListener('abort', () => this.abort(), { signal: this.signal })
+    this.resetTimeout()
+  }
+
+  resetTimeout(): void {
+    clearTimeout(this.#timer)
+    this.#timer = setTimeout(() => this.abort(), IDLE_TIMEOUT_MS)
+  }
+
+  abort(): void {
+    clearTimeout(this.#timer)
+    this.#controller.abort()
   }
 }
 

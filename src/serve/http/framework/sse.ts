@@ -95,7 +95,11 @@ function failureEvent(error: unknown): string {
   return `event: failure\n${dataLines(failureOf(error).text)}\n\n`
 }
 
-export const EVENT_HEADERS = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
+export const EVENT_HEADERS = [
+  ...['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept'],
+  // By default, nginx holds events back until they fill a buffer.
+  ...['X-Accel-Buffering', 'no'],
+]
 
 /** @param sentChars length of the event just sent, or 0 */
 async function follow(

@@ -15,7 +15,7 @@ import { type Exchange, type Handler, isFiltered } from '../../framework/exchang
 import { requestToken } from '../../framework/options.ts'
 import { cleanPath, decodePath } from '../../framework/params.ts'
 import { onRevoked } from '../../framework/revocation.ts'
-import { JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from '../../framework/sse.ts'
+import { EVENT_HEADERS, JSON_EVENTS, jsonOf, TOO_LARGE, textOf } from '../../framework/sse.ts'
 import { openStream, type Stream } from '../../framework/stream.ts'
 
 /** Maximum reads per stream; more than any page needs. Each costs as much as a blocking query. */
@@ -29,8 +29,8 @@ const REFUSED_BACKOFF_MS_MAX = 30_000
 const OUTAGE_BACKOFF_MS_MAX = 4000
 /** Minimum interval between a read's events, which bounds the load from data that changes constantly. */
 const EVENTS_APART_MS = 500
-/** Interval of keepalive comments, so that proxies do not close the connection. */
-const KEEPALIVE_MS = 30_000
+/** Interval of keepalive comments, so that proxies keep the connection open and clients can detect a dead one. */
+const KEEPALIVE_MS = 10_000
 
 interface Read {
   url: string
@@ -84,8 +84,7 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
     for (const at of reads.keys()) emit(at, 'failure', JSON.stringify(failureOf(error).text))
     stream.end()
   })
-  const headers = ['Cache-Control', 'no-store', 'Content-Type', 'text/event-stream', 'Vary', 'Accept']
-  return { status: 200, headers, body: stream.body, live: true }
+  return { status: 200, headers: EVENT_HEADERS.slice(), body: stream.body, live: true }
 }
 
 /**
