@@ -57,6 +57,10 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     await ui.must('PUT', '/v1/agent/check/pass/service:live')
     await newest.filter({ hasText: /Recovered.*live/ }).waitFor()
     await item('Failing services', 'live').waitFor({ state: 'detached' })
+    await ui.must('PUT', '/v1/agent/service/maintenance/live?enable=true')
+    await item('Failing services', 'live').getByText('Maintenance', { exact: true }).waitFor()
+    await ui.must('PUT', '/v1/agent/service/maintenance/live?enable=false')
+    await newest.filter({ hasText: /Maintenance ended.*live/ }).waitFor()
     await ui.must('PUT', '/v1/agent/service/deregister/live')
   })
 

@@ -69,6 +69,8 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       .waitFor()
     const web = page.getByRole('list', { name: 'Failing services' }).getByRole('listitem')
     await web.filter({ hasText: 'connection refused' }).locator('time').waitFor()
+    await page.getByRole('alert').getByText('Not fully checked: services and nodes').waitFor()
+    await page.getByText('This is the last known state').waitFor()
     await web.getByRole('link', { name: 'web', exact: true }).click()
     await expectRows(page, 'Instances', ['web'])
     await page.getByText('The datacenter has no leader').waitFor()

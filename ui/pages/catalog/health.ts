@@ -30,6 +30,10 @@ export function isFailing({ Status }: Pick<Check, 'Status'>): boolean {
   return Status === 'critical' || Status === 'warning'
 }
 
+export function isMaintenance({ CheckID }: Pick<Check, 'CheckID'>): boolean {
+  return MAINTENANCE.test(CheckID)
+}
+
 export function countChecks(checks: readonly Pick<Check, 'Status'>[]): Counts {
   const counts = { passing: 0, warning: 0, critical: 0 }
   for (const check of checks) {
@@ -68,7 +72,7 @@ export type Condition = Health | 'unreachable' | 'maintenance'
 export function conditionOf(checks: readonly Check[]): Condition {
   const critical = checks.filter(({ Status }) => Status === 'critical')
   if (critical.some(({ CheckID }) => CheckID === SERF_HEALTH)) return 'unreachable'
-  if (critical.some(({ CheckID }) => MAINTENANCE.test(CheckID))) return 'maintenance'
+  if (critical.some(isMaintenance)) return 'maintenance'
   return worstOf(countChecks(checks))
 }
 

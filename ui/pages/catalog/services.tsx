@@ -123,8 +123,8 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       id: 'Status',
       header: common.health,
       show: 'always',
-      width: '170px',
-      narrowWidth: '108px',
+      width: '200px',
+      narrowWidth: '136px',
       sortBy: (service) => (isUnknown(service) ? UNKNOWN_RANK : rankOf(countsOfService(service))),
       cell: (service) =>
         isUnknown(service) ? (

@@ -21,7 +21,7 @@ export const useTexts = defineTexts({
     noLeader:
       'The datacenter has no leader. This is the last state that a server knows, and it does not change until there is one.',
     allPassing: (count: number) => counted(count, 'check'),
-    failingOf: (failing: number, all: number) => `${failing} of ${all} failing`,
+    failingOf: (failing: number, all: number) => `${failing} of ${counted(all, 'check')} failing`,
     instanceCount: (count: number) => counted(count, 'instance'),
     linkedCount: (count: number) => counted(count, 'linked service'),
     serviceCount: (count: number) => counted(count, 'service'),
@@ -202,7 +202,7 @@ export const useTexts = defineTexts({
     unknownHelp: '对等连接已中断，此服务的健康状态已过时。',
     noLeader: '数据中心没有领导者。这里显示的是某台服务器已知的最后状态，选出领导者之前不会更新。',
     allPassing: (count) => `${count} 项检查`,
-    failingOf: (failing, all) => `${failing} / ${all} 项异常`,
+    failingOf: (failing, all) => `${failing} / ${all} 项检查异常`,
     instanceCount: (count) => `${count} 个实例`,
     linkedCount: (count) => `${count} 个关联服务`,
     serviceCount: (count) => `${count} 个服务`,

@@ -3,7 +3,7 @@ import { History } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { HealthChange, HealthHistory } from '../../../src/api/index.ts'
 import { Button, Card, Loading, RelativeTime, Status } from '../../components/kit/index.ts'
-import { conditionOf } from '../catalog/health.ts'
+import { conditionOf, isMaintenance } from '../catalog/health.ts'
 import { checkLink } from '../catalog/links.ts'
 import { ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
 import type { OptionalLive } from '../catalog/reads.ts'
@@ -63,7 +63,9 @@ function Change({ datacenter, change }: { datacenter: string; change: HealthChan
   return (
     <li class="overview-change">
       <div class="catalog-heading">
-        {status === '' && <Status health="none">{texts.deregistered}</Status>}
+        {status === '' && (
+          <Status health="none">{isMaintenance(change) ? texts.maintenanceEnded : texts.deregistered}</Status>
+        )}
         {status === 'passing' && <Status health="passing">{texts.recovered}</Status>}
         {status !== '' && status !== 'passing' && <ConditionStatus condition={conditionOf([change])} isNode />}
         <a class="overview-name" href={checkLink(datacenter, change)}>

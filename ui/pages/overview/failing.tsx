@@ -3,7 +3,7 @@ import { Boxes, HeartPulse, Server } from 'lucide-preact'
 import { Badge, Button, Card, Loading, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
 import type { FailingCheck, Failures } from '../catalog/failures.ts'
-import { causesOf, conditionOf, healthOfService } from '../catalog/health.ts'
+import { causesOf, conditionOf, healthOfService, isMaintenance } from '../catalog/health.ts'
 import { checkLink, nodeLink, serviceLink } from '../catalog/links.ts'
 import { ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
 import { useTexts as useCatalogTexts } from '../catalog/texts.ts'
@@ -25,7 +25,7 @@ interface Props {
 
 export function Failing({ datacenter, checks }: { datacenter: string; checks: Checks }) {
   const texts = useTexts()
-  const { nodes, services, failures, servicesState, isComplete, problem } = checks
+  const { nodes, services, failures, servicesState, isComplete, isStale, problem } = checks
   const showAll = (list: string, count: number, max: number) =>
     count > max && (
       <Button small href={linkTo(datacenter, [list], FAILING_QUERY)}>
@@ -34,6 +34,7 @@ export function Failing({ datacenter, checks }: { datacenter: string; checks: Ch
     )
   const isFailing = failures.checks.length > 0
   const isKnown = servicesState === 'passing'
+  const isQuiet = isKnown && !isFailing && !isStale
   return (
     <>
       {nodes.length > 0 && (
@@ -59,11 +60,12 @@ export function Failing({ datacenter, checks }: { datacenter: string; checks: Ch
           </ul>
         </Card>
       )}
-      {(!isFailing || !isKnown || !isComplete) && (
+      {(!isFailing || !isKnown || !isComplete || isStale) && (
         <Card title={texts.servicesAndNodes} icon={HeartPulse}>
           {servicesState === 'loading' && <Loading />}
-          {isKnown && !isFailing && isComplete && <Status health="passing">{texts.noneFailing}</Status>}
-          {isKnown && !isFailing && !isComplete && <p>{texts.noneVisible}</p>}
+          {isQuiet && isComplete && <Status health="passing">{texts.noneFailing}</Status>}
+          {isQuiet && !isComplete && <p>{texts.noneVisible}</p>}
+          {isKnown && isStale && <Unchecked>{texts.stale}</Unchecked>}
           <ReadFailure live={problem} />
           {isKnown && !isComplete && <Unchecked isDenied>{texts.hidden}</Unchecked>}
         </Card>
@@ -109,6 +111,7 @@ function FailingNode({
 
 function Service({ datacenter, failures, service, checks }: Props & FailingService) {
   const texts = useTexts()
+  const catalog = useCatalogTexts()
   const { Name, PeerName } = service
   const worstFirst = checks.toSorted((a, b) => Number(b.Status === 'critical') - Number(a.Status === 'critical'))
   return (
@@ -118,6 +121,7 @@ function Service({ datacenter, failures, service, checks }: Props & FailingServi
         <a class="overview-name" href={serviceLink(datacenter, Name, PeerName)}>
           {Name}
         </a>
+        {checks.length > 0 && checks.every(isMaintenance) && <Badge>{catalog.maintenance}</Badge>}
         <PeerBadge peer={PeerName} />
         <Since onset={failures.onset(checks)} />
       </div>

@@ -122,6 +122,7 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
       return { value: isCritical.length, detail, tone: toneOf(critical > 0 ? 'critical' : 'warning') }
     }
     if (state !== 'passing') return { value: NO_FIGURE, detail: state === 'unchecked' && texts.notChecked }
+    if (checks.isStale) return { value: NO_FIGURE, detail: texts.notChecked }
     return checks.isComplete ? { value: 0, detail: texts.noneFailing } : { value: NO_FIGURE, detail: texts.partial }
   }
   const servers = Object.values(quorum.autopilot.value?.Servers ?? {})

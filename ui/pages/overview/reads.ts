@@ -9,7 +9,7 @@ import type {
   UiService,
 } from '../../../src/api/index.ts'
 import type { AutopilotState } from '../../../src/api/operator.ts'
-import { type Live, useLive } from '../../live.ts'
+import { type Live, useConnected, useLive } from '../../live.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
 import { type FailingCheck, Failures, isProxy, proxyFinder, untimed } from '../catalog/failures.ts'
@@ -62,9 +62,12 @@ export function useChecks(datacenter: string) {
   const isComplete = history.value?.Complete ?? !(isAnonymous || reads.some(({ filtered }) => filtered))
   const state = worstVerdict(reads.map(stateOf))
   const found = failures.checks.map((check) => healthOfCheck(check) as Verdict)
-  const coverage = worstVerdict([state, isComplete ? 'passing' : 'unchecked'])
+  // Without a leader, no failure reaches the catalog, not even that of a dead server.
+  const isLeaderless = useLeader(datacenter).value === ''
+  const isStale = !useConnected() || isLeaderless
+  const coverage = worstVerdict([state, isComplete && !isStale ? 'passing' : 'unchecked'])
   return {
-    ...{ history, failures, services, nodes, isComplete, state },
+    ...{ history, failures, services, nodes, isComplete, isStale, state },
     /** The state of `services`, which takes a second read. */
     servicesState: isFailing ? worstVerdict([state, stateOf(summaries)]) : state,
     problem: [...reads, summaries].find(({ failure }) => failure !== undefined),
