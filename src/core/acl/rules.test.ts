@@ -96,6 +96,17 @@ suite('parseRules', () => {
     )
   })
 
+  test('refuses a block or list in place of a level', () => {
+    for (const text of [
+      'acl {}',
+      'operator = [[{}]]',
+      'key "a" { policy {} }',
+      'service "a" { policy = "read" intentions {} }',
+    ]) {
+      assert.throws(() => parseRules(text), /Invalid .* policy: a block or list/, text)
+    }
+  })
+
   test('throws only ConsulError on arbitrary input', () => {
     const pieces = fc.array(
       fc.constantFrom('key', '_prefix', ' "a"', '{', '}', '[', ']', 'policy', '=', '"read"', '\n', ',', '1', 'acl'),

@@ -140,7 +140,8 @@ function levelOf(configured: HclValue, block: string, name: string | undefined):
   const level = typeof configured === 'string' ? LEVELS.find((each) => each === configured.toLowerCase()) : undefined
   if (level !== undefined && (level !== 'list' || block.startsWith('key_prefix') || block === 'key')) return level
   const where = name === undefined ? '' : ` for ${quoteGo(name)}`
-  throw refused(`Invalid ${block} policy: ${quoteGo(String(configured))}${where}`)
+  const shown = typeof configured === 'object' ? 'a block or list' : quoteGo(String(configured))
+  throw refused(`Invalid ${block} policy: ${shown}${where}`)
 }
 
 function malformedBlock(block: string): ConsulError {
