@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { Deadlines } from './deadlines.ts'
 
 type Step = { do: 'set'; key: number; at: number } | { do: 'delete'; key: number } | { do: 'take'; now: number }

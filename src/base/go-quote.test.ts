@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { quoteGo, unquoteGo } from './go-quote.ts'
 
 test('quotes text like Go', () => {

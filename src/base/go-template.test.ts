@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { renderTemplate, TemplateError } from './go-template.ts'
 
 const DATA = { Name: 'web', Empty: '', Yes: true, No: false, List: ['a', 'b'], None: [], Inner: { Port: '80' } }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { TimerQueue } from './timer-queue.ts'
 
 test('a timer queue returns items by time, and in insertion order for equal times', () => {

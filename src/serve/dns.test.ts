@@ -1,7 +1,7 @@
 /** The DNS handler: header validation, internal errors, recursors, and arbitrary input. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { FLAG, type Message, RCODE, rcodeOf, TYPE } from '../core/dns/message.ts'
 import { DEFAULT_ZONE } from '../core/dns/resolve.ts'
 import { ConsulError } from '../model/errors.ts'

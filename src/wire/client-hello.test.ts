@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { type ConnectionOptions, connect } from 'node:tls'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { helloBytesNeeded, serverNameOf } from './client-hello.ts'
 
 /** The first bytes that OpenSSL sends. */

@@ -1,7 +1,7 @@
 /** The HTTP/1.1 wire format: accepted input, error responses, and arbitrary fragmentation. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { ChunkedReader, dateHeader, HeadError, HeadParser, headEnd, type RequestHead, responseHead } from './http.ts'
 
 const parseHead = (text: string) => new HeadParser().parse(text)

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import type { WithOthers } from '../model/fields.ts'
 import { time, ZERO_TIME } from './go-time.ts'
 import { encodeWith, Reader } from './msgpack/msgpack.ts'

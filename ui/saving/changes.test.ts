@@ -1,7 +1,7 @@
 /** Diffs and three-way merges. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { diffRows, merge } from './changes.ts'
 
 const shown = (before: string, after: string) =>

@@ -1,8 +1,8 @@
 /** The save mechanism against a store with check-and-set, whose responses the tests delay and lose. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { ApiError } from '../../src/api/index.ts'
+import fc from '../../test/support/fast-check.ts'
 import { Controller, isUnclear, type Subject } from './controller.ts'
 import { conflictIn, isDirty, valueIn } from './state.ts'
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../test/support/fast-check.ts'
 import { bestMatches, rankOf, wordsOf } from './match.ts'
 
 const find = (names: string[], search: string, countMax = 10) =>

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { commandOf, parseArguments, parseAutoJoin } from './auto-join.ts'
 import { redactAddress } from './secrets.ts'

@@ -1,7 +1,7 @@
 /** Valid configurations: their values, source precedence and warnings. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { Interface } from './addresses.ts'
 import { diskOf, ETH0, file, LOOPBACK, load, loadError } from './build.testing.ts'
 import { RENAMED } from './deprecated-names.ts'

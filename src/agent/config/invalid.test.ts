@@ -1,7 +1,7 @@
 /** Invalid configurations are rejected, with Consul's message wherever it has one. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { diskOf, ETH0, file, load, loadError, one, type TestInput, wrong } from './build.testing.ts'
 import { loadConfig } from './build.ts'
 import type { ConfigDisk } from './files.ts'

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
+import fc from '../../../test/support/fast-check.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import { healthSnapshot } from '../../core/store/catalog/health-updates.ts'

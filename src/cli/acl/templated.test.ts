@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { HclError } from '../../base/hcl/hcl.ts'
 import { cannedAgent, run } from '../canned.suite.ts'
 import type { Io } from '../command-types.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { makeCompiler } from './compile.ts'

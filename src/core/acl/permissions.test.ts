@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'

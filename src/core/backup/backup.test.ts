@@ -1,7 +1,7 @@
 /** Names, retention, health and the stored record of backups. The schedule is tested in agent/backup/loop.test.ts. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { type BackupRecord, parseBackupRecord } from '../../model/backup.ts'
 import { backupName, expiredBackups, nextBackupId } from './names.ts'
 import { adopted, begun, finished, latest } from './schedule.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { type Message, type Resource, TYPE } from './message.ts'
 import { trimTcp, trimUdp } from './trim.ts'
 

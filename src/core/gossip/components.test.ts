@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { Coordinate } from '../../model/coordinate.ts'
 import { Awareness } from './awareness.ts'

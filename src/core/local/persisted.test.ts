@@ -1,7 +1,7 @@
 /** Tests that services and checks are persisted on each change and restored at startup. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { NO_PROXY } from '../../model/catalog.ts'
 import { checkRegistration, Harness, type RequestInput, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalInput } from './local.ts'

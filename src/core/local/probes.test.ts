@@ -1,7 +1,7 @@
 /** Tests interval checks and alias checks through the local core's API. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { CheckSettings, Probe } from '../../model/check-settings.ts'
 import type { HealthCheck } from '../../model/health.ts'

@@ -1,7 +1,7 @@
 /** Tests anti-entropy against a model of the catalog, its tokens, and the scaling of its interval. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { RegisterRequest } from '../../model/catalog.ts'
 import { NO_CHECK } from '../../model/health.ts'
 import { checkRegistration, Harness, service, ttl, unnamed, web } from './local.testing.ts'

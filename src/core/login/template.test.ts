@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { interpolate, TemplateError } from './template.ts'
 
 const interpolation = (text: string) => `\x24{${text}}`

@@ -1,7 +1,7 @@
 /** SPIFFE IDs in Consul's format. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { type MeshId, meshIdText, parseMeshId } from './ids.ts'
 
 const host = '1234.consul'

@@ -1,8 +1,8 @@
 /** Templated policies in tokens, roles and logins: validation, storage and the permissions that they grant. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { makeCluster } from '../../../test/support/cluster.ts'
+import fc from '../../../test/support/fast-check.ts'
 import * as acl from '../../model/acl.ts'
 import { POLICY_TEMPLATES, type TemplateUse, templatedPolicy } from '../../model/acl-templates.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import { Replay } from '../../../test/support/catalog-replay.ts'
 import { difference, READS, type Step, script, type View } from '../../../test/support/catalog-transcript.ts'
+import fc from '../../../test/support/fast-check.ts'
 
 const TRANSCRIPTS = process.env.CATALOG_TRANSCRIPTS ?? join(import.meta.dirname, 'testdata')
 

@@ -1,7 +1,7 @@
 /** Unit tests of the Raft core's components: quorums, the log, tickets and configurations. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { applyChange, Configurations, describeServer, describeServers, validateConfiguration } from './configuration.ts'
 import { RaftLog } from './log.ts'
 import type { Configuration, ServerChange } from './messages.ts'

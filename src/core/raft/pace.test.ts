@@ -1,7 +1,7 @@
 /** Catch-up throttling: `Pace` in isolation, then in a busy leader. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { PAUSE_MS_MAX, Pace } from './pace.ts'
 import { INFLIGHT_APPENDS_MAX } from './progress.ts'
 import { command, Script } from './script.suite.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { TxnCatalogVerb, TxnKVVerb, TxnOp, TxnResponse } from '../../model/txn.ts'
 import { memoryRows } from './engine/memory.ts'
 import { TABLE_NAMES } from './engine/tables.ts'

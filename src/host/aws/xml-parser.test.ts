@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { xmlList, xmlText } from './xml.ts'
 import { parseXml } from './xml-parser.ts'
 

@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, statSync, w
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { makeLog, silentLog } from '../../base/log.ts'
 import { openDisk } from '../disk/disk.ts'
 import type { Disk, DiskEncryption } from '../host.ts'

@@ -1,7 +1,7 @@
 /** Parses well-formed, legacy and malformed responses, both at once and in fragments. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { HEAD_BYTES_MAX, ResponseError, ResponseReader } from './response-reader.ts'
 
 interface Parsed {

@@ -1,7 +1,7 @@
 /** URL parsing matches Go's client: request target, host and error messages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { hostAndPort, parseUrl, requestTarget, resolveUrl, UrlError, urlText } from './url.ts'
 
 test('host and path are preserved as written', () => {

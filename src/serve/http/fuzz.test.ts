@@ -1,7 +1,7 @@
 /** Property tests: the HTTP handler responds to arbitrary input without an internal error. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { headerOf, makeTestHttpApi } from '../../../test/support/http-api.ts'
 
 suite('arbitrary requests', () => {

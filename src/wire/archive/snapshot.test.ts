@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { TABLE_NAMES } from '../../core/store/engine/tables.ts'

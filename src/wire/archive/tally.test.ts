@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { readArchive } from './archive.ts'
 import { SnapshotError } from './snapshot.ts'
 import { StateCounter, type StateTally } from './tally.ts'

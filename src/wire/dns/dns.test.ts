@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { Message, Resource } from '../../core/dns/message.ts'
 import { DnsError, decodeHeader, decodeMessage, encodeMessage, measureMessage } from './dns.ts'
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { PacketMessage, StreamMessage } from '../../core/gossip/messages.ts'
 import { matchesVector, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { NONCE_BYTES, seal, unseal } from './crypto.ts'

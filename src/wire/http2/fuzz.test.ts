@@ -1,7 +1,7 @@
 /** Properties of the HTTP/2 session under fragmented, mutated and random input (seed: PROCONSUL_FUZZ_SEED). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import {
   block,
   data,

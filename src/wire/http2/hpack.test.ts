@@ -1,7 +1,7 @@
 /** HPACK: the examples of RFC 7541 appendix C, invalid blocks, and properties (seed: PROCONSUL_FUZZ_SEED). */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { block, type Fields } from './client.testing.ts'
 import { ConnectionError, ERROR } from './errors.ts'
 import { FIELDS_MAX, HpackDecoder } from './hpack-decoder.ts'

@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { textFromBytes } from '../../base/text.ts'
 import {
   fragments,

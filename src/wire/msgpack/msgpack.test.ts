@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { untyped } from '../schema.ts'
 import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { DEPTH_MAX, encodeWith, MsgpackError, Reader, Writer } from './msgpack.ts'

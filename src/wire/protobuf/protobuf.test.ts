@@ -1,7 +1,7 @@
 /** Round-trip and fuzz tests of the protobuf codec. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { seededRandom } from '../../base/random.ts'
 import { recordedMessages } from '../grpc/recorded.testing.ts'
 import { subscribeEvent, subscribeRequest } from '../grpc/subscribe.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { COMMAND_NUMBERS, type Command, type CommandType, IGNORABLE } from '../../model/command.ts'
 import type { ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
 import { decodeJson, untypedMap } from '../json/decode.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { ENTRY_TYPES, type Entry, type EntryType, type Suffrage } from '../../core/raft/messages.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { vectorFile } from '../testdata/vectors.ts'

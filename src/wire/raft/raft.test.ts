@@ -1,7 +1,7 @@
 /** Round-trips Raft messages captured from Consul servers byte for byte, and feeds the readers malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { RaftReply, RaftRequest } from '../../core/raft/messages.ts'
 import { encodeWith, MsgpackError, type Writer } from '../msgpack/msgpack.ts'
 import { vectorFile, vectors } from '../testdata/vectors.ts'

@@ -1,7 +1,7 @@
 /** Round-trips RPC requests and responses recorded from Consul byte for byte, and tests malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import type { Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'

@@ -1,7 +1,7 @@
 /** Tests a yamux session against another session, against frames recorded from Consul, and against malformed input. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { vectorFile, vectors } from '../testdata/vectors.ts'
 import { UNACCEPTED_MAX, WINDOW_BYTES, Yamux, YamuxError, type YamuxEvent } from './yamux.ts'
 import { type Flags, type FrameType, FrameWriter } from './yamux-frame.ts'

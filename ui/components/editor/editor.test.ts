@@ -1,7 +1,7 @@
 /** The editor's pure parts: line endings, language detection and syntax checks. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { bytesOf, languageOf, syntaxError, toDisplayValue } from '../../values.ts'
 import { ExactText, endingsName } from './line-endings.ts'
 import { errorIn } from './syntax-errors.ts'

@@ -1,10 +1,10 @@
 /** Tests that the form loses nothing of an intention, and accepts only what the servers do. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { IntentionPermission } from '../../../src/api/index.ts'
 import { completeEntry } from '../../../src/model/config-entries/config-entry.ts'
 import { configEntryError, normalizedEntry } from '../../../src/model/config-entries/rules.ts'
+import fc from '../../../test/support/fast-check.ts'
 import {
   type Draft,
   draftOf,

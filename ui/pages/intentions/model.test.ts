@@ -1,9 +1,9 @@
 /** Tests the IDs of intentions in URLs, and which intention decides for a pair. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
 import type { Intention } from '../../../src/api/index.ts'
 import { precedenceOf as serverPrecedence } from '../../../src/model/intention-rules.ts'
+import fc from '../../../test/support/fast-check.ts'
 import { concerns, fallbackOf, findById, idOf, type Pair, parseId, precedenceOf } from './model.ts'
 
 const pair = (source: string, destination: string, peer = ''): Pair => ({ source, destination, peer, group: '' })

@@ -1,7 +1,7 @@
 /** The pure parts of the KV pages: URLs, drafts, exports and the time that an expiry has left. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { draftOf, fromText, type KeyDraft, parseDurationMs, parseFlags, textOf } from './draft.ts'
 import { exported, readExported } from './exports.ts'
 import { foldersAbove, pathOf, targetOf } from './paths.ts'

@@ -1,7 +1,6 @@
 /** Tests Register and Deregister by example and by invariant. transcript.test.ts compares them with Consul. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { Replay } from '../../../../test/support/catalog-replay.ts'
 import { script } from '../../../../test/support/catalog-transcript.ts'
 import {
@@ -13,6 +12,7 @@ import {
   makeCluster,
   type TestCluster,
 } from '../../../../test/support/cluster.ts'
+import fc from '../../../../test/support/fast-check.ts'
 import type { NodeService, RegisterRequest } from '../../../model/catalog.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { checkKey, nodeKey, serviceKey, sessionKey } from '../engine/tables.ts'

@@ -1,8 +1,8 @@
 /** A subscriber that applies every update to the initial snapshot matches the catalog after any sequence of writes. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from 'fast-check'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../../test/support/cluster.ts'
+import fc from '../../../../test/support/fast-check.ts'
 import { type Random, seededRandom } from '../../../base/random.ts'
 import type { NodeService } from '../../../model/catalog.ts'
 import { completeEntry } from '../../../model/config-entries/config-entry.ts'

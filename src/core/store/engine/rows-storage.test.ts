@@ -1,7 +1,7 @@
 /** Tests that rows with arbitrary bytes are read back unchanged by key, range and index. */
 import assert from 'node:assert/strict'
 import { suite } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../../test/support/fast-check.ts'
 import { byteKey } from '../../../base/text.ts'
 import { sampleMeshRows } from '../testing/mesh-samples.ts'
 import { samplePeeringRows } from '../testing/peering-samples.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../../test/support/fast-check.ts'
 import { type DeltaRequest, type DeltaResponse, TYPE_URLS } from '../../../model/envoy/discovery.ts'
 import { RESOURCE_TYPES, type ResourceSet, type ResourceType } from '../../../model/envoy/resources.ts'
 import { EnvoyModel, type ModelResource, request } from './envoy-model.testing.ts'

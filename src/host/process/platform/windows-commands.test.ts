@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../../test/support/fast-check.ts'
 import { batchLine, isBatchFile, programCandidates, scriptFile, shellLine } from './windows-commands.ts'
 
 const CMD = 'D:\\Win\\System32\\cmd.exe'

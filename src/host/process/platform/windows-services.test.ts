@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../../test/support/fast-check.ts'
 import { parseServiceQuery, serviceQuery } from './windows-services.ts'
 
 const report = (state: number, [name, type, label] = ['SERVICE_NAME', 'TYPE', 'STATE']) =>

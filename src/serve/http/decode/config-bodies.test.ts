@@ -1,7 +1,7 @@
 /** Decoding a config entry in time slices gives the same result or error as decoding it at once. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../../test/support/fast-check.ts'
 import { Resumable } from '../../../base/resumable.ts'
 import { emptyFindings, readEntry } from './config-bodies.ts'
 
