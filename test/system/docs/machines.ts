@@ -43,6 +43,8 @@ echo "$pid"
 # Not the last command, which the shell would exec: as PID 1, it must stay to reap orphans.
 cat
 exit`
+/** By default, the programs are inside the checkout. */
+const SHARED = PROGRAMS.startsWith(`${ROOT}/`) ? [ROOT] : [ROOT, PROGRAMS]
 const NAMESPACES = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
 
 /** The workstation keeps this machine's files, except for its resolver's. */
@@ -117,7 +119,7 @@ export async function startMachines(addresses: Record<string, string>): Promise<
     for (const [name, address] of Object.entries(addresses)) {
       const disk = join(folder, name)
       mkdirSync(disk)
-      const pid = await boot([...NAMESPACES, 'sh', '-c', BOOT, disk, name, ROOT, PROGRAMS])
+      const pid = await boot([...NAMESPACES, 'sh', '-c', BOOT, disk, name, ...SHARED])
       const enter = ['-t', pid, '--mount', '--net', '--uts', '--pid', 'chroot', join(disk, 'root')]
       const login = ['env', '-i', '-C', '/root', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin']
       commands.set(name, ['nsenter', ...enter, ...login])
