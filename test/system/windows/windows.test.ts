@@ -36,6 +36,8 @@ suite('on Windows', { skip: NO_WINE }, () => {
   async function api(name: Name, route: string, body?: unknown): Promise<string> {
     const response = await fetch(`http://127.0.0.1:${ports[name].http}/v1/${route}`, {
       headers: { 'X-Consul-Token': TOKEN },
+      // Under Wine, a connection made just after the start is sometimes never read. `until` then makes another.
+      signal: AbortSignal.timeout(30_000),
       ...(body !== undefined && { method: 'PUT', body: typeof body === 'string' ? body : JSON.stringify(body) }),
     })
     const text = await response.text()
