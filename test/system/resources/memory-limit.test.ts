@@ -125,8 +125,9 @@ test('the log that is retained for followers is dropped when memory is full', { 
       await Promise.all(Array.from({ length: 8 }, () => put('same', value)))
       return agents.every((agent) => agent.output().includes('memory is full'))
     })
+    // A server that dropped its log early has grown a new one meanwhile, which may stay until memory is full again.
     await until('the log is dropped', async () =>
-      (await Promise.all(agents.map((agent) => gauge(agent, 'memory_utilization')))).every((share) => share < 0.77),
+      (await Promise.all(agents.map((agent) => gauge(agent, 'memory_utilization')))).every((share) => share < 0.8),
     )
     await until('a new key is accepted', async () => (await put('new', 'x')).status === 200)
   } finally {
