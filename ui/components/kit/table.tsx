@@ -68,11 +68,25 @@ export function Table<T>(props: TableProps<T>) {
   const visible = useVisibleRows(body, wrap ? 0 : rows.length, heightPx)
   const { from, to } = wrap ? { from: 0, to: rows.length } : visible
   const onKeyDown = useRowKeys(body, rows.length, heightPx)
+  // Scrolling keeps the elements of the rows that stay, and Preact skips an element that it has already rendered.
+  const rendered = useMemo(() => ({ current: new Map<number, ComponentChildren>() }), [props, rows])
 
   if (rows.length === 0 && empty !== undefined) return <>{empty}</>
   const cellClasses = columns.map(({ show, align }, at) =>
     classes(`show-${show ?? (at === 0 ? 'always' : 'medium')}`, align),
   )
+  const renderRow = (row: T, at: number) => (
+    <tr key={keyOf(row)} aria-rowindex={at + 2} data-tone={toneOf?.(row)}>
+      {columns.map(({ id, cell, header, hideHeader }, n) => (
+        <td key={id} class={cellClasses[n]} data-label={wrap && n > 0 && !hideHeader ? header : undefined}>
+          {cell(row)}
+        </td>
+      ))}
+    </tr>
+  )
+  const previous = rendered.current
+  rendered.current = new Map()
+  for (let at = from; at < to; at++) rendered.current.set(at, previous.get(at) ?? renderRow(rows[at]!, at))
   return (
     <div class={classes('table', wrap ? 'table-wrap' : 'table-fixed')} style={{ '--row': `${heightPx}px` }}>
       <table aria-label={label} aria-rowcount={rows.length + 1}>
@@ -85,15 +99,7 @@ export function Table<T>(props: TableProps<T>) {
         </thead>
         <tbody ref={body} onClick={followRowLink} onKeyDown={onKeyDown}>
           <Spacer heightPx={from * heightPx} />
-          {rows.slice(from, to).map((row, at) => (
-            <tr key={keyOf(row)} aria-rowindex={from + at + 2} data-tone={toneOf?.(row)}>
-              {columns.map(({ id, cell, header, hideHeader }, n) => (
-                <td key={id} class={cellClasses[n]} data-label={wrap && n > 0 && !hideHeader ? header : undefined}>
-                  {cell(row)}
-                </td>
-              ))}
-            </tr>
-          ))}
+          {[...rendered.current.values()]}
           <Spacer heightPx={(rows.length - to) * heightPx} />
         </tbody>
       </table>

@@ -2,7 +2,7 @@
 import { useLayoutEffect, useState } from 'preact/hooks'
 
 /** Extra rows above and below the viewport, so that fast scrolling shows no gap. */
-const SPARE_ROWS = 10
+const SPARE_ROWS = 6
 /** Shorter lists are rendered whole, so that the browser's own search finds every row. */
 const WHOLE_ROWS_MAX = 100
 
