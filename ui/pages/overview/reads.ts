@@ -57,7 +57,7 @@ export function useChecks(datacenter: string) {
   }, [failures])
 
   const reads: Live<unknown>[] = history.unsupported ? [critical, warning] : [history]
-  // Only a caller with a token is told that a result was filtered.
+  // The agent reports filtered results only to callers with a token.
   const isAnonymous = usePreference('token') === '' && settings.acl
   const isComplete = history.value?.Complete ?? !(isAnonymous || reads.some(({ filtered }) => filtered))
   const state = worstVerdict(reads.map(stateOf))
