@@ -57,4 +57,13 @@ suite('arena', () => {
     assert.equal(arena.bytes, MIB)
     assert.equal(arena.allocate(3 * MIB), large)
   })
+
+  test('holds more large records than it has shared pages', () => {
+    const arena = new Arena()
+    // The pages are never written, so they take address space but no memory.
+    const handles = Array.from({ length: 2 ** 15 + 1 }, () => arena.allocate(2 ** 16 + 1))
+    assert.equal(new Set(handles.map((handle) => arena.page(handle | 0))).size, handles.length)
+    assert.equal(arena.offset(handles.at(-1)!), 0)
+    assert.equal(arena.page(arena.allocate(100)).u8.length, MIB)
+  })
 })

@@ -14,8 +14,11 @@ const UNIT_BYTES = 16
 const UNITS_PER_PAGE = PAGE_BYTES / UNIT_BYTES
 /** Larger records get a dedicated page. */
 const SHARED_BYTES_MAX = 1 << 16
-/** Keeps handles below 2^31, which V8 stores unboxed. Limits the arena to 32 GiB. */
-const PAGES_MAX = 2 ** 31 / UNITS_PER_PAGE
+/** Handles stay below 2^31, which V8 stores unboxed. The last 2^24 of them number the dedicated pages: 1 TiB or more. */
+const DEDICATED_PAGES_MAX = 2 ** 24
+const FIRST_DEDICATED = 2 ** 31 - 1 - DEDICATED_PAGES_MAX
+/** Limits the small records to just under 32 GiB. */
+const PAGES_MAX = Math.floor(FIRST_DEDICATED / UNITS_PER_PAGE)
 /** Size classes are exact up to this many units and grow by 25% above it, so at most a fifth of a slot is wasted. */
 const EXACT_UNITS_MAX = 32
 
@@ -62,7 +65,8 @@ export function classBytesUpTo(bytes: number): number {
 export class Arena {
   private readonly pages: Page[] = []
   private readonly free: number[][] = CLASS_UNITS.map(() => [])
-  private readonly freePages: number[] = []
+  private readonly dedicated: Page[] = []
+  private readonly freeDedicated: number[] = []
   /**
    * Index of the page being filled. `filled` is its used size in units, and starts as full to force the first
    * allocation.
@@ -93,7 +97,7 @@ export class Arena {
    */
   allocate(bytes: number): number {
     const kind = sizeClass(bytes)
-    if (kind < 0) return this.addPage(bytes) * UNITS_PER_PAGE
+    if (kind < 0) return this.allocateDedicated(bytes)
     const handle = this.free[kind]!.pop()
     const units = CLASS_UNITS[kind]!
     if (handle !== undefined) {
@@ -101,7 +105,9 @@ export class Arena {
       return handle
     }
     if (this.filled + units > UNITS_PER_PAGE) {
-      this.current = this.addPage(PAGE_BYTES)
+      assert(this.pages.length < PAGES_MAX, 'the arena is full')
+      this.current = this.pages.push(new Page(PAGE_BYTES)) - 1
+      this.reserved += PAGE_BYTES
       this.filled = 0
     }
     const fresh = this.current * UNITS_PER_PAGE + this.filled
@@ -117,28 +123,28 @@ export class Arena {
       this.freed += CLASS_UNITS[kind]! * UNIT_BYTES
       return
     }
-    const page = handle / UNITS_PER_PAGE
-    this.reserved -= this.pages[page]!.u8.length
-    this.pages[page] = NO_PAGE
-    this.freePages.push(page)
+    const number = handle - FIRST_DEDICATED
+    this.reserved -= this.dedicated[number]!.u8.length
+    this.dedicated[number] = NO_PAGE
+    this.freeDedicated.push(number)
   }
 
   page(handle: number): Page {
-    return this.pages[handle >>> 16]!
+    return handle < FIRST_DEDICATED ? this.pages[handle >>> 16]! : this.dedicated[handle - FIRST_DEDICATED]!
   }
 
   /** Byte offset of the record in its page; a multiple of 16. */
   offset(handle: number): number {
-    return (handle & 0xffff) << 4
+    return handle < FIRST_DEDICATED ? (handle & 0xffff) << 4 : 0
   }
 
-  private addPage(bytes: number): number {
-    const number = this.freePages.pop() ?? this.pages.length
-    assert(number < PAGES_MAX, 'the arena is full')
+  private allocateDedicated(bytes: number): number {
+    const number = this.freeDedicated.pop() ?? this.dedicated.length
+    assert(number < DEDICATED_PAGES_MAX, 'the arena is full')
     const page = new Page(Math.ceil(bytes / UNIT_BYTES) * UNIT_BYTES)
-    this.pages[number] = page
+    this.dedicated[number] = page
     this.reserved += page.u8.length
-    return number
+    return FIRST_DEDICATED + number
   }
 }
 
