@@ -4,7 +4,7 @@
  */
 import { byteKey, textFromByteKey } from '../../base/text.ts'
 import type { History, HistoryView } from '../../core/store/kv-history/history.ts'
-import { type HistoryRecord, Link, NONE, type Origin } from '../../core/store/kv-history/packed-records.ts'
+import { type HistoryRecord, NONE, type Origin } from '../../core/store/kv-history/packed-records.ts'
 import type { Gap, Horizon } from '../../core/store/kv-history/retention.ts'
 import { RETENTION_RULES_MAX, type RetentionRule } from '../../model/kv-history.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
@@ -57,13 +57,14 @@ export function* historyBlocks({ retention, versions }: HistoryView, savedAt: nu
   yield w.take()
   for (const { list, records } of retention.rules) {
     let skipped = 0
-    for (let at = versions.first(list), left = records; left > 0 && at !== NONE; ) {
+    const cursor = versions.fromFirst(list)
+    for (let left = records; left > 0 && cursor.at !== NONE; ) {
       if (w.at === 0) w.int(RECORDS)
-      if (versions.sees(at)) {
+      const at = cursor.take()
+      if (at !== NONE) {
         writeRecord(w, versions.read(at))
         left -= 1
       } else skipped += 1
-      at = versions.records.link(at, Link.later)
       if (w.at < BLOCK_BYTES && skipped < SKIPPED_MAX) continue
       skipped = 0
       yield w.take()

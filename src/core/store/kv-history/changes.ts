@@ -6,10 +6,10 @@ import type { QueryMeta } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { kvKey } from '../engine/tables.ts'
-import { Link, NONE } from './packed-records.ts'
+import { NONE } from './packed-records.ts'
 import { gone, goneUntil, type Visible, versionOf } from './reads.ts'
 import { type Horizon, horizonOf, later, type Rule, rulesFor } from './retention.ts'
-import type { VersionView } from './version-log.ts'
+import type { ListCursor, VersionView } from './version-log.ts'
 
 export type ChangeBatch = Omit<IndexedKeyChanges, keyof QueryMeta>
 
@@ -61,11 +61,8 @@ export function* changesAfter(
 
   const isAfter = (address: number) =>
     records.index(address) > after.index || (records.index(address) > complete && versions.key(address) > afterKey)
-  const heads: number[] = []
-  for (const { list } of rules) {
-    const head = yield* versions.seek(list, isAfter)
-    if (head !== NONE) heads.push(head)
-  }
+  const heads: ListCursor[] = []
+  for (const { list } of rules) heads.push(yield* versions.seek(list, isAfter))
   const slice = new SliceCounter()
   const found: KeyVersion[] = []
   let bytes = 0
@@ -76,7 +73,7 @@ export function* changesAfter(
     if (!isListed(key)) continue
     const last = found.at(-1)
     if (last !== undefined && (found.length >= limit || bytes >= BATCH_BYTES)) {
-      for (const head of heads) versions.bookmark(head)
+      for (const { at } of heads) if (at !== NONE) versions.bookmark(at)
       const ThroughKey = records.index(address) === last.ModifyIndex ? last.Key : ''
       return { Changes: found, Through: last.ModifyIndex, ThroughKey, Checked: applied, More: true, Gone: null }
     }
@@ -105,9 +102,11 @@ function* lastDropped(
   const slice = new SliceCounter()
   let last: Horizon = { index: 0, time: 0 }
   for (const { list, limits } of rules) {
-    for (let at = versions.last(list); at !== NONE && records.index(at) > since; at = records.link(at, Link.earlier)) {
+    const cursor = versions.fromLast(list)
+    while (cursor.at !== NONE && records.index(cursor.at) > since) {
+      const at = cursor.take()
       if (slice.full()) yield
-      if (!versions.sees(at) || !isListed(versions.key(at))) continue
+      if (at === NONE || !isListed(versions.key(at))) continue
       let oldest = at
       let older = versions.older(at)
       if (older !== NONE && (limits.Versions === 0 || records.index(older) > since)) continue

@@ -2,11 +2,13 @@
  * Links the records of the KV history twice: by key, and in one list per retention rule, both ordered by index
  * and key. A record is only ever appended, or dropped as the oldest of its key. Records are named by their address.
  *
- * A view needs no copy. It ignores the records above its index, and while any view is open, dropped records stay linked
- * and are marked with the number of views taken so far.
+ * A view needs no copy. It ignores the records above its index, and a dropped record stays linked while an open view can
+ * see it, marked with the number of views taken so far. A record that a view does not see may be freed at any write, so
+ * between time slices a reader keeps its position in a `ListCursor`.
  */
 import { OrderedMap } from '../../../base/ordered-map.ts'
 import type { Index } from '../../../base/units.ts'
+import { RetiredRecords } from '../engine/retired.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { type HistoryRecord, Link, NONE, PackedRecords } from './packed-records.ts'
 
@@ -25,6 +27,8 @@ interface List {
   bookmarks: number[]
 }
 
+type Direction = typeof Link.later | typeof Link.earlier
+
 const BOOKMARKS_MAX = 32
 
 /** The data that the log shares with its views. */
@@ -36,6 +40,29 @@ class Shared {
   readonly lists: (List | undefined)[] = []
   /** Dropped records that are still linked, with the number of views taken before the drop. */
   readonly dropped = new Map<number, number>()
+  /** The cursors of each open view. */
+  readonly cursors = new Map<VersionView, ListCursor[]>()
+}
+
+/** A position in a rule's list. If the record at the position is freed, the cursor moves on to the next. */
+export class ListCursor {
+  /** The next record, whether or not the view sees it; `NONE` at the end. */
+  at: number
+  private readonly view: VersionView
+  private readonly direction: Direction
+
+  constructor(view: VersionView, at: number, direction: Direction) {
+    this.view = view
+    this.at = at
+    this.direction = direction
+  }
+
+  /** Moves past the record at `at`. @returns that record, or `NONE` if the view does not see it */
+  take(): number {
+    const { at, view } = this
+    this.at = view.records.link(at, this.direction)
+    return view.sees(at) ? at : NONE
+  }
 }
 
 /** The records as of one index. Each method that returns an address returns `NONE` if there is no such record. */
@@ -88,24 +115,25 @@ export class VersionView {
     return newer !== NONE && this.sees(newer) ? newer : NONE
   }
 
-  /** The first record of a rule's list, whether or not this view `sees` it. Follow `Link.later` from there. */
-  first(list: number): number {
-    return this.shared.lists[list]?.first ?? NONE
+  fromFirst(list: number): ListCursor {
+    return this.cursor(this.shared.lists[list]?.first ?? NONE, Link.later)
   }
 
-  /** Like `first`, for `Link.earlier`. */
-  last(list: number): number {
-    return this.shared.lists[list]?.last ?? NONE
+  fromLast(list: number): ListCursor {
+    return this.cursor(this.shared.lists[list]?.last ?? NONE, Link.earlier)
   }
 
-  /** The first record of a list for which `isAfter` holds, as it must for all later ones. This view may not see it. */
-  *seek(list: number, isAfter: (address: number) => boolean): Slices<number> {
-    let at = this.last(list)
-    for (const mark of this.shared.lists[list]?.bookmarks ?? []) if (isAfter(mark) && this.precedes(mark, at)) at = mark
+  /** Starts at the first record of a list for which `isAfter` holds, as it must for all later ones. */
+  *seek(list: number, isAfter: (address: number) => boolean): Slices<ListCursor> {
+    const back = this.fromLast(list)
+    for (const mark of this.shared.lists[list]?.bookmarks ?? []) {
+      if (isAfter(mark) && this.precedes(mark, back.at)) back.at = mark
+    }
     const slice = new SliceCounter()
-    let found = NONE
-    for (; at !== NONE && isAfter(at); at = this.records.link(at, Link.earlier)) {
-      found = at
+    const found = this.cursor(NONE, Link.later)
+    while (back.at !== NONE && isAfter(back.at)) {
+      found.at = back.at
+      back.take()
       if (slice.full()) yield
     }
     return found
@@ -119,22 +147,18 @@ export class VersionView {
 
   /** The records of these lists, by index and key. It also yields `NONE` for each that this view does not see. */
   inOrder(lists: readonly number[]): Generator<number> {
-    return this.merge(lists.map((list) => this.first(list)).filter((address) => address !== NONE))
+    return this.merge(lists.map((list) => this.fromFirst(list)))
   }
 
-  /**
-   * Like `inOrder`, from one record of each list.
-   * @param heads advances: it has the record that was yielded last, and the next one of each other list
-   */
-  *merge(heads: number[]): Generator<number> {
-    while (heads.length > 0) {
-      let first = 0
-      for (let at = 1; at < heads.length; at++) if (this.precedes(heads[at]!, heads[first]!)) first = at
-      const address = heads[first]!
-      if (this.records.index(address) > this.upTo) return
-      yield this.sees(address) ? address : NONE
-      heads[first] = this.records.link(address, Link.later)
-      if (heads[first] === NONE) heads.splice(first, 1)
+  /** Like `inOrder`, from a position in each list. The cursors advance. */
+  *merge(cursors: readonly ListCursor[]): Generator<number> {
+    for (;;) {
+      let first: ListCursor | undefined
+      for (const cursor of cursors) {
+        if (cursor.at !== NONE && (first === undefined || this.precedes(cursor.at, first.at))) first = cursor
+      }
+      if (first === undefined || this.records.index(first.at) > this.upTo) return
+      yield first.take()
     }
   }
 
@@ -148,6 +172,12 @@ export class VersionView {
     return !this.records.isDropped(address) || this.shared.dropped.get(address)! > this.number
   }
 
+  private cursor(at: number, direction: Direction): ListCursor {
+    const cursor = new ListCursor(this, at, direction)
+    this.shared.cursors.get(this)?.push(cursor)
+    return cursor
+  }
+
   private newestOf(slot: number): number {
     let address = this.shared.slots[slot * SLOT_WORDS + NEWEST]!
     while (address !== NONE && this.records.index(address) > this.upTo) address = this.records.link(address, Link.older)
@@ -157,9 +187,10 @@ export class VersionView {
 
 export class VersionLog extends VersionView {
   private readonly unusedSlots: number[] = []
-  private viewsTaken = 0
-  private viewsOpen = 0
-  private reclaiming: Iterator<number, undefined> | undefined = undefined
+  private readonly retired = new RetiredRecords<Index>({
+    sees: (upTo, address) => this.records.index(address) <= upTo,
+    free: (address) => this.free(address),
+  })
 
   constructor() {
     super(new Shared(), Number.POSITIVE_INFINITY, Number.POSITIVE_INFINITY)
@@ -167,13 +198,14 @@ export class VersionLog extends VersionView {
 
   /** @param upTo the index of the newest record, or a higher one that no later record will have */
   view(upTo: Index): { view: VersionView; release(): void } {
-    this.viewsOpen += 1
-    let isOpen = true
+    const view = new VersionView(this.shared, upTo, this.retired.epoch)
+    const releaseRecords = this.retired.open(upTo)
+    this.shared.cursors.set(view, [])
     const release = () => {
-      if (isOpen) this.viewsOpen -= 1
-      isOpen = false
+      releaseRecords()
+      this.shared.cursors.delete(view)
     }
-    return { view: new VersionView(this.shared, upTo, this.viewsTaken++), release }
+    return { view, release }
   }
 
   /** @param newest the result of `newest(record.key)`, which spares a lookup */
@@ -224,30 +256,25 @@ export class VersionLog extends VersionView {
     records.markDropped(address)
     const list = shared.lists[records.list(address)]!
     while (list.oldest !== NONE && records.isDropped(list.oldest)) list.oldest = records.link(list.oldest, Link.later)
-    if (this.viewsOpen === 0) this.free(address)
-    else shared.dropped.set(address, this.viewsTaken)
+    if (this.retired.isShared(address)) shared.dropped.set(address, this.retired.epoch)
+    this.retired.retire(address)
   }
 
   /**
-   * Frees up to `limit` of the records that were dropped while a view was open.
+   * Frees up to `limit` of the records that were retained for views which have been released.
    * @returns whether more can be freed now
    */
   reclaim(limit: number): boolean {
-    const { dropped } = this.shared
-    if (dropped.size === 0 || this.viewsOpen > 0) return false
-    // One iterator serves all calls: a new one would first skip the entries that were deleted.
-    this.reclaiming ??= dropped.keys()
-    for (let left = limit; left > 0 && dropped.size > 0; left--) {
-      const address = this.reclaiming.next().value!
-      dropped.delete(address)
-      this.free(address)
-    }
-    if (dropped.size === 0) this.reclaiming = undefined
-    return dropped.size > 0
+    return this.retired.reclaim(limit)
   }
 
   private free(address: number): void {
     const { records, shared } = this
+    if (shared.dropped.size > 0) shared.dropped.delete(address)
+    if (shared.cursors.size > 0) {
+      for (const cursors of shared.cursors.values())
+        for (const cursor of cursors) if (cursor.at === address) cursor.take()
+    }
     const list = shared.lists[records.list(address)]!
     const earlier = records.link(address, Link.earlier)
     const later = records.link(address, Link.later)

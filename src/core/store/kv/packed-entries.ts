@@ -1,7 +1,7 @@
 /**
  * The in-memory `kvs` table. Entries are bytes in an arena, looked up by a hash table and ordered by a tree of keys. A
  * million keys cost the garbage collector only a million strings. Updating a key touches neither the tree nor the heap:
- * it overwrites the bytes in place, unless a snapshot is open.
+ * it overwrites the bytes in place, unless an open snapshot can see them.
  *
  * Entry layout: create, modify and lock index (three doubles); flags (low, high), value length plus one (0 for null),
  * session length, key length with two flags (32 bits each); key; session; and the value, aligned to four bytes so
@@ -17,6 +17,7 @@ import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from 
 import { byteKey, isAscii, textFromByteKey } from '../../../base/text.ts'
 import type { DirEntry } from '../../../model/kv.ts'
 import { hashKey, type Keyed, KeyHash } from '../engine/key-hash.ts'
+import { RetiredRecords } from '../engine/retired.ts'
 import type { RowMap, RowMapSnapshot } from '../engine/row-map.ts'
 import type { DeletedRange } from '../engine/rows.ts'
 import { LatestWrites } from './latest-writes.ts'
@@ -28,12 +29,16 @@ const HEADER_BYTES = 44
  */
 const POOLED_BYTES_MAX = 1024
 const POOL_BYTES = 16 * 1024
+/** Arguments of one call of `String.fromCharCode`, which are on the stack. */
+const CHARACTERS_PER_CALL = 4096
 /** Flag in the key length field: the key is ASCII and needs no decoding. */
 const ASCII_KEY = 0x8000_0000
 /** Flag in the key length field: the entry has an expiry. */
 const EXPIRING = 0x4000_0000
 const EXPIRY_BYTES = 16
 const KEY_LENGTH = 0x3fff_ffff
+/** Releasing a snapshot frees up to this many entries at once, in under a millisecond; later writes free the rest. */
+const RECLAIMS_PER_RELEASE = 512
 
 /** Limits of bulk deletion. Tests use smaller ones. */
 export interface BulkDeleteLimits {
@@ -54,6 +59,8 @@ interface PendingRange {
   prefix: string
   /** The tree before the deletion. Its entries under the prefix are dead. */
   before: OrderedSnapshot<number>
+  /** The epoch of the deletion: later snapshots cannot see the entries. */
+  epoch: number
   /** Progress of reclaiming. */
   cursor: Cursor<number>
   /** Addresses allocated under the prefix since the deletion; their entries are live. */
@@ -75,14 +82,16 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   private readonly pendingRanges: PendingRange[] = []
   private readonly latest = new LatestWrites()
   private readonly limits: BulkDeleteLimits
-  private snapshots = 0
   /** Cache of the last lookup, since commands read an entry before they write it. */
   private lastKey: string | undefined = undefined
   private lastHash = 0
   private lastAddress = -1
   private last: DirEntry | undefined = undefined
-  /** Freed allocations that a snapshot may still read, as alternating address and size. */
-  private readonly retired: number[] = []
+  private readonly retired = new RetiredRecords<OrderedView<number>>({
+    // An address is not reused while a snapshot sees it, so it identifies the version.
+    sees: (view, address) => view.get(this.reader.key(address)) === address,
+    free: (address) => this.arena.release(address, this.reader.size(address)),
+  })
 
   constructor(limits = BULK_DELETE_LIMITS) {
     this.limits = limits
@@ -138,16 +147,15 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
       return undefined
     }
     const before = this.last ?? this.reader.entry(key, address)
-    const sizeBefore = this.reader.size(address)
     const kind = sizeClass(size)
-    if (this.snapshots === 0 && kind >= 0 && kind === sizeClass(sizeBefore)) {
+    if (kind >= 0 && kind === sizeClass(this.reader.size(address)) && !this.retired.isShared(address)) {
       this.write(address, key, row, session)
     } else {
       const fresh = this.allocate(key, size)
       this.write(fresh, key, row, session)
       this.addresses.move(key, this.lastHash, fresh)
       this.order.set(key, fresh)
-      this.retire(address, sizeBefore)
+      this.retired.retire(address)
     }
     this.lastKey = undefined
     return before
@@ -159,7 +167,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     const before = this.last ?? this.reader.entry(key, address)
     this.addresses.remove(key, this.lastHash)
     this.order.delete(key)
-    this.retire(address, this.reader.size(address))
+    this.retired.retire(address)
     this.lastKey = undefined
     return before
   }
@@ -171,7 +179,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
       const address = cursor.value!
       onDelete(key, this.reader.entry(key, address))
       this.addresses.removeAddress(hashKey(key), address)
-      this.retire(address, this.reader.size(address))
+      this.retired.retire(address)
     }
     this.order.deleteUnder(prefix)
     this.lastKey = undefined
@@ -182,7 +190,8 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     for (let count = 0; count < this.limits.entriesMin; count++) if (!counting.next()) return undefined
     const before = this.order.snapshot()
     this.order.deleteUnder(prefix)
-    const range: PendingRange = { prefix, before, cursor: before.cursor(prefix), fresh: new Set() }
+    const { epoch } = this.retired
+    const range: PendingRange = { prefix, before, epoch, cursor: before.cursor(prefix), fresh: new Set() }
     this.pendingRanges.push(range)
     this.lastKey = undefined
     return {
@@ -204,17 +213,17 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
 
   reclaim(): boolean {
     for (let left = this.limits.reclaimPerWrite; left > 0 && this.pendingRanges.length > 0; left--) {
-      const { before, cursor } = this.pendingRanges[0]!
+      const { before, epoch, cursor } = this.pendingRanges[0]!
       if (cursor.next()) {
         const address = cursor.value!
         this.addresses.removeAddress(hashKey(cursor.key), address)
-        this.retire(address, this.reader.size(address))
+        this.retired.retire(address, epoch)
       } else {
         before.release()
         this.pendingRanges.shift()
       }
     }
-    return this.pendingRanges.length > 0
+    return this.retired.reclaim(this.limits.reclaimPerWrite) || this.pendingRanges.length > 0
   }
 
   private isDead(address: number, key: string): boolean {
@@ -229,18 +238,12 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
   }
 
   snapshot(): RowMapSnapshot<DirEntry> {
-    this.snapshots += 1
-    return new PackedSnapshot(this.order.snapshot(), this.reader, this.latest, () => {
-      this.snapshots -= 1
-      if (this.snapshots > 0) return
-      for (let i = 0; i < this.retired.length; i += 2) this.arena.release(this.retired[i]!, this.retired[i + 1]!)
-      this.retired.length = 0
+    const view = this.order.snapshot()
+    const release = this.retired.open(view)
+    return new PackedSnapshot(view, this.reader, this.latest, () => {
+      release()
+      this.retired.reclaim(RECLAIMS_PER_RELEASE)
     })
-  }
-
-  private retire(address: number, size: number): void {
-    if (this.snapshots === 0) this.arena.release(address, size)
-    else this.retired.push(address, size)
   }
 
   private write(address: number, key: string, row: DirEntry, session: string): void {
@@ -288,6 +291,13 @@ class EntryReader {
     )
   }
 
+  /** The entry's `byteKey`. */
+  key(address: number): string {
+    const { u8, u32 } = this.arena.page(address)
+    const at = this.arena.offset(address)
+    return readByteKey(u8, at + HEADER_BYTES, u32[(at >>> 2) + 10]! & KEY_LENGTH)
+  }
+
   hasKey(address: number, key: string): boolean {
     const { u8, u32 } = this.arena.page(address)
     const at = this.arena.offset(address)
@@ -314,7 +324,7 @@ class EntryReader {
       Key: u32[(at >>> 2) + 10]! >= ASCII_KEY ? key : textFromByteKey(key),
       Flags: low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low),
       Value: length < 0 ? null : this.bytes(page, isExpiring ? rest + EXPIRY_BYTES : rest, length),
-      Session: sessionLength === 0 ? '' : readText(page.u8, body, sessionLength),
+      Session: sessionLength === 0 ? '' : textFromByteKey(readByteKey(page.u8, body, sessionLength)),
       CreateIndex: f64[at >>> 3]!,
       ModifyIndex: f64[(at >>> 3) + 1]!,
     }
@@ -341,10 +351,13 @@ class EntryReader {
   }
 }
 
-function readText(u8: Uint8Array, at: number, length: number): string {
+function readByteKey(u8: Uint8Array, at: number, length: number): string {
   let out = ''
-  for (let i = at; i < at + length; i++) out += String.fromCharCode(u8[i]!)
-  return textFromByteKey(out)
+  for (let from = at; from < at + length; from += CHARACTERS_PER_CALL) {
+    const bytes = u8.subarray(from, Math.min(from + CHARACTERS_PER_CALL, at + length))
+    out += Reflect.apply(String.fromCharCode, undefined, bytes)
+  }
+  return out
 }
 
 class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
