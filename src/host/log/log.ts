@@ -25,7 +25,7 @@ import { applyBody, clipped, endOf, type WalState } from './manifest.ts'
 import type { LogFile, LogFiles } from './port.ts'
 import { type Recovered, readEntries, recover, segmentName } from './recover.ts'
 import { checkHeadroom, RESERVE, Reserve } from './reserve.ts'
-import { TAIL_MARKER, TailMarker } from './tail-marker.ts'
+import { type MarkerWitness, TAIL_MARKER, TailMarker } from './tail-marker.ts'
 
 /** Segment size: large enough for seconds of load, small enough that a short log uses little space. */
 const SEGMENT_BYTES = 2 << 20
@@ -42,6 +42,7 @@ export interface LogOptions {
   seal?: RecordCipher | undefined
   /** The log has existed before, so an empty directory means data loss. */
   mustExist?: boolean
+  witness?: MarkerWitness
   segmentBytes?: number
 }
 
@@ -70,7 +71,7 @@ interface Current {
 /** @throws DiskError */
 export async function openLog(options: LogOptions): Promise<LogDisk> {
   try {
-    const recovered = await recover(options.files, options.seal)
+    const recovered = await recover(options.files, options.seal, options.witness)
     const { current, lost } = recovered
     const missing = options.mustExist ? `raft log "${options.files.path}": missing or empty` : undefined
     const fatal = current === undefined && lost?.known === undefined ? (lost?.reason ?? missing) : undefined
@@ -102,6 +103,7 @@ class SegmentedLog implements LogDisk {
   private readonly queue: Pending[] = []
   private readonly encoder: BatchEncoder
   private readonly marker: TailMarker
+  private readonly witness: MarkerWitness | undefined
   private readonly reserve: Reserve
   /** Retained until `load` has read the entries. */
   private recovered: Recovered | undefined
@@ -124,12 +126,13 @@ class SegmentedLog implements LogDisk {
   private writing: Promise<void> | undefined
   private closed = false
 
-  constructor({ files, log, seal, segmentBytes = SEGMENT_BYTES }: LogOptions, recovered: Recovered) {
+  constructor({ files, log, seal, witness, segmentBytes = SEGMENT_BYTES }: LogOptions, recovered: Recovered) {
     this.files = files
     this.log = log
     this.seal = seal
     this.encoder = new BatchEncoder(seal, () => this.pause(0))
     this.marker = new TailMarker(files, log, recovered.names.includes(TAIL_MARKER))
+    this.witness = witness
     this.reserve = new Reserve(files, segmentBytes / 2, recovered.names.includes(RESERVE))
     this.segmentBytes = segmentBytes
     this.recovered = recovered
@@ -148,7 +151,8 @@ class SegmentedLog implements LogDisk {
     if (lost !== undefined) return
     if (current !== undefined) await this.resume(current)
     else await this.commit([NO_CHANGE])
-    const next = this.current!.segment.number
+    const { number: next, sealed } = this.current!.segment
+    if (this.marker.isStored && this.witness?.sealed !== sealed) await this.witness?.record(sealed)
     for (const number of this.numbers) if (number > next && number !== this.spare?.number) this.remove(number)
     this.removeUnusedSegments()
     this.ensureSpare()
@@ -156,7 +160,7 @@ class SegmentedLog implements LogDisk {
 
   async load(from = 1): ReturnType<LogDisk['load']> {
     const { hardState, last } = this.state
-    const recovered = this.recovered ?? (await recover(this.files, this.seal))
+    const recovered = this.recovered ?? (await recover(this.files, this.seal, this.witness))
     const { entries, lost } = await readEntries(this.files, recovered, from, this.seal)
     this.recovered = undefined
     return { hardState, entries, last, lost: recovered.lost ?? lost }

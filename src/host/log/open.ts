@@ -1,15 +1,18 @@
 /**
  * Opens the Raft log of a data directory: the segments in `raft/log` (log.ts), and a marker file next to it. The marker
- * is written before anything is acknowledged, so that a missing log is not mistaken for a new one.
+ * is written before anything is acknowledged, so that a missing log is not mistaken for a new one. Its text says that the
+ * log has a tail marker.
  */
 
 import { execFile } from 'node:child_process'
-import { access, statfs } from 'node:fs/promises'
+import { readFile, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
 import type { Entry, HardState } from '../../core/raft/messages.ts'
+import { diskError, hasCode } from '../disk/error.ts'
 import { writeFileDurably } from '../disk/files.ts'
 import { makeFolders } from '../disk/folders.ts'
 import type { LogDisk } from '../host.ts'
@@ -18,6 +21,7 @@ import { entryBytes } from './body.ts'
 import { openLogFiles } from './files.ts'
 import type { RecordCipher } from './format.ts'
 import { openLog } from './log.ts'
+import type { MarkerWitness } from './tail-marker.ts'
 
 /** Relative to the `raft` directory. */
 export const FOLDER = 'log'
@@ -25,6 +29,9 @@ export const FOLDER = 'log'
 const BTRFS = 0x9123683e
 /** Marker file in the `raft` directory, present once a log has existed. */
 export const BEGUN = 'log.begun'
+/** The texts of that file once the log has a tail marker. Earlier releases leave it empty, and ignore its text. */
+const MARKED_PLAIN = 'TAIL\n'
+const MARKED_SEALED = 'TAIL encrypted\n'
 /** Owner only, because entries contain tokens. */
 const FOLDER_MODE = 0o700
 /** Approximate size of each write during an import. */
@@ -38,10 +45,23 @@ const IMPORT_BATCH_BYTES = 1 << 20
 export async function openRaftLog(raft: string, log: Log, seal?: RecordCipher): Promise<LogDisk> {
   const folder = join(raft, FOLDER)
   const marker = join(raft, BEGUN)
-  const mustExist = await exists(marker)
+  const text = await readBegun(marker)
+  let isWritten = text !== undefined
+  const witness: MarkerWitness = {
+    sealed: text === MARKED_PLAIN || text === MARKED_SEALED ? text === MARKED_SEALED : undefined,
+    async record(sealed) {
+      try {
+        await writeFileDurably(marker, new TextEncoder().encode(sealed ? MARKED_SEALED : MARKED_PLAIN))
+        isWritten = true
+      } catch (error) {
+        // A full disk must not prevent startup. The next start tries again.
+        log.warn('failed to record that the raft log has a tail marker', { path: marker, error: messageOf(error) })
+      }
+    },
+  }
   await prepare(folder)
-  const opened = await openLog({ files: openLogFiles(folder), log, seal, mustExist })
-  if (!mustExist) await writeFileDurably(marker, new Uint8Array())
+  const opened = await openLog({ files: openLogFiles(folder), log, seal, mustExist: text !== undefined, witness })
+  if (!isWritten) await writeFileDurably(marker, new Uint8Array())
   return opened
 }
 
@@ -98,9 +118,11 @@ async function disableCopyOnWrite(folder: string): Promise<void> {
   }
 }
 
-async function exists(path: string): Promise<boolean> {
-  return access(path).then(
-    () => true,
-    () => false,
-  )
+async function readBegun(path: string): Promise<string | undefined> {
+  try {
+    return await readFile(path, 'utf8')
+  } catch (error) {
+    if (hasCode(error, 'ENOENT')) return undefined
+    throw diskError(`raft log "${path}"`, error)
+  }
 }

@@ -11,7 +11,7 @@ import { decodeSegmentHeader, type RecordCipher, type Segment } from './format.t
 import { applyBody, EMPTY_WAL_STATE, endOf, type WalState } from './manifest.ts'
 import type { LogFiles } from './port.ts'
 import { type Scan, type ScanOptions, scanSegment } from './scan.ts'
-import { decodeTail, TAIL_MARKER, type Tail } from './tail-marker.ts'
+import { decodeTail, type MarkerWitness, TAIL_MARKER, type Tail } from './tail-marker.ts'
 
 const NAME = /^\d{10}\.log$/
 
@@ -37,7 +37,11 @@ export interface Recovered {
   lost: LostLog | undefined
 }
 
-export async function recover(files: LogFiles, seal: RecordCipher | undefined): Promise<Recovered> {
+export async function recover(
+  files: LogFiles,
+  seal: RecordCipher | undefined,
+  witness: MarkerWitness | undefined,
+): Promise<Recovered> {
   const names = await files.list()
   const tail = names.includes(TAIL_MARKER) ? decodeTail(await files.read(TAIL_MARKER)) : undefined
   const numbers = names
@@ -85,7 +89,11 @@ export async function recover(files: LogFiles, seal: RecordCipher | undefined): 
     reached ??= { segment: number, batch: batches.at(-1)!.number }
     break
   }
-  if (tail === undefined) return recovered
+  if (tail === undefined) {
+    const hadMarker = recovered.current !== undefined && recovered.current.segment.sealed === witness?.sealed
+    if (hadMarker) recovered.lost = lossWithoutMarker(files, recovered)
+    return recovered
+  }
   if (reached === undefined || isBefore(reached, tail)) {
     const what = numbers.includes(tail.segment) ? 'its newest records are missing' : 'the segment is missing'
     recovered.lost = { reason: `raft log "${files.path}/${segmentName(tail.segment)}": ${what}`, known: undefined }
@@ -96,6 +104,17 @@ export async function recover(files: LogFiles, seal: RecordCipher | undefined): 
     recovered.lost.known ??= { end: { index: UNKNOWN_INDEX, term }, term }
   }
   return recovered
+}
+
+/** Without its marker, only an empty segment right after the newest one shows that the log went no further. */
+function lossWithoutMarker(files: LogFiles, { current, spare, names, state, lost }: Recovered): LostLog | undefined {
+  const isCorrupt = names.includes(TAIL_MARKER)
+  const what = `the tail marker is ${isCorrupt ? 'corrupt' : 'missing'}, so the newest segments may be missing too`
+  const reason = lost?.reason ?? `raft log "${files.path}/${TAIL_MARKER}": ${what}`
+  if (spare?.number !== current!.segment.number + 1) return { reason, known: undefined }
+  if (isCorrupt || lost !== undefined) return lost
+  const { term } = state.hardState
+  return { reason, known: { end: { index: UNKNOWN_INDEX, term }, term } }
 }
 
 type Position = Pick<Tail, 'segment' | 'batch'>

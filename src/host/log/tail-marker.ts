@@ -27,6 +27,16 @@ export interface Tail {
   term: Term
 }
 
+/**
+ * Remembers outside the log's folder that the log has a tail marker, so that the marker's absence is damage. It names the
+ * log's encryption, because a release that ignores the marker replaces the folder when that changes.
+ */
+export interface MarkerWitness {
+  /** Whether the log with the marker is encrypted; undefined if no marker is known. */
+  sealed: boolean | undefined
+  record(sealed: boolean): Promise<void>
+}
+
 function encodeTail({ segment, batch, term }: Tail): Buffer {
   const out = Buffer.alloc(MARKER_BYTES)
   out.set(MAGIC)
@@ -60,6 +70,10 @@ export class TailMarker {
     this.files = files
     this.log = log
     this.exists = exists
+  }
+
+  get isStored(): boolean {
+    return this.stored !== undefined
   }
 
   /**
