@@ -160,6 +160,7 @@ export const DESCRIPTIONS = {
     'runtime.alloc_bytes': 'Bytes of objects on the heap.',
     'runtime.event_loop_utilization': 'Event loop utilization, from 0 to 1.',
     'runtime.heap_limit_bytes': 'Size of the heap at which the process would abort.',
+    'runtime.cache_bytes': 'Estimated size of all caches of the main thread, with their keys.',
     'runtime.memory_limit_bytes': 'Limit of live heap objects and buffers together.',
     'runtime.memory_utilization': 'Live memory as a share of the nearer limit; from 0.8 on, growth is refused.',
     'runtime.sys_bytes': 'Bytes of memory that the process uses.',

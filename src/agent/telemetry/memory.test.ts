@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { CacheBudget } from '../../base/cache-budget.ts'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { watchMemory } from './memory.ts'
@@ -11,6 +13,7 @@ function setUp() {
   const state = { now: 0, heap: 10, buffers: 0, free: 0, collections: 0, collected() {} }
   const timers = new Set<{ at: number; run(): void }>()
   const records: LogRecord[] = []
+  const caches = new CacheBudget(0)
   const watch = watchMemory({
     host: {
       now: () => state.now,
@@ -33,6 +36,7 @@ function setUp() {
     },
     config: { memoryLimitMb: 100 },
     onReload() {},
+    caches,
     rows: { freeBytes: () => state.free * MB, reclaim: () => false },
     log: makeLog(
       'agent',
@@ -50,7 +54,7 @@ function setUp() {
     advance(50)
     return watch.pressure()
   }
-  return { state, timers, records, watch, advance, liveAt }
+  return { state, timers, records, watch, caches, advance, liveAt }
 }
 
 test('garbage triggers a collection without raising the pressure', () => {
@@ -79,6 +83,18 @@ test('levels rise at their thresholds, fall below them with a margin, and are lo
     records.map(({ level }) => level),
     ['warn', 'error', 'error', 'error', 'warn', 'info'],
   )
+})
+
+test('caches get an eighth of the limit, and are dropped before memory counts as full', () => {
+  const { caches, records, liveAt } = setUp()
+  const cache = new BoundedCache<number>({}, { budget: caches })
+  for (let n = 0; n < 50; n++) cache.set(`${n}`, n, MB)
+  assert.equal(cache.size, 12)
+  assert.deepEqual([liveAt(79), cache.size], ['high', 12])
+  assert.deepEqual([liveAt(85), cache.size], ['high', 0])
+  assert.ok(records.every(({ level }) => level !== 'error'))
+  assert.deepEqual([liveAt(73), caches.bytesMax < MB], ['high', true])
+  assert.deepEqual([liveAt(50), caches.bytesMax], ['normal', 12.5 * MB])
 })
 
 test('a full server keeps requesting collections, and memory of deleted values counts as free', () => {

@@ -1,11 +1,13 @@
 /**
  * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
  * all of them together: the leader stops accepting growth before that (raft/growth.ts).
+ * It also sets the budget of the caches, and drops them before it lets the leader refuse anything.
  *
  * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
  * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
  */
-import type { Log } from '../../base/log.ts'
+import { CACHES, type CacheBudget } from '../../base/cache-budget.ts'
+import type { Fields, Log } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Host } from '../../host/host.ts'
@@ -18,6 +20,11 @@ import type { RuntimeConfig } from '../config/runtime.ts'
  * heap limit to the same fraction.
  */
 export const MEMORY_SHARE = 0.75
+
+/** The budget of all caches, as a fraction of the memory limit. */
+export const CACHE_SHARE = 1 / 8
+/** What remains of it once memory has been full: enough for the tokens and filters in use. */
+const REDUCED_CACHE_SHARE = 1 / 128
 
 /**
  * Memory pressure levels, in rising order. `high` only warns; `full` rejects writes that add rows to the state store;
@@ -45,6 +52,7 @@ export interface MemoryWatchDeps {
   onReload: OnReload
   /** The state store, on servers. */
   rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
+  caches?: CacheBudget
   log: Log
 }
 
@@ -53,7 +61,8 @@ export interface MemoryWatch {
   stop(): void
 }
 
-export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDeps): MemoryWatch {
+export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
+  const { host, config, onReload, rows, caches = CACHES, log } = deps
   const { memory, metrics } = host
   if (memory === undefined) return { pressure: () => 'normal', stop() {} }
   const heapLimit = memory.heapLimitBytes()
@@ -62,6 +71,9 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
   let live: MemoryUsage = { heapBytes: 0, bufferBytes: 0 }
   let pressure: Pressure = 'normal'
   let warnAt = 0
+  let cacheShare = CACHE_SHARE
+  const resizeCaches = () => caches.resize(Math.floor(Math.min(limit, heapLimit) * cacheShare))
+  resizeCaches()
 
   const shareOf = ({ heapBytes, bufferBytes }: MemoryUsage) =>
     Math.max(heapBytes / heapLimit, (heapBytes + bufferBytes) / limit)
@@ -77,23 +89,27 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
     return PRESSURES.findLast((level) => share >= THRESHOLDS[level] - margin(level))!
   }
 
+  /** Reduces the caches if memory is full, until it is back to normal. @returns the usage without what was evicted */
+  function fitCaches(usage: MemoryUsage): MemoryUsage {
+    const level = pressureOf(usage)
+    if (level !== 'high') cacheShare = level === 'normal' ? CACHE_SHARE : REDUCED_CACHE_SHARE
+    const before = caches.bytes
+    resizeCaches()
+    return without(usage, before - caches.bytes)
+  }
+
   function update(usage: MemoryUsage): void {
     const before = pressure
-    live = usage
-    pressure = pressureOf(usage)
+    live = fitCaches(usage)
+    pressure = pressureOf(live)
     if (pressure === before && (pressure === 'normal' || host.now() < warnAt)) return
     warnAt = host.now() + WARN_INTERVAL_MS
-    const fields = {
+    logPressure(log, pressure, rows !== undefined, {
       used_mb: Math.round((live.heapBytes + live.bufferBytes) / MB),
       limit_mb: Math.round(limit / MB),
       heap_mb: Math.round(live.heapBytes / MB),
       heap_limit_mb: Math.round(heapLimit / MB),
-    }
-    const advice = `${rows ? 'delete data, ' : ''}add memory or raise proconsul.memory_limit_mb`
-    if (pressure === 'normal') log.info('memory use is back to normal', fields)
-    else if (pressure === 'high' || rows === undefined) log.warn(`memory use is near the limit: ${advice}`, fields)
-    else
-      log.error(`memory is full; whenever this server leads, it refuses writes that grow the state: ${advice}`, fields)
+    })
   }
 
   /**
@@ -131,6 +147,7 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
   })
   metrics.gauge('runtime.heap_limit_bytes', () => heapLimit)
   metrics.gauge('runtime.memory_limit_bytes', () => limit)
+  metrics.gauge('runtime.cache_bytes', () => caches.bytes)
   metrics.gauge('runtime.memory_utilization', () => shareOf(live))
 
   return {
@@ -143,8 +160,21 @@ export function watchMemory({ host, config, onReload, rows, log }: MemoryWatchDe
   }
 }
 
+function logPressure(log: Log, pressure: Pressure, isServer: boolean, fields: Fields): void {
+  const advice = `${isServer ? 'delete data, ' : ''}add memory or raise proconsul.memory_limit_mb`
+  if (pressure === 'normal') log.info('memory use is back to normal', fields)
+  else if (pressure === 'high' || !isServer) log.warn(`memory use is near the limit: ${advice}`, fields)
+  else log.error(`memory is full; whenever this server leads, it refuses writes that grow the state: ${advice}`, fields)
+}
+
 export function isAtLeast(pressure: Pressure, level: Pressure): boolean {
   return PRESSURES.indexOf(pressure) >= PRESSURES.indexOf(level)
+}
+
+/** An estimate until the next collection. It is not known how the freed bytes divide between heap and buffers. */
+function without({ heapBytes, bufferBytes }: MemoryUsage, freedBytes: number): MemoryUsage {
+  const remaining = Math.max(0, 1 - freedBytes / Math.max(1, heapBytes + bufferBytes))
+  return { heapBytes: heapBytes * remaining, bufferBytes: bufferBytes * remaining }
 }
 
 /**
