@@ -1,7 +1,16 @@
 /** `consul snapshot inspect` on a snapshot written by Consul, and the file names of `save`. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { copyFileSync, mkdtempSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import {
+  copyFileSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -60,6 +69,16 @@ test('rejects invalid flags and unreadable files', async () => {
     assert.deepEqual([code, out], [1, ''])
     assert.match(err, message)
   }
+})
+
+test('save writes a file that only its owner can read, also in place of a public one', async () => {
+  const { env } = await cannedAgent({
+    'GET /v1/snapshot': { headers: { 'X-Consul-Index': '7' }, body: readFileSync(FILE) },
+  })
+  const file = join(folder, 'private.snap')
+  writeFileSync(file, '', { mode: 0o644 })
+  assert.equal((await run(['snapshot', 'save', file], { env })).code, 0)
+  assert.equal(statSync(file).mode & 0o777, 0o600)
 })
 
 test('save appends the requested values to the file name', async () => {

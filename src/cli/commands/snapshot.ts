@@ -44,7 +44,7 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
       const { snapshot } = consul
       const file = await withSuffixes(consul, path, wanted)
       const { index, archive } = await snapshot.save({ stale: flags.stale })
-      if ((await writeVerified(io, file, archive, 0o666)) !== 0) return 1
+      if ((await writeVerified(io, file, archive)) !== 0) return 1
       io.out(`Saved and verified snapshot to index ${index}`)
       return 0
     })
@@ -52,7 +52,7 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
 })
 
 /** Writes an archive under another name, and renames it once it is verified. @returns the exit code */
-async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8Array>, mode: number): Promise<number> {
+async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8Array>): Promise<number> {
   const unverified = `${file}.unverified`
   const fail = (what: string, error: unknown) => {
     io.err(`Error ${what}: ${systemErrorMessage(error)}`)
@@ -60,7 +60,7 @@ async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8A
   }
   try {
     try {
-      await writeDurably(unverified, archive, mode)
+      await writeDurably(unverified, archive)
     } catch (error) {
       return fail('writing unverified snapshot file', openError(error, unverified))
     }
@@ -138,7 +138,7 @@ const decrypt = command({
     if (!(await canRead(io, backup))) return 1
     try {
       const archive = await openSnapshotFile(backup, flags['encryption-key-file'], true)
-      if ((await writeVerified(io, file, archive, 0o600)) !== 0) return 1
+      if ((await writeVerified(io, file, archive)) !== 0) return 1
     } catch (error) {
       io.err(`Error decrypting snapshot: ${systemErrorMessage(error)}`)
       return 1
@@ -194,10 +194,11 @@ async function verifyFile(file: string) {
   return verifyArchive(createReadStream(file))
 }
 
-async function writeDurably(path: string, chunks: AsyncIterable<Uint8Array>, mode: number): Promise<void> {
+async function writeDurably(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   // A file that is left over would keep its mode.
   await rm(path, { force: true }).catch(() => {})
-  const file = await open(path, 'w', mode)
+  // Only the owner may read it: a snapshot holds every ACL token and the CA's key.
+  const file = await open(path, 'w', 0o600)
   try {
     for await (const chunk of chunks) await file.writeFile(chunk)
     await file.sync()
