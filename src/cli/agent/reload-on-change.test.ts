@@ -17,7 +17,7 @@ suite('reloadOnChange', () => {
     let changes = 0
     let waiting = Promise.withResolvers<() => void>()
     const stop = reloadOnChange({
-      paths,
+      paths: () => paths,
       changed: () => {
         changes += 1
       },

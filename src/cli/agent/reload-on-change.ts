@@ -10,8 +10,8 @@ import { join } from 'node:path'
 const POLL_INTERVAL_MS = 700
 
 export interface ReloadOnChangeOptions {
-  /** Files and directories, as given on the command line. */
-  paths: readonly string[]
+  /** Files and directories: those on the command line, and the certificates that the configuration names now. */
+  paths(): readonly string[]
   /** Called once the files are unchanged between two polls, so that no partly written file is read. */
   changed(): void
   /** @returns a function that cancels the timer */
@@ -25,7 +25,7 @@ export function reloadOnChange({ paths, changed, after }: ReloadOnChangeOptions)
   let known: string | undefined
   let previous: string | undefined
   const poll = async () => {
-    const now = await fingerprint(paths)
+    const now = await fingerprint(paths())
     if (stopped) return
     known ??= now
     if (now !== known && now === previous) {

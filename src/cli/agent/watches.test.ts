@@ -3,7 +3,9 @@ import { once } from 'node:events'
 import { createServer, type IncomingHttpHeaders, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after, before, suite, test } from 'node:test'
+import { connect } from '../../api/index.ts'
 import { makeLog } from '../../base/log.ts'
+import { nodeTransport } from '../../client/transport.ts'
 import { compileWatches, type RunningWatches, runWatches } from './watches.ts'
 
 const problems: unknown[] = []
@@ -40,7 +42,7 @@ suite('configured watches', () => {
     server.listen(0, '127.0.0.1')
     await once(server, 'listening')
     address = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-    running = runWatches(address, log)
+    running = runWatches(connect({ address, transport: nodeTransport({}) }), log)
   })
   after(() => {
     assert.deepEqual(problems, [])

@@ -4,7 +4,7 @@
  * changes. Handler output and errors are logged. Source: agent/agent.go (reloadWatches), agent/watch_handler.go.
  */
 
-import { connect, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
+import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -111,9 +111,8 @@ function readRequest(given: Plain | undefined): Handler {
   }
 }
 
-/** @param address the agent's HTTP address */
-export function runWatches(address: string, log: Log): RunningWatches {
-  const consul = connect({ address, transport: nodeTransport({}) })
+/** @param consul a client of the agent's own API */
+export function runWatches(consul: Consul, log: Log): RunningWatches {
   let running: { definition: string; stop: AbortController }[] = []
   return {
     replace(watches) {
@@ -129,7 +128,7 @@ export function runWatches(address: string, log: Log): RunningWatches {
   }
 }
 
-function runWatch(consul: ReturnType<typeof connect>, { plan, handler }: ConfiguredWatch, log: Log): AbortController {
+function runWatch(consul: Consul, { plan, handler }: ConfiguredWatch, log: Log): AbortController {
   const stop = new AbortController()
   const { signal } = stop
   const run = consul.watch(plan, {
@@ -140,14 +139,12 @@ function runWatch(consul: ReturnType<typeof connect>, { plan, handler }: Configu
         : sendRequest(handler, index, value, log, signal),
     failed: (error, retryMs) =>
       log.error('Watch errored', { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }),
-    pause: (ms) =>
-      new Promise((resolve) => {
-        const timer = setTimeout(resolve, ms)
-        signal.addEventListener('abort', () => {
-          clearTimeout(timer)
-          resolve()
-        })
-      }),
+    async pause(ms) {
+      const { promise, resolve } = Promise.withResolvers<void>()
+      const timer = setTimeout(resolve, ms)
+      await untilAborted(promise, signal)
+      clearTimeout(timer)
+    },
   })
   run.catch((error: unknown) => log.error('Failed to run watch', { error: messageOf(error) }))
   return stop
@@ -177,8 +174,19 @@ async function runProgram(
       failed(messageOf(error))
     }
   }
-  const cancelled = new Promise<void>((done) => signal.addEventListener('abort', () => done(), { once: true }))
-  await Promise.race([run(), cancelled])
+  await untilAborted(run(), signal)
+}
+
+/** Leaves no listener behind, since a watch's signal lives as long as the agent. */
+function untilAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const done = () => {
+      signal.removeEventListener('abort', done)
+      resolve()
+    }
+    signal.addEventListener('abort', done)
+    void work.then(done)
+  })
 }
 
 async function sendRequest(

@@ -22,7 +22,7 @@ import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
 import { openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput } from '../agent/output.ts'
 import { openSyslog } from '../agent/syslog.ts'
-import type { ConfiguredWatch, RunningWatches } from '../agent/watches.ts'
+import { makeWatchManager } from '../agent/watch-manager.ts'
 import type { Command, Io } from '../command.ts'
 
 const agent: Command = {
@@ -70,7 +70,8 @@ async function run(io: Io, argv: string[]): Promise<number> {
   } catch (error) {
     return reportConfigError(io, error)
   }
-  const { config, warnings, paths } = loaded
+  const { config, warnings } = loaded
+  let { paths } = loaded
   let level = config.logLevel
   const logWriters = openLogWriters(config, io)
   if (logWriters === undefined) return 1
@@ -101,9 +102,10 @@ async function run(io: Io, argv: string[]): Promise<number> {
         showBanner(output, config, nodeId, debugConfig(config, nodeId))
         bannerShown = true
       }
-      const watches = makeWatchManager(host.log)
+      const watches = makeWatchManager(config, io.env, host.log)
       const reread = async (given?: Record<string, unknown>) => {
         const fresh = load(given)
+        paths = fresh.paths
         await watches.compile(fresh.config).catch((error: unknown) => {
           throw new Error(`Failed reloading watches: ${messageOf(error)}`)
         })
@@ -112,7 +114,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       }
       const reloaded = (fresh: RuntimeConfig) => {
         level = fresh.logLevel
-        watches.run()
+        watches.reload(fresh)
       }
       try {
         const { startAgentOn } = await import('../../agent/agent.ts')
@@ -125,9 +127,8 @@ async function run(io: Io, argv: string[]): Promise<number> {
             ...{ identified, measuring, reread, reloaded },
             signal: starting.signal,
           })
-          watches.address = agent.http
-          watches.run()
-          const stopAutoReload = config.autoReload ? await startAutoReload(agent, paths, host) : () => {}
+          watches.start(agent.http)
+          const stopAutoReload = config.autoReload ? await startAutoReload(agent, () => paths, host) : () => {}
           return {
             ended: agent.ended,
             leave: () => agent.leave(),
@@ -161,7 +162,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
  */
 async function startAutoReload(
   agent: Pick<RunningAgent, 'reload'>,
-  paths: readonly string[],
+  paths: () => readonly string[],
   host: Pick<Host, 'now' | 'wake' | 'log'>,
 ): Promise<() => void> {
   const { reloadOnChange } = await import('../agent/reload-on-change.ts')
@@ -191,32 +192,6 @@ async function reportConfigError(io: Io, error: unknown): Promise<number> {
   }
   if (code !== 'help') io.err(`==> ${code === 'flags' ? 'error parsing flags: ' : ''}${messageOf(error)}`)
   return 1
-}
-
-/** Manages the configured watches. Their module is loaded only if there are any. */
-function makeWatchManager(log: Log) {
-  let compiled: ConfiguredWatch[] = []
-  let running: RunningWatches | undefined
-  let open: ((address: string) => RunningWatches) | undefined
-  return {
-    address: '',
-    /**
-     * Compiles the watches that the next `run` activates.
-     * @throws Error for the first invalid watch
-     */
-    async compile({ watches, ports }: RuntimeConfig): Promise<void> {
-      compiled = []
-      if (watches.length === 0) return
-      const { compileWatches, runWatches } = await import('../agent/watches.ts')
-      compiled = compileWatches(watches, log, ports.http >= 0)
-      open = (address) => runWatches(address, log.named('watch'))
-    },
-    run() {
-      running ??= open?.(this.address)
-      running?.replace(compiled)
-    },
-    stop: () => running?.replace([]),
-  }
 }
 
 const wallClock = makeWallClock()

@@ -1,0 +1,65 @@
+/** Starts, reloads and stops the watches in the agent's configuration. Their code is loaded only if there are any. */
+
+import type { RuntimeConfig } from '../../agent/config/runtime.ts'
+import type { Log } from '../../base/log.ts'
+import type { OwnApi } from './own-api.ts'
+import type { ConfiguredWatch, RunningWatches } from './watches.ts'
+
+export interface WatchManager {
+  /**
+   * Compiles the watches that the next `start` or `reload` activates.
+   * @throws Error for the first invalid watch
+   */
+  compile(config: RuntimeConfig): Promise<void>
+  /** @param address of the agent's HTTP API */
+  start(address: string): void
+  reload(config: RuntimeConfig): void
+  stop(): void
+}
+
+export function makeWatchManager(
+  initial: RuntimeConfig,
+  env: Readonly<Record<string, string | undefined>>,
+  log: Log,
+): WatchManager {
+  const { ports } = initial
+  let { tls } = initial
+  let address: string | undefined
+  let compiled: ConfiguredWatch[] = []
+  let open: ((address: string) => { api: OwnApi; watches: RunningWatches }) | undefined
+  let running: ReturnType<NonNullable<typeof open>> | undefined
+
+  function run(): void {
+    if (address === undefined) return
+    running ??= open?.(address)
+    running?.watches.replace(compiled)
+  }
+
+  return {
+    async compile({ watches }) {
+      compiled = []
+      if (watches.length === 0) return
+      const [{ compileWatches, runWatches }, { ownApi }, { readToken }] = await Promise.all([
+        import('./watches.ts'),
+        import('./own-api.ts'),
+        import('../../client/credentials.ts'),
+      ])
+      const token = readToken({}, env)
+      compiled = compileWatches(watches, log, ports.http >= 0 || ports.https >= 0)
+      open = (at) => {
+        const api = ownApi(at, { ports, tls }, token)
+        return { api, watches: runWatches(api.consul, log.named('watch')) }
+      }
+    },
+    start(at) {
+      address = at
+      run()
+    },
+    reload(fresh) {
+      tls = fresh.tls
+      running?.api.reload(fresh)
+      run()
+    },
+    stop: () => running?.watches.replace([]),
+  }
+}
