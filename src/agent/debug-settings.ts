@@ -3,7 +3,9 @@
  * have no runtime setting here. Tools read these fields; Nomad reads `ConnectEnabled`, for example. Secrets are
  * redacted. Source: Consul's agent/config/builder.go, runtime.go.
  */
+
 import { formatGoDuration } from '../base/go-duration.ts'
+import { trimBoth } from '../base/trim.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
 import { makeReader, type Reader } from './config/reader.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -294,7 +296,7 @@ function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): DebugField
 
 function ui({ settings, ui }: RuntimeConfig, read: Reader): DebugFields {
   const headers = (settingAt(settings, 'ui_config.metrics_proxy.add_headers') ?? []) as { name?: string }[]
-  const path = text(read, 'ui_config.content_path').replace(/^\/+|\/+$/g, '')
+  const path = trimBoth(text(read, 'ui_config.content_path'), '/')
   return {
     ContentPath: path === '' ? '/ui/' : `/${path}/`,
     DashboardURLTemplates: read.map('ui_config.dashboard_url_templates'),

@@ -102,7 +102,7 @@ export async function recursorAddress(text: string, lookup: Host['lookup']): Pro
 }
 
 function splitHostPort(text: string): Address {
-  const bracketed = /^\[([^\]]*)(\])?(.*)$/.exec(text)
+  const bracketed = /^\[([^\]]*)(?:(\])(.*))?$/s.exec(text)
   if (bracketed !== null) {
     const [, host = '', closed, rest = ''] = bracketed
     if (closed === undefined) throw invalidAddress(`address ${text}: missing ']' in address`)

@@ -3,8 +3,10 @@
  * query. The endpoints are in the other files (kv.ts, catalog.ts, ...). It runs wherever `fetch` does. See Consul's
  * HTTP API documentation, "Blocking Queries" and "Consistency Modes".
  */
+
 import { formatGoDuration } from '../base/go-duration.ts'
 import { bytesFromText } from '../base/text.ts'
+import { trimTrailing } from '../base/trim.ts'
 import type { Index, Millis } from '../base/units.ts'
 import { FENCING_HEADER } from '../model/kv.ts'
 
@@ -126,7 +128,7 @@ export interface Caller {
 
 export function makeCaller(options: ClientOptions = {}): Caller {
   const transport = options.transport ?? fetchTransport
-  const address = (options.address ?? DEFAULT_ADDRESS).replace(/\/+$/, '')
+  const address = trimTrailing(options.address ?? DEFAULT_ADDRESS, '/')
   const send: Caller['send'] = (method, path, request = {}, parameters = {}, body, streamed) => {
     const headers: Record<string, string> = {}
     const token = request.token ?? options.token
@@ -206,7 +208,11 @@ export function escapePath(text: string): string {
 
 const DOT_SEGMENT = /(?:^|\/)\.\.?(?:\/|$)/
 /** A name that is only a dot segment has no slash to escape. */
-const DOT_NAME = /^[^?]*\/v1\/[^?]*\/\.\.?(?:[/?]|$)/
+function hasDotName(url: string): boolean {
+  const path = url.split('?', 1)[0]!
+  const api = path.indexOf('/v1/')
+  return api >= 0 && /\/\.\.?(?:\/|$)/.test(path.slice(api + '/v1/'.length))
+}
 
 /** Bytes that are not valid UTF-8 are represented as lone surrogates (base/text.ts). */
 function escapeBytes(text: string): string {
@@ -273,7 +279,7 @@ async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
 /** The default transport, based on `fetch`. */
 export const fetchTransport: Transport = async ({ url, body: requestBody, streamed, ...request }) => {
   // The key "." would become the root, and a recursive delete would remove all keys.
-  if (DOT_NAME.test(url)) throw new RangeError('the names "." and ".." cannot be used in the path of a URL')
+  if (hasDotName(url)) throw new RangeError('the names "." and ".." cannot be used in the path of a URL')
   const isStream = requestBody !== undefined && typeof requestBody !== 'string' && !(requestBody instanceof Uint8Array)
   const sent = isStream ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
   // Disable compression for streams: Consul's log stream would declare gzip but arrive uncompressed.

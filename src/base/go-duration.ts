@@ -1,4 +1,5 @@
 /** Parses and formats Go durations ("1m30s", "500ms"). Source: Go's package time. */
+import { trimTrailing } from './trim.ts'
 import type { Nanos } from './units.ts'
 
 const UNIT_NS: Record<string, number> = { ns: 1, us: 1e3, µs: 1e3, μs: 1e3, ms: 1e6, s: 1e9, m: 60e9, h: 3600e9 }
@@ -60,5 +61,5 @@ export function formatGoDuration(nanos: Nanos): string {
 
 function trimZeros(value: number, digits: number): string {
   const text = value.toFixed(digits)
-  return text.includes('.') ? text.replace(/\.?0+$/, '') : text
+  return text.includes('.') ? trimTrailing(trimTrailing(text, '0'), '.') : text
 }

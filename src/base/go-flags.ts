@@ -204,6 +204,6 @@ function parseInteger(text: string, anyBase: boolean): bigint | undefined {
 }
 
 function parseFloatText(text: string): number | undefined {
-  if (!/^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(text)) return undefined
+  if (!/^[+-]?(\d+(\.\d*)?|\.\d+)([eE][+-]?\d+)?$/.test(text)) return undefined
   return Number(text)
 }

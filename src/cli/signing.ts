@@ -2,13 +2,14 @@
  * Loads the CA for `consul tls cert create` and verifies the new certificate, so that mistakes surface before agents
  * reject each other. Error messages match Go's crypto/x509, because scripts match them.
  */
+
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../base/message-of.ts'
+import { pemBlocks } from '../base/pem.ts'
 import type { WallMs } from '../base/units.ts'
 import { certificatesIn } from '../host/x509/der.ts'
 import { makeTrustStore } from '../host/x509/trust-store.ts'
 
-const BLOCK = /-----BEGIN ([^-\r\n]+)-----[^-]*-----END \1-----/g
 /** OpenSSL writes this block before the key. */
 const PARAMETERS = 'EC PARAMETERS'
 const KEYS = new Set(['EC PRIVATE KEY', 'RSA PRIVATE KEY', 'PRIVATE KEY'])
@@ -44,20 +45,20 @@ export function signerOf(certificate: string, key: string): Signer {
 }
 
 function certificateOf(text: string): string {
-  const [first] = text.matchAll(BLOCK)
+  const [first] = pemBlocks(text)
   if (first === undefined) throw new Error('failed to parse CA: no PEM-encoded data found')
-  if (first[1] !== 'CERTIFICATE') throw new Error('failed to parse CA: first PEM-block should be CERTIFICATE type')
+  if (first.type !== 'CERTIFICATE') throw new Error('failed to parse CA: first PEM-block should be CERTIFICATE type')
   try {
-    return new X509Certificate(first[0]).toString()
+    return new X509Certificate(first.text).toString()
   } catch (error) {
     throw new Error(`failed to parse CA: ${messageOf(error)}`, { cause: error })
   }
 }
 
 function keyOf(text: string): KeyObject {
-  const first = [...text.matchAll(BLOCK)].find(([, type]) => type !== PARAMETERS)
+  const first = pemBlocks(text).find(({ type }) => type !== PARAMETERS)
   if (first === undefined) throw new Error('no PEM-encoded data found')
-  const [block, type = ''] = first
+  const { text: block, type } = first
   if (type === 'ENCRYPTED PRIVATE KEY' || block.includes('Proc-Type: 4,ENCRYPTED')) {
     throw new Error('the CA key is encrypted: decrypt it first, for example with openssl pkey')
   }

@@ -251,7 +251,7 @@ function splitUrl(url: string): Target {
   const rest = url.slice(url.indexOf('://') + 3).replace(/^[^/]*$/, '$&/')
   const slash = rest.indexOf('/')
   const authority = rest.slice(0, slash)
-  const [, host = '', port = ''] = /^(\[.*\]|[^:]*)(?::(.*))?$/.exec(authority) ?? [undefined, authority]
+  const [, host = '', port = ''] = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s.exec(authority) ?? [undefined, authority]
   return { host: host.replace(/^\[|\]$/g, ''), port, path: rest.slice(slash) }
 }
 

@@ -1,6 +1,8 @@
 /** HTTP requests to Vault: TLS, redirects from standby nodes, and the `VAULT_*` variables that Vault's own client reads. */
+
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -62,7 +64,7 @@ export async function connectToVault(
       ...(namespace !== '' && { 'X-Vault-Namespace': namespace }),
     }
     const body = data === undefined ? '' : JSON.stringify(data)
-    let url = `${settings.address.replace(/\/+$/, '')}/v1/${path}`
+    let url = `${trimTrailing(settings.address, '/')}/v1/${path}`
     for (let redirects = 0; ; redirects++) {
       const response = await host.fetch({ ...options, method, url, headers, body })
       if (response.status < 300) return Buffer.from(response.body).toString()

@@ -1,6 +1,8 @@
 /** Builds the settings of scheduled backups, from a server's configuration or from that of `consul snapshot agent`. */
+
 import { resolve } from 'node:path'
 import { quoteGo } from '../../base/go-quote.ts'
+import { trimBoth } from '../../base/trim.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { FolderSettings, S3Settings } from '../../host/backup/destination.ts'
 import { SAVING_CHECK_NAME } from '../../model/backup.ts'
@@ -86,7 +88,7 @@ function buildDestinations(block: Settings, problem: (text: string) => void): Ba
 function buildS3(aws: Settings, problem: (text: string) => void): S3Settings {
   const text = (key: string) => textAt(aws, key)
   const objectKey = (key: string, fallback = '') => {
-    const value = String(aws[key] ?? fallback).replace(/^\/+|\/+$/g, '')
+    const value = trimBoth(String(aws[key] ?? fallback), '/')
     if (value !== '' && value.split('/').some((segment) => /^\.{0,2}$/.test(segment))) {
       problem(`${key} cannot be ${quoteGo(value)}: a segment is empty, "." or ".."`)
     }

@@ -2,8 +2,11 @@
  * Loads the configured certificates and keys, and validates them before any connection is made. Files that the agent
  * cannot use are errors, and certificates that other agents would reject are warnings. Every message names its file.
  */
+
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
+import { certificateBlocks, type PemBlock, pemBlocks } from '../../base/pem.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { opensslKeyPairError } from '../../host/tls/openssl-check.ts'
 import { hostnameError } from '../../host/x509/names.ts'
 import { parseCertificate } from '../../host/x509/parse.ts'
@@ -44,9 +47,6 @@ class FileError extends Error {
   override name = 'FileError'
 }
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
-const KEY = /-----BEGIN ([A-Z ]*PRIVATE KEY)-----[\s\S]*?-----END \1-----/
-
 export function makeCertificateReader({ disk, problems, warnings }: CertificateReaderDeps): CertificateReader {
   const paths = new Set<string>()
   const caCache = new Map<string, X509Certificate[] | undefined>()
@@ -63,9 +63,9 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
 
   function certificatesIn(path: string): X509Certificate[] {
     const text = textOf(path)
-    const blocks = text.match(CERTIFICATE)
-    if (blocks === null) return fail(path, missingPemMessage(text, 'certificate'))
-    return blocks.map((pem, at) => {
+    const blocks = certificateBlocks(text)
+    if (blocks.length === 0) return fail(path, missingPemMessage(text, 'certificate'))
+    return blocks.map(({ text: pem }, at) => {
       try {
         return new X509Certificate(pem.replaceAll('\r', ''))
       } catch {
@@ -76,7 +76,7 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
 
   function keyIn(path: string): { key: KeyObject; pem: string } {
     const text = textOf(path)
-    const pem = KEY.exec(text)?.[0].replaceAll('\r', '')
+    const pem = keyBlock(text)?.text.replaceAll('\r', '')
     if (pem === undefined) return fail(path, missingPemMessage(text, 'private key'))
     if (pem.includes('ENCRYPTED')) {
       return fail(path, 'the key is encrypted, and passphrases are not supported: decrypt it (openssl pkey)')
@@ -99,7 +99,7 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
       return error instanceof FileError ? rethrow(error) : fail(folder, `cannot be read: ${reasonOf(error)}`)
     }
     return names.flatMap((name) => {
-      const path = `${folder.replace(/\/+$/, '')}/${name}`
+      const path = `${trimTrailing(folder, '/')}/${name}`
       return disk.kind(path) === 'folder' ? filesIn(path) : [path]
     })
   }
@@ -207,12 +207,16 @@ export function isValidFor(cert: string, name: string): boolean {
   }
 }
 
+function keyBlock(text: string): PemBlock | undefined {
+  return pemBlocks(text).find(({ type }) => type.endsWith('PRIVATE KEY'))
+}
+
 function missingPemMessage(text: string, what: string): string {
   // DER starts with a SEQUENCE tag and a two-byte length.
   if (text.startsWith('0') && !text.isWellFormed())
     return `the file is DER-encoded: convert it to PEM (openssl x509 or openssl pkey)`
-  const other = CERTIFICATE.test(text) ? 'only certificates' : KEY.test(text) ? 'only a private key' : undefined
-  CERTIFICATE.lastIndex = 0
+  const hasCertificates = certificateBlocks(text).length > 0
+  const other = hasCertificates ? 'only certificates' : keyBlock(text) && 'only a private key'
   return other === undefined ? `no ${what} found` : `no ${what} found, ${other}`
 }
 

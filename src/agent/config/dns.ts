@@ -1,6 +1,8 @@
 /** Builds the DNS configuration. Source: agent/config/builder.go (build). */
+
 import { quoteGo } from '../../base/go-quote.ts'
 import { socketPath } from '../../base/host-port.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../base/units.ts'
 import type { AddressReader } from './addresses.ts'
 import { readDuration } from './duration.ts'
@@ -62,5 +64,5 @@ function readRecursor(text: string, reader: AddressReader): string[] {
 
 function canonicalDomain(text: string): string {
   if (text === '') return ''
-  return `${text.toLowerCase().replace(/\.+$/, '')}.`
+  return `${trimTrailing(text.toLowerCase(), '.')}.`
 }

@@ -2,11 +2,13 @@
  * Reads configuration files and directories in order of precedence, and parses each by its format. Their content is
  * validated elsewhere. Source: agent/config/builder.go (sourcesFromPath), config.go (FileSource).
  */
+
 import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { getSystemErrorMap } from 'node:util'
 import { textOfFile } from '../../base/file-text.ts'
 import { HclBlocks, HclError, parseHcl, positionOf } from '../../base/hcl/hcl.ts'
 import { bytesFromText } from '../../base/text.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { JsonError, parseWholeJson } from '../../wire/json/parse.ts'
 import { ConfigError } from './error.ts'
 
@@ -67,7 +69,7 @@ export function readSources(
     }
     const names = attempt(`config: Readdir failed on ${path}. `, () => disk.list(path))
     for (const name of names.sort(byBytes)) {
-      const entry = `${path.replace(/\/+$/, '')}/${name}`
+      const entry = `${trimTrailing(path, '/')}/${name}`
       const inner = attempt(`lstat ${entry}: `, () => disk.resolve(entry))
       if (attempt(`config: Stat failed on ${inner}. `, () => disk.kind(inner)) !== 'folder') add(inner, false)
     }

@@ -11,8 +11,7 @@ interface KeyPosition {
   index: number
 }
 
-const TOKEN =
-  /\s+|#.*|\/\/.*|\/\*[\s\S]*?\*\/|"(?:[^"\\\n]|\\.)*"|<<-?(\w+)\n[\s\S]*?\n\s*\1\b|[{}[\],=:]|[^\s{}[\],=:"#]+|"/y
+const TOKEN = /\s+|#.*|\/\/.*|\/\*[\s\S]*?(?:\*\/|$)|"(?:[^"\\\n]|\\.)*"|<<-?(\w+)\n|[{}[\],=:]|[^\s{}[\],=:"#]+|"/y
 
 /** Prefixes each error in a list from decode.ts with its position. */
 export function withPositions(errors: string, text: string): string {
@@ -30,7 +29,7 @@ function find(keys: readonly KeyPosition[], path: string): number | undefined {
   const index = Number(/\[(\d+)\]/.exec(path)?.[1] ?? 0)
   const plain = path
     .replaceAll(/\[\d+\]/g, '')
-    .replaceAll(/\[([^\]]*)\]/g, '.$1')
+    .replaceAll(/\[([^[\]]*)\]/g, '.$1')
     .toLowerCase()
   const same = keys.filter((key) => key.path === plain)
   return (same.find((key) => key.index === index) ?? same[0])?.at
@@ -39,6 +38,17 @@ function find(keys: readonly KeyPosition[], path: string): number | undefined {
 function positionAt(text: string, at: number): string {
   const lines = text.slice(0, at).split('\n')
   return `${lines.length}:${(lines.at(-1) ?? '').length + 1}`
+}
+
+const FIRST_WORD = /[ \t]*(\w*)/y
+
+/** The position after the anchor that closes a heredoc, or the end of the text. */
+function heredocEnd(text: string, from: number, anchor: string): number {
+  for (let line = from; line > 0; line = text.indexOf('\n', line) + 1) {
+    FIRST_WORD.lastIndex = line
+    if (FIRST_WORD.exec(text)?.[1] === anchor) return FIRST_WORD.lastIndex
+  }
+  return text.length
 }
 
 interface Frame {
@@ -65,8 +75,9 @@ function keysOf(text: string): KeyPosition[] {
   let pending: { path: string; index: number | undefined; equals: boolean } | undefined
   TOKEN.lastIndex = 0
   for (let at = 0; ; at = TOKEN.lastIndex) {
-    const token = TOKEN.exec(text)?.[0]
+    const [token, anchor] = TOKEN.exec(text) ?? []
     if (token === undefined) return found
+    if (anchor !== undefined) TOKEN.lastIndex = heredocEnd(text, TOKEN.lastIndex, anchor)
     if (/^(\s|#|\/\/|\/\*)/.test(token)) continue
     const top = frames.at(-1)!
     if (token === '}' || token === ']') {

@@ -22,13 +22,13 @@ export function isSecret(name: string): boolean {
  * is logged above all when it is malformed.
  */
 const SETTING = new RegExp(
-  String.raw`(?<![\w.-])([\w.-]*(?:${SECRET.source})[\w.-]*"?)\s*=\s*("(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?:\\.|[^\s\\])*)`,
+  String.raw`(?<![\w.-])(?=[\w.-]*?(?:${SECRET.source}))([\w.-]+"?)\s*=\s*("(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?:\\.|[^\s\\])*)`,
   'gis',
 )
 /** Also matches the words without a key that follow: they are the rest of a value that lacks its quotes. */
 const SETTING_AND_REST = new RegExp(String.raw`${SETTING.source}\S*(?:\s+[^\s=]+(?=\s+[^\s=]|\s*$))*`, 'gis')
 
-/** Longer text is hidden whole: the patterns take quadratic time, and API clients choose join addresses. */
+/** Longer text is hidden whole: API clients choose join addresses. */
 const ADDRESS_LENGTH_MAX = 2_048
 
 /** Redacts a join address such as `provider=aws secret_access_key=...`. Any argument of a command may be a secret. */

@@ -36,7 +36,8 @@ export function expandTemplate(
     }
   }
   try {
-    return { text: text.replace(TEMPLATE, (_, body: string) => expand(body)), missing }
+    const expanded = text.replace(TEMPLATE, (all, body: string, close: string) => (close === '' ? all : expand(body)))
+    return { text: expanded, missing }
   } catch (error) {
     if (error instanceof TemplateError) return { problem: error.message }
     throw error
@@ -46,7 +47,7 @@ export function expandTemplate(
 class TemplateError extends Error {}
 class NothingFound extends TemplateError {}
 
-const TEMPLATE = /\{\{(.*?)\}\}/gs
+const TEMPLATE = /\{\{(.*?)(\}\}|$)/gs
 /** A bare word or number, a quoted string of either kind, or the pipe between two stages. */
 const TOKEN = /\s*(?:(\|)|"([^"]*)"|`([^`]*)`|([^\s|"`]+))/gy
 

@@ -2,7 +2,9 @@
  * The `ui_config` block: whether and where the web UI is served, its dashboard links and its metrics provider. Source:
  * agent/config/builder.go.
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
+import { trimBoth } from '../../base/trim.ts'
 import type { Reader } from './reader.ts'
 import type { UiConfig, UiMetrics } from './runtime.ts'
 import { type Settings, settingAt } from './settings.ts'
@@ -71,7 +73,7 @@ export function uiError(settings: Settings, dev: boolean): string | undefined {
 
 /** Normalizes the path to have a leading and a trailing slash. */
 function servedPath(given: string): string {
-  return given === '' ? '/ui/' : `/${given.replace(/^\/+|\/+$/g, '')}/`
+  return given === '' ? '/ui/' : `/${trimBoth(given, '/')}/`
 }
 
 /** Checks only the scheme, because URL templates contain braces and do not parse as URLs. */

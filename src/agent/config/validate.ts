@@ -2,10 +2,12 @@
  * Validates a configuration: names, mutually exclusive modes, address conflicts and unusable security settings. It
  * reads the disk only to inspect the data directory. Source: agent/config/builder.go (Validate).
  */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { bytesFromText } from '../../base/text.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { uuidError } from '../../base/uuid.ts'
 import { isAnyAddress } from './addresses.ts'
 import { ConfigError, listProblems } from './error.ts'
@@ -188,7 +190,7 @@ function checkKeys({ settings }: Validation): void {
  */
 function checkLegacyData({ config, disk }: Validation): void {
   if (!config.server || config.dataDir === '') return
-  const path = `${config.dataDir.replace(/\/+$/, '')}/mdb`
+  const path = `${trimTrailing(config.dataDir, '/')}/mdb`
   try {
     if (disk.kind(path) === 'missing') return
   } catch (problem) {

@@ -68,7 +68,7 @@ export async function requestText(request: ApiRequest | (() => ApiRequest), deps
       response = await host.fetch({ ...defaults, ...options, headers, manualRedirect: true, signal })
     } catch (error) {
       // A query may hold a credential.
-      const message = messageOf(error).replace(/\?[^"]*"/, '"')
+      const message = messageOf(error).replace(/^([^?]*)\?[^"]*"/, '$1"')
       if (++unanswered >= UNANSWERED_MAX || attempt >= ATTEMPTS_MAX) throw new Error(message)
       await sleep(host, backoffMs, signal)
       continue

@@ -1,13 +1,13 @@
 /** Checks the PEM CA certificates in an auth method's configuration. */
-import { X509Certificate } from 'node:crypto'
 
-const PEM = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g
+import { X509Certificate } from 'node:crypto'
+import { certificateBlocks } from '../../base/pem.ts'
 
 /** Whether the text contains at least one valid certificate. */
 export function hasCertificate(text: string): boolean {
-  return (text.match(PEM) ?? []).some((pem) => {
+  return certificateBlocks(text).some((block) => {
     try {
-      return new X509Certificate(pem).raw.length > 0
+      return new X509Certificate(block.text).raw.length > 0
     } catch {
       return false
     }

@@ -2,8 +2,10 @@
  * The Kubernetes auth method: validates a service account token with the TokenReview API. An annotation on the account
  * may override its name. Source: Consul's agent/consul/authmethod/kubeauth/k8s.go.
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import type { Millis } from '../../base/units.ts'
 import { refused } from '../../core/login/claims.ts'
 import type { KubernetesConfig } from '../../core/login/config.ts'
@@ -116,7 +118,7 @@ export function hostError(host: string): string | undefined {
 }
 
 function baseOf(host: string): string {
-  return withScheme(host).replace(/\/+$/, '')
+  return trimTrailing(withScheme(host), '/')
 }
 
 /** A bare host, with or without a port, defaults to HTTPS. */

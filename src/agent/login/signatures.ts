@@ -2,9 +2,11 @@
  * Parses JWTs and public keys and verifies signatures. `jose` does the cryptography; error texts follow go-jose, which
  * Consul uses.
  */
+
 import { createPublicKey, type KeyObject, X509Certificate } from 'node:crypto'
 import type { JWK } from 'jose'
 import { messageOf } from '../../base/message-of.ts'
+import { pemBlocks } from '../../base/pem.ts'
 import { type Payload, type RegisteredClaims, registeredOf } from '../../core/login/claims.ts'
 import { decodeJson, untypedMap } from '../../wire/json/decode.ts'
 
@@ -21,7 +23,7 @@ const NO_KEY = 'data does not contain any valid RSA, ECDSA, or ED25519 public ke
  * @returns the key, or an error message
  */
 export function readKey(pem: string): KeyObject | string {
-  const [, , base64] = /-----BEGIN ([^-]+)-----([A-Za-z0-9+/=\s]*)-----END \1-----/.exec(pem) ?? []
+  const base64 = pemBlocks(pem).find(({ body }) => /^[A-Za-z0-9+/=\s]*$/.test(body))?.body
   if (base64 === undefined) return NO_KEY
   const der = Buffer.from(base64, 'base64')
   let key: KeyObject

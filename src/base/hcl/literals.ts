@@ -2,8 +2,10 @@
  * Decodes HCL literals: string escapes (except inside `${...}`), heredoc indentation and Go's number syntax. Source:
  * hashicorp/hcl v1.0.0 (hcl/strconv, hcl/token), Go's strconv.
  */
+
 import { quoteGo } from '../go-flags.ts'
 import { bytesFromText, textFromBytes } from '../text.ts'
+import { trimTrailing } from '../trim.ts'
 import type { Literal } from './parse.ts'
 import { HclError } from './tokens.ts'
 
@@ -115,6 +117,6 @@ function readHeredoc(text: string): string {
   const body = text.slice(first + 1, text.length - marker + 1)
   const lines = body.split('\n')
   const indent = lines.at(-1) ?? ''
-  if (!lines.every((line) => line.startsWith(indent))) return body.slice(0, -1).replace(/[ \t]+$/, '')
+  if (!lines.every((line) => line.startsWith(indent))) return trimTrailing(body.slice(0, -1), ' \t')
   return lines.map((line, i) => (i === lines.length - 1 ? '' : line.slice(indent.length))).join('\n')
 }

@@ -3,6 +3,7 @@
  * error is reported, as in hashicorp/hcl v1.0.0 (hcl/scanner). See parse.ts for the grammar and literals.ts for
  * decoding.
  */
+import { trimTrailing } from '../trim.ts'
 
 export type TokenType =
   | 'ILLEGAL'
@@ -206,7 +207,7 @@ export class Tokens {
       }
       const line = text.slice(lineStart, end)
       lineStart = end + 1
-      if (line.length < anchor.length || line.replace(/\r+$/, '').replace(/^[ \t\v\f\r]*/, '') !== name) continue
+      if (line.length < anchor.length || trimTrailing(line, '\r').replace(/^[ \t\v\f\r]*/, '') !== name) continue
       this.#at = lineStart
       return 'HEREDOC'
     }

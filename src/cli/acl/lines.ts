@@ -78,7 +78,7 @@ export function nodeText({ NodeName, Datacenter }: AclNodeIdentity): string {
  * @param time in RFC 3339 format
  */
 export function formatGoTime(time: string): string {
-  const [, date, clock, zone] = /^(.+?)T([\d:.]+)(.+)$/.exec(time) ?? []
+  const [, date, clock, zone] = /^([^T]+)T([\d:.]+)([Z+-].*)$/.exec(time) ?? []
   if (zone === undefined) return time
   const offset = zone.replace(':', '')
   return `${date} ${clock} ${offset === 'Z' ? '+0000 UTC' : `${offset} ${offset}`}`

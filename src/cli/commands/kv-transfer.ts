@@ -1,9 +1,11 @@
 /** `consul kv export` and `import`: transfer a tree of keys in Consul's JSON format. */
+
 import type { Consul } from '../../api/index.ts'
 import type { KVPair } from '../../api/kv.ts'
 import { decodeBase64 } from '../../base/base64.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import type { WallMs } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
@@ -85,7 +87,7 @@ A key with "expires_at" expires at that time, by this machine's clock. It is ski
 
 /** Joins prefix and key with one slash. Other slashes in the key are preserved. */
 function withPrefix(prefix: string, key: string): string {
-  return prefix === '' ? key : `${prefix.replace(/\/+$/, '')}/${key.replace(/^\/+/, '')}`
+  return prefix === '' ? key : `${trimTrailing(prefix, '/')}/${key.replace(/^\/+/, '')}`
 }
 
 interface Entry {

@@ -41,7 +41,7 @@ const ports = command({
 
 /** Extracts the host from an address that may include a scheme, port and path. */
 function hostOf(address: string): string {
-  const authority = address.replace(/^[a-z]+:\/\//i, '').replace(/\/.*$/, '')
+  const authority = address.replace(/^[a-z]+:\/\//i, '').replace(/\/.*/s, '')
   const bracketed = /^\[([^\]]*)\]/.exec(authority)
   if (bracketed !== null) return bracketed[1]!
   // More than one colon means an IPv6 address without a port.

@@ -1,4 +1,5 @@
 /** Handles a shell's completion request: reads the line from COMP_LINE and prints one candidate per line. */
+import { lastWord } from '../../base/trim.ts'
 import type { Io } from '../command-types.ts'
 import { type Commands, complete } from './complete.ts'
 import { finder } from './find.ts'
@@ -24,7 +25,7 @@ export async function runCompletion(
 
 /** Length of the part of the word that bash does not replace: it also splits words at `=` and `:`. */
 function retainedLength(line: string, replaced: string | undefined): number {
-  const word = /\S*$/.exec(line)![0]
+  const word = lastWord(line)
   if (replaced === undefined || replaced === word) return 0
   if (/^[=:]$/.test(replaced)) return word.length
   return word.endsWith(replaced) ? word.length - replaced.length : 0

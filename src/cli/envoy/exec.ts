@@ -42,7 +42,7 @@ export async function checkVersion(binary: string, io: Io): Promise<void> {
     throw new Error(`Couldn't get envoy version for compatibility check: ${messageOf(error).trim()}`)
   })
   // The path of the binary, which may contain numbers too, precedes "version:".
-  const found = /\d+\.\d+\.\d+/.exec(stdout.slice(stdout.lastIndexOf('version:') + 1))
+  const found = /(?<!\d)\d+\.\d+\.\d+/.exec(stdout.slice(stdout.lastIndexOf('version:') + 1))
   if (found === null) return io.err(`Cannot determine the version of Envoy from ${JSON.stringify(stdout.trim())}`)
   if (!isEnvoyTooOld(found[0])) return
   throw new Error(

@@ -39,7 +39,7 @@ export function keyArgument(args: readonly string[], isPrefix: boolean): string 
 
 /** A `consul kv` command to paste, for the same agent and datacenter. Credentials are not repeated. */
 export function suggest(flags: HttpFlagValues, words: readonly string[], key: string): string {
-  const address = flags['http-addr']?.replace(/[^/]*@/, '')
+  const address = flags['http-addr']?.replace(/(^|\/)[^/]*@/, '$1')
   const target = [address && `-http-addr=${address}`, flags.datacenter && `-datacenter=${flags.datacenter}`]
   // The leading slash is removed again. It keeps a key from being read as a flag, or from losing its own slash.
   const argument = /^$|^[-/]/.test(key) ? `/${key}` : key

@@ -202,6 +202,10 @@ const quoteSpaces = (spaces: string): string => '` '.repeat(spaces.length)
 
 /** RFC 1464: a backtick escapes itself, "=", and leading or trailing spaces in the key. */
 function attribute(key: string, value: string): string {
-  const quoted = key.replaceAll('`', '``').replaceAll('=', '`=').replace(/^ +/, quoteSpaces).replace(/ +$/, quoteSpaces)
+  const quoted = key
+    .replaceAll('`', '``')
+    .replaceAll('=', '`=')
+    .replace(/^ +/, quoteSpaces)
+    .replace(/(?<! ) +$/, quoteSpaces)
   return `${quoted}=${value.replaceAll('`', '``')}`
 }

@@ -14,7 +14,7 @@ export interface LanRules {
 
 /** Agents have unique node IDs since 0.8.5; older ones may share one. */
 const UNIQUE_IDS_SINCE = [0, 8, 5] as const
-const BUILD = /(\d+)\.(\d+)\.(\d+)/
+const BUILD = /(?:^|\D)(\d+)\.(\d+)\.(\d+)/
 const INTEGER = /^[+-]?\d+$/
 
 /** Returns a function that gives the reason to reject candidates, or undefined to admit them. */

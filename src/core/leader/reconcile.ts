@@ -293,7 +293,7 @@ interface ServerTags {
 }
 
 const INTEGER = /^[+-]?\d+$/
-const BUILD = /\d+\.\d+\.\d+/
+const BUILD = /(?<!\d)\d+\.\d+\.\d+/
 const GRPC_TAGS = ['grpc_port', 'grpc_tls_port'] as const
 
 /** Parses a server's tags. Returns undefined for other members and for invalid tags. */

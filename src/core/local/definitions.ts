@@ -76,7 +76,7 @@ export function withServiceDefaults(given: NodeService): NodeService {
 }
 
 const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1?\d?\d)(?:\.(?!$)|$)){4}$/
-const IPV6 = /^(?=.*:.*:)[0-9a-f:]+(?:\d+\.\d+\.\d+\.\d+)?$/i
+const IPV6 = /^(?=[^:]*:[^:]*:)[0-9a-f:]+(?:\d\.\d+\.\d+\.\d+)?$/i
 
 /** If the service's address is an IP, adds it as the default LAN and WAN tagged address of its family. */
 function taggedAddresses({ Address, Port, TaggedAddresses }: NodeService): Record<string, ServiceAddress> {

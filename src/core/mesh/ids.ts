@@ -25,7 +25,7 @@ export function trustDomainOf(clusterId: string): string {
 
 /** @throws ConsulError */
 export function parseMeshId(text: string): MeshId {
-  const [, scheme, host = '', path = ''] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)([^?#]*)$/i.exec(text) ?? []
+  const [, scheme, host = '', path = ''] = /^([a-z][a-z0-9+.-]*):\/\/([^/?#]*)(\/[^?#]*)?$/i.exec(text) ?? []
   if (scheme?.toLowerCase() !== 'spiffe') throw new ConsulError('refused', "SPIFFE ID must have 'spiffe' scheme")
   for (const [kind, pattern] of PATHS) {
     const parts = pattern.exec(path)?.groups

@@ -1,4 +1,5 @@
 /** Encodes requests and decodes responses in AWS's Query and JSON protocols. */
+import { lastWord } from '../../base/trim.ts'
 import type { OutboundResponse } from '../host.ts'
 import { AwsError } from './error.ts'
 import type { JsonService, QueryParams, QueryService } from './types.ts'
@@ -83,10 +84,8 @@ function serviceError(action: string, { status }: { status: number }, rawCode: s
   const code = CODE.test(rawCode) ? rawCode : ''
   // A signature error continues with the canonical request, which contains the session token.
   const firstLine = message.trimStart().split(/[\r\n]/, 1)[0]!
-  const summary =
-    firstLine.length > MESSAGE_LENGTH_MAX
-      ? `${firstLine.slice(0, MESSAGE_LENGTH_MAX).replace(/\S*$/, '')}...`
-      : firstLine
+  const start = firstLine.slice(0, MESSAGE_LENGTH_MAX)
+  const summary = start === firstLine ? firstLine : `${start.slice(0, start.length - lastWord(start).length)}...`
   const text = [`${action} failed with status ${status}`, code, summary].filter((part) => part !== '').join(': ')
   return new AwsError(status === 429 || THROTTLING.test(code) ? 'throttled' : 'service', text, { code, status })
 }

@@ -1,5 +1,7 @@
 /** Builds the URLs of S3 requests. Pure. */
+
 import { isIP } from 'node:net'
+import { trimTrailing } from '../../base/trim.ts'
 import type { RestTarget } from '../aws/types.ts'
 import type { S3Settings } from './destination.ts'
 
@@ -23,7 +25,7 @@ export function s3Target(
   const inPath = pathStyle || !HOST_LABEL.test(bucket) || isIP(endpoint.hostname.replace(/^\[|\]$/g, '')) !== 0
   const host = inPath ? endpoint.host : `${bucket}.${endpoint.host}`
   const segments = [...(inPath ? [bucket] : []), ...(key === '' ? [] : key.split('/'))]
-  const path = `${endpoint.pathname.replace(/\/+$/, '')}/${segments.map(encode).join('/')}`
+  const path = `${trimTrailing(endpoint.pathname, '/')}/${segments.map(encode).join('/')}`
   const search = Object.entries(query).map(([name, value]) => `${name}=${encode(value)}`)
   const url = `${endpoint.protocol}//${host}${path}${search.length === 0 ? '' : `?${search.join('&')}`}`
   return { host, path, query, url }

@@ -92,6 +92,6 @@ function hostHeader(host: string): string {
     const { name, port } = hostAndPort({ host })
     return domainToASCII(name) + (port === '' ? '' : `:${port}`)
   }
-  const withoutZone = host.startsWith('[') ? host.replace(/%[^\]]*\]/, ']') : host
+  const withoutZone = host.replace(/^(\[[^%]*)%[^\]]*\]/, '$1]')
   return HOST.test(withoutZone) ? withoutZone : ''
 }

@@ -53,7 +53,7 @@ function addressBytes(name: string): Uint8Array {
 }
 
 function groupsOf(address: string): number[] {
-  const plain = address.replace(/%.*$/, '').replace(/(\d+)\.(\d+)\.(\d+)\.(\d+)$/, (_, ...quad: string[]) => {
+  const plain = address.replace(/%.*/s, '').replace(/\b(\d+)\.(\d+)\.(\d+)\.(\d+)$/, (_, ...quad: string[]) => {
     const [a = 0, b = 0, c = 0, d = 0] = quad.slice(0, 4).map(Number)
     return `${((a << 8) | b).toString(16)}:${((c << 8) | d).toString(16)}`
   })

@@ -66,7 +66,7 @@ export async function dialTarget(network: 'tcp' | 'udp', address: string): Promi
 const PORT_MAX = 65535
 
 function splitHostPortError(address: string): string {
-  if (!address.includes(':') || /\][^:]*$/.test(address)) return 'missing port in address'
+  if (!address.includes(':') || address.lastIndexOf(']') > address.lastIndexOf(':')) return 'missing port in address'
   if (/^[^[\]]*:[^[\]]*:/.test(address)) return 'too many colons in address'
   return `unexpected '${/^\[?[^[\]]*([[\]])/.exec(address)?.[1] ?? '['}' in address`
 }

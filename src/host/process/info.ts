@@ -81,7 +81,10 @@ async function cpuInfo(): Promise<Record<string, unknown>[]> {
   }
   return blocks.map((block, i) => {
     const fields = new Map(
-      [...block.matchAll(/^([^:\n]+?)\s*:[ \t]*(.*)$/gm)].map(([, name, value]) => [name!, value!]),
+      [...block.matchAll(/^([^:\n\r\u2028\u2029]+):(.*)/gm)].map(([, name, value]) => [
+        name!.trimEnd(),
+        value!.trimStart(),
+      ]),
     )
     const of = (name: string) => fields.get(name) ?? ''
     const cache = /^(\d+) KB$/.exec(of('cache size'))

@@ -6,6 +6,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import tls from 'node:tls'
+import { certificateBlocks } from '../../base/pem.ts'
 import { isOutOfDescriptors } from '../process/descriptors.ts'
 import { isMac, isWindows } from '../process/platform/os.ts'
 
@@ -21,7 +22,6 @@ const FILES = [
 /** All existing directories are read. */
 const FOLDERS = ['/etc/ssl/certs', '/etc/pki/tls/certs', '/system/etc/security/cacerts']
 
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g
 const HASH_LINK = /^[0-9a-f]{8}\.\d+$/
 
 /**
@@ -47,7 +47,7 @@ export async function systemCertificates(env: NodeJS.ProcessEnv = process.env): 
 /** @returns false if the file cannot be read */
 async function collect(file: string, found: Set<string>): Promise<boolean> {
   try {
-    for (const [pem] of (await readFile(file, 'utf8')).matchAll(CERTIFICATE)) found.add(pem.replaceAll('\r', ''))
+    for (const { text } of certificateBlocks(await readFile(file, 'utf8'))) found.add(text.replaceAll('\r', ''))
     return true
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error

@@ -1,4 +1,5 @@
 /** Reads and writes the subset of DER (X.690) that certificates and CSRs use. Input is untrusted. */
+import { certificateBlocks } from '../../base/pem.ts'
 
 export const SEQUENCE = 0x30
 export const SET = 0x31
@@ -150,9 +151,7 @@ export function fromPem(kind: string, text: string): Buffer | undefined {
   return Buffer.from(text.slice(begin.length, end), 'base64')
 }
 
-const CERTIFICATE_BLOCK = /-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g
-
 /** The DER of each certificate in a PEM bundle. Other blocks and text between blocks are skipped. */
 export function certificatesIn(text: string): Buffer[] {
-  return Array.from(text.matchAll(CERTIFICATE_BLOCK), ([, base64]) => Buffer.from(base64!, 'base64'))
+  return certificateBlocks(text).map(({ body }) => Buffer.from(body, 'base64'))
 }

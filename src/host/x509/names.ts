@@ -95,7 +95,9 @@ const AUTHORITY = /^(?:[\w\-.:~!$&'()*+,;=%@]*@)?([\w\-.~!$&'()*+,;=]*|\[[\da-f:
 /** @returns the host without the port, "" if there is none, undefined for a malformed URI */
 export function uriHostOf(uri: string): string | undefined {
   if (/[^ -~]/.test(uri)) return undefined
-  const [, scheme, rest = '', fragment = ''] = /^([a-z][a-z\d+.-]*:)?([^?#]*)[^#]*(.*)$/i.exec(uri)!
+  const scheme = /^[a-z][a-z\d+.-]*:/i.exec(uri)?.[0]
+  const rest = /^[^?#]*/.exec(uri.slice(scheme?.length))![0]
+  const fragment = uri.includes('#') ? uri.slice(uri.indexOf('#')) : ''
   const isOpaque = scheme !== undefined && !rest.startsWith('/')
   if (/%(?![\da-f]{2})/i.test(isOpaque ? fragment : rest + fragment)) return undefined
   if (scheme === undefined && /^[^/]*:/.test(rest)) return undefined

@@ -1,5 +1,7 @@
 /** JSON encoders derived from field tables (model/fields.ts). They write fields in order and omit empty ones. */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
+import { trimTrailing } from '../../base/trim.ts'
 import { type Field, type Infer, type ScalarKind, type StructShape, zeroOf } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { jsonBytes, jsonMap, jsonText, jsonTexts, jsonValue } from './json.ts'
@@ -205,7 +207,7 @@ export function float32Text(value: number): string {
 /** RFC 3339 in the time's own zone, without trailing zeros in the fraction (Go's RFC3339Nano). */
 export function timeJson({ seconds, nanos, offsetMin }: GoTime): string {
   const local = new Date((seconds + (offsetMin ?? 0) * 60) * 1000).toISOString().slice(0, 19)
-  const fraction = nanos === 0 ? '' : `.${String(nanos).padStart(9, '0').replace(/0+$/, '')}`
+  const fraction = nanos === 0 ? '' : `.${trimTrailing(String(nanos).padStart(9, '0'), '0')}`
   return `"${local}${fraction}${zoneText(offsetMin ?? 0)}"`
 }
 

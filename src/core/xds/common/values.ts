@@ -1,4 +1,5 @@
 /** Small values that occur in all kinds of Envoy resources. */
+import { trimTrailing } from '../../../base/trim.ts'
 import { type Millis, NANOS_PER_MS, NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
 import type { Address, CidrRange, ConfigSource } from '../../../model/envoy/types.ts'
 import { formatIp, parseIp } from '../../dns/ip.ts'
@@ -10,7 +11,7 @@ const SECONDS_MAX = 9_223_372_035
 export function duration(nanos: Nanos): `${number}s` {
   const seconds = Math.min(Math.floor(nanos / NANOS_PER_SECOND), SECONDS_MAX)
   const fraction = String(Math.floor(nanos % NANOS_PER_SECOND)).padStart(9, '0')
-  return `${seconds}${`.${fraction}`.replace(/\.?0*$/, '')}s` as `${number}s`
+  return `${seconds}${trimTrailing(`.${fraction}`, '.0')}s` as `${number}s`
 }
 
 export function durationMs(millis: Millis): `${number}s` {

@@ -13,7 +13,8 @@ import { trustedPeers } from '../peering/trust.ts'
 import { type CatalogReader, derivation, type PeerBundle } from '../reader.ts'
 import { addEdsCluster, baseCluster, claimName, type MeshContext } from './mesh-clusters.ts'
 
-const PEER_SERVER_NAME = /^server\.[\w.-]+\.peering\.[\w.-]+$/
+const isPeerServerName = (name: string) =>
+  /^server\.[\w.-]+$/.test(name) && name.slice('server.'.length + 1, -1).includes('.peering.')
 
 /** The peers that the gateway trusts. A cluster without exports and imports does not ask for them. */
 export function gatewayPeers({ reader }: MeshContext, gateway: string): PeerBundle[] {
@@ -80,7 +81,7 @@ export function addPeerServerClusters(context: MeshContext): string[] {
     const addresses = listed
       .filter(({ host }) => isIp(host) || isHostname(host))
       .map(({ host, port }) => socketAddress(host, port))
-    if (!PEER_SERVER_NAME.test(serverName) || addresses.length === 0) {
+    if (!isPeerServerName(serverName) || addresses.length === 0) {
       reader.warn(`not routing to the servers of peer "${peer}": their name or addresses are invalid`)
       return []
     }

@@ -135,7 +135,7 @@ export function readSource(exchange: Exchange): QuerySource {
 /** Returns the client's IP address, from X-Forwarded-For if present. */
 export function clientIp({ request }: Exchange): string {
   const forwarded = (request.header('x-forwarded-for') ?? '').split(',')[0]!.trim()
-  return /^(\d{1,3}(\.\d{1,3}){3}|[0-9a-fA-F:.]*:[0-9a-fA-F:.]*)$/.test(forwarded) ? forwarded : request.remote.host
+  return /^(\d{1,3}(\.\d{1,3}){3}|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$/.test(forwarded) ? forwarded : request.remote.host
 }
 
 /** Reads every `?node-meta=key:value`; null if there is none. */

@@ -43,9 +43,10 @@ export class Params {
 
   /** Encodes as a query string, sorted by name. */
   encode(): string {
-    const names = [...new Set(this.#names)].sort()
-    return names
-      .flatMap((name) => this.all(name).map((value) => `${escapeQuery(name)}=${escapeQuery(value)}`))
+    return this.#names
+      .map((name, at) => ({ name, value: this.#values[at]! }))
+      .sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)))
+      .map(({ name, value }) => `${escapeQuery(name)}=${escapeQuery(value)}`)
       .join('&')
   }
 }
@@ -105,9 +106,9 @@ function hexDigit(code: number): number {
   return letter >= 0x61 && letter <= 0x66 ? letter - 0x61 + 10 : -1
 }
 
-const QUERY_SAFE = /^[A-Za-z0-9\-_.~]$/
-const PATH_SAFE = /^[A-Za-z0-9\-_.~$&+,/:;=@]$/
-const HEADER_SAFE = /^[A-Za-z0-9\-_.~/]$/
+const QUERY_SAFE = /^[A-Za-z0-9\-_.~]*$/
+const PATH_SAFE = /^[A-Za-z0-9\-_.~$&+,/:;=@]*$/
+const HEADER_SAFE = /^[A-Za-z0-9\-_.~/]*$/
 
 /** Escapes any text for a header, such that the value can be pasted into a query as it is. */
 export function escapeHeader(text: string): string {
@@ -123,6 +124,7 @@ export function escapePath(path: string): string {
 }
 
 function escapeBytes(text: string, safe: RegExp): string {
+  if (safe.test(text)) return text
   let out = ''
   for (const byte of bytesFromText(text)) {
     const char = String.fromCharCode(byte)

@@ -2,6 +2,7 @@
  * Builds the OpenAPI 3.1 document (https://spec.openapis.org/oas/v3.1.0) from the endpoint declarations and the schemas.
  * Loaded on the first request for it.
  */
+import { trimTrailing } from '../../../base/trim.ts'
 import { type Content, type Operation, operationsOf, type Route, type RouteOperation } from '../framework/endpoint.ts'
 import { HEADERS, type HeaderName } from './components/headers.ts'
 import { PARAMETERS, type ParameterName } from './components/parameters.ts'
@@ -123,7 +124,7 @@ function media(forms: readonly Content[]): Media[] {
 }
 
 function jsonSchema(form: Content): Schema {
-  const one = ref(form.replace(/[[\]?]+$/, ''))
+  const one = ref(trimTrailing(form, '[]?'))
   if (!form.includes('[]')) return form.endsWith('?') ? orNull(one) : one
   return form.endsWith('?') ? listOrNull(one) : list(one)
 }

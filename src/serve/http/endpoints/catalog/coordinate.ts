@@ -1,4 +1,5 @@
 /** `/v1/coordinate/…`: the network coordinates of nodes (agent/coordinate_endpoint.go). */
+import { trimTrailing } from '../../../../base/trim.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type {
   Coordinate,
@@ -111,5 +112,5 @@ function goNumber(value: number): string {
   const size = Math.abs(value)
   if (size >= 1e21 || size < 1e-6) return value.toExponential().replace(/e-(\d)$/, 'e-0$1')
   const text = String(value)
-  return text.includes('e') ? value.toFixed(20).replace(/0+$/, '') : text
+  return text.includes('e') ? trimTrailing(value.toFixed(20), '0') : text
 }

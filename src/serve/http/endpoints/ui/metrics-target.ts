@@ -1,4 +1,5 @@
 /** Computes the target URL of a metrics proxy request. Pure; authorization and forwarding are in metrics.ts. */
+import { trimTrailing } from '../../../../base/trim.ts'
 import { escapePath } from '../../framework/params.ts'
 
 /** Configuration of the metrics proxy. Reloadable. */
@@ -30,7 +31,7 @@ export function targetOf({ baseUrl, paths }: MetricsProxyConfig, subpath: string
   }
   const relative = segments.length === 0 ? '' : `/${segments.join('/')}`
   const [, origin = '', folder = ''] = /^([^/]*\/\/[^/?#]*)([^?#]*)/.exec(baseUrl) ?? []
-  const basePath = folder.replace(/\/+$/, '')
+  const basePath = trimTrailing(folder, '/')
   const path = `${basePath}${relative}` || '/'
   // An allowlist entry matches the full path (as in Consul's code) or the path relative to the base URL (as in its
   // docs).
