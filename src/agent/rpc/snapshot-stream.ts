@@ -3,6 +3,7 @@
  * for a restore, the archive, then half-closes. The server sends a response and, for a save, the archive, then closes.
  * Archives are streamed with TCP backpressure and never buffered whole.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
@@ -11,6 +12,7 @@ import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { SnapshotCaller, SnapshotRequest, SnapshotResponse } from '../../model/snapshot.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { ValueScanner } from '../../wire/msgpack/stream.ts'
+import { shortError } from '../../wire/rpc/rpc.ts'
 import type { Codec } from '../../wire/schema.ts'
 import { SNAPSHOT_OPS, snapshotRequest, snapshotResponse } from '../../wire/structs/snapshot.ts'
 import { parseHostPort } from './pool.ts'
@@ -174,7 +176,7 @@ export function serveSnapshot(
     } catch (error) {
       const until = host.now() + DRAIN_MS
       for await (const _ of chunks) if (host.now() > until) throw error
-      return { meta: none, archive: undefined, failure: messageOf(error) }
+      return { meta: none, archive: undefined, failure: shortError(messageOf(error)) }
     }
   }
 

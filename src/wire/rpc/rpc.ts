@@ -3,22 +3,27 @@
  * values, a header and a body. The requests of one stream are served sequentially. This file encodes and frames both
  * directions; the bodies are in methods.ts.
  */
+
 import { Buffer } from 'node:buffer'
+import { isAscii } from '../../base/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import { int, sparse, struct, text, textOf } from '../schema.ts'
 import { queryMeta } from './revalidation.ts'
 
-/** Maximum header size. A header holds only a sequence number, a method name, a validator and an error text. */
-const HEADER_BYTES_MAX = 4096
+/** Maximum size of a request's header, which holds only a sequence number, a method name and a validator. */
+const CALL_HEADER_BYTES_MAX = 4096
 /**
  * Maximum request size, equal to that of a Raft command (wire/raft/command.ts). The largest requests are registrations
  * with many checks: HTTP accepts 32 MiB of JSON, and MessagePack, which spells out every field, takes three to four
  * times as much.
  */
 const CALL_BYTES_MAX = 128 << 20
-/** Maximum response size. A response can list the whole state, and it comes from a trusted server. */
+/**
+ * Maximum size of a response's header, and of its body. It comes from a trusted server. The body can list the whole
+ * state, and Consul's error texts can quote a whole request.
+ */
 const RESPONSE_BYTES_MAX = 1 << 30
 
 export interface CallHeader {
@@ -80,9 +85,21 @@ export function encodeConditionalResponse(
 /** An error response also has a body: an empty map. */
 export function encodeErrorResponse(seq: number, method: string, error: string): Uint8Array {
   return encodeWith((w) => {
-    responseHeader.write(w, { Error: error, Seq: seq, ServiceMethod: method })
+    responseHeader.write(w, { Error: shortError(error), Seq: seq, ServiceMethod: method })
     w.mapHeader(0)
   })
+}
+
+/** Earlier versions drop the stream if a response's header exceeds 4 KiB. */
+const ERROR_BYTES_MAX = 3900
+
+/** Omits the middle of a long error text, which is quoted input. Errors are recognized by the words around it. */
+export function shortError(error: string): string {
+  if (Buffer.byteLength(error) <= ERROR_BYTES_MAX) return error
+  // A UTF-16 code unit takes up to three bytes.
+  const kept = isAscii(error) ? 1800 : 600
+  const omitted = `[${error.length - 2 * kept} characters omitted]`
+  return `${error.slice(0, kept)}${omitted}${error.slice(-kept)}`.toWellFormed()
 }
 
 /** A complete message of a stream. `body` can be read once. */
@@ -96,7 +113,7 @@ export interface Received<Header> {
 /** Splits a byte stream into header and body pairs, regardless of chunk boundaries. */
 class PairReader<Header> {
   readonly #readHeader: (r: Reader) => Header
-  readonly #headerScanner = new ValueScanner(HEADER_BYTES_MAX)
+  readonly #headerScanner: ValueScanner
   readonly #bodyScanner: ValueScanner
   readonly #limitOf: (header: Header) => number
   #header: Header | undefined
@@ -111,11 +128,13 @@ class PairReader<Header> {
    */
   constructor(
     readHeader: (r: Reader) => Header,
+    headerBytesMax: number,
     bodyBytesMax: number,
     limitOf: (header: Header) => number = () => bodyBytesMax,
   ) {
     this.#readHeader = readHeader
     this.#limitOf = limitOf
+    this.#headerScanner = new ValueScanner(headerBytesMax)
     this.#bodyScanner = new ValueScanner(bodyBytesMax)
   }
 
@@ -161,13 +180,13 @@ class PairReader<Header> {
 export class CallReader extends PairReader<CallHeader> {
   /** @param limitOf a lower limit for the arguments of some methods */
   constructor(bytesMax = CALL_BYTES_MAX, limitOf?: (header: CallHeader) => number) {
-    super((r) => callHeader.read(r), bytesMax, limitOf)
+    super((r) => callHeader.read(r), CALL_HEADER_BYTES_MAX, bytesMax, limitOf)
   }
 }
 
 export class ResponseReader extends PairReader<ResponseHeader> {
   constructor() {
-    super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX)
+    super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX, RESPONSE_BYTES_MAX)
   }
 }
 

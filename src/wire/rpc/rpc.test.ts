@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { errorFromText } from '../../model/errors.ts'
+import { encodeWith } from '../msgpack/msgpack.ts'
+import { int, struct, text } from '../schema.ts'
+import { encodeErrorResponse, ResponseReader } from './rpc.ts'
+
+const errorOf = (response: Uint8Array) => new ResponseReader().push(response)[0]!.header.Error
+
+test('a long error keeps both ends, and fits the 4 KiB that earlier versions read', () => {
+  for (const char of ['k', '€', '😀', '\udcff']) {
+    const response = encodeErrorResponse(2 ** 40, 'KVS.Apply', `Permission denied: "${char.repeat(5000)}" at the end`)
+    assert.ok(response.length < 4096)
+    assert.match(errorOf(response), /^Permission denied: ".+\[\d+ characters omitted\].+" at the end$/)
+    assert.equal(errorFromText(errorOf(response)).code, 'permission-denied')
+  }
+  assert.equal(errorOf(encodeErrorResponse(1, 'KVS.Apply', 'k'.repeat(3900))), 'k'.repeat(3900))
+})
+
+test('an error of any length is read, as Consul sends it', () => {
+  const header = { Error: 'k'.repeat(2 << 20), Seq: 1, ServiceMethod: 'KVS.Apply' }
+  const response = encodeWith((w) => {
+    struct<typeof header>({ Error: text, Seq: int, ServiceMethod: text }).write(w, header)
+    w.mapHeader(0)
+  })
+  assert.equal(errorOf(response).length, header.Error.length)
+})
