@@ -14,7 +14,7 @@ import { HTTP_LIMITS } from './limits.ts'
 const HEADERS_TIMEOUT_MS: Millis = 60_000
 const REQUEST_TIMEOUT_MS: Millis = 300_000
 /** Interval of the sweep for timed-out requests; shortened if the timeout is shorter. */
-const SWEEP_INTERVAL_MS: Millis = 30_000
+const SWEEP_INTERVAL_MS: Millis = 1_000
 /** Grace period for in-flight requests when the listener closes. */
 const CLOSE_GRACE_MS: Millis = 1_000
 /** Maximum size of the request line and headers, as in Go. KV keys are part of the request line. */
