@@ -1,4 +1,5 @@
 /** Formats a log record as one line of Consul's text format or of JSON. Source: hashicorp/go-hclog (intlogger.go). */
+import { escapeControls } from './controls.ts'
 import type { Field, Fields, Level, LogRecord } from './log.ts'
 
 const LEVEL_TEXT: Record<Level, string> = {
@@ -13,7 +14,7 @@ const LEVEL_TEXT: Record<Level, string> = {
 export function textLine({ level, name, message, fields }: LogRecord, at: number): string {
   const values = Object.entries(fields).map(([key, value]) => ` ${key}=${textValue(value)}`)
   const start = `${localTime(at)} ${LEVEL_TEXT[level]} ${name === '' ? '' : `${name}: `}${message}`
-  return values.length === 0 ? start : `${start}:${values.join('')}`
+  return escapeControls(values.length === 0 ? start : `${start}:${values.join('')}`)
 }
 
 /** Values that contain whitespace are quoted. Inner quotes are not escaped. */
@@ -29,8 +30,8 @@ export function jsonLine({ level, name, message, fields }: LogRecord, at: number
   const parts = Object.keys(all)
     .sort()
     .map((key) => `${JSON.stringify(key)}:${jsonValue(all[key])}`)
-  return `{${parts.join(',')}}`.replace(
-    /[<>&\u2028\u2029]/g,
+  return escapeControls(`{${parts.join(',')}}`).replace(
+    /[<>&]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )
 }

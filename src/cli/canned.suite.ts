@@ -13,7 +13,10 @@ export interface RunResult {
 }
 
 /** Runs `consul ARGV` with an isolated environment. */
-export async function run(argv: string[], options: { env?: Io['env']; stdin?: string } = {}): Promise<RunResult> {
+export async function run(
+  argv: string[],
+  options: { env?: Io['env']; stdin?: string; isTerminal?: boolean } = {},
+): Promise<RunResult> {
   const out: Uint8Array[] = []
   let err = ''
   const io: Io = {
@@ -24,6 +27,7 @@ export async function run(argv: string[], options: { env?: Io['env']; stdin?: st
     },
     stdin: () => Buffer.from(options.stdin ?? ''),
     env: options.env ?? {},
+    isTerminal: options.isTerminal,
   }
   const code = await main(argv, io)
   return { code, out: Buffer.concat(out).toString('latin1'), err }

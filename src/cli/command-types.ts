@@ -3,11 +3,13 @@ import type { FlagSpec } from '../base/go-flags.ts'
 
 /** A command's access to the process: standard streams and environment. */
 export interface Io {
-  /** Writes a line to stdout. */
+  /** Writes a line to stdout. On a terminal, control characters other than newline and tab are escaped. */
   out(line: string): void
   /** Writes raw bytes to stdout. */
   outBytes(bytes: Uint8Array): void
   err(line: string): void
+  /** Whether stdout is a terminal. */
+  isTerminal?: boolean
   /** Reads all of stdin. */
   stdin(): Uint8Array
   env: Readonly<Record<string, string | undefined>>

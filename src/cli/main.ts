@@ -5,6 +5,7 @@
  * Argument handling, output streams and exit codes match Consul (its main.go and mitchellh/cli): the longest known name
  * wins, a help flag anywhere before `--` prints help, and an unknown command exits with 127.
  */
+import { escapeControlsInLines } from '../base/controls.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
 import type { Command, Io } from './command.ts'
@@ -12,7 +13,7 @@ import { TABLE } from './table.ts'
 
 // Not an `import`: importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run
 // time of `consul version`.
-const { readSync, realpathSync, writeFileSync, writeSync } = process.getBuiltinModule('node:fs')
+const { fstatSync, readSync, realpathSync, writeFileSync, writeSync } = process.getBuiltinModule('node:fs')
 
 const HELP = new Set(['-h', '-help', '--help'])
 const VERSION = new Set(['-v', '-version', '--version'])
@@ -125,12 +126,26 @@ async function load(name: string): Promise<Command> {
 
 /** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
+  const writer = (fd: 1 | 2) => {
+    const escapes = isTerminal(fd)
+    return (line: string) => writeAll(fd, encode(`${escapes ? escapeControlsInLines(line) : line}\n`))
+  }
   return {
-    out: (line) => writeAll(1, encode(`${line}\n`)),
+    out: writer(1),
     outBytes: (bytes) => writeAll(1, bytes),
-    err: (line) => writeAll(2, encode(`${line}\n`)),
+    err: writer(2),
+    isTerminal: isTerminal(1),
     stdin: readAll,
     env: process.env,
+  }
+}
+
+/** Avoids loading node:tty. The other character device that is used for output is /dev/null. */
+function isTerminal(fd: number): boolean {
+  try {
+    return fstatSync(fd).isCharacterDevice()
+  } catch {
+    return false
   }
 }
 

@@ -4,10 +4,11 @@ import type { Node, ServiceNode } from '../../api/catalog.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { columnize, tabbed } from '../columns.ts'
+import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, PARTITION_FLAG, SERVER_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
+import { listed, listedRows, printColumns } from '../terminal.ts'
 
 const catalog = group(
   'consul catalog <subcommand> [options] [args]',
@@ -35,7 +36,7 @@ const datacenters = command({
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1
     return withAgent(io, flags, 'Error listing datacenters', async (consul) => {
-      for (const name of await consul.catalog.datacenters()) io.out(name)
+      for (const name of await consul.catalog.datacenters()) io.out(listed(io, name))
       return 0
     })
   },
@@ -102,7 +103,7 @@ Filter by service or metadata, or sort by distance from a node:
           ? (await consul.catalog.nodes(options)).value
           : (await consul.catalog.service(service, options)).value.map(nodeOf)
       if (found.length === 0) io.err('No nodes match the given query - try expanding your search.')
-      else io.out(columnize(flags.detailed ? detailed(found) : short(found)))
+      else printColumns(io, flags.detailed ? detailed(found) : short(found))
       return 0
     })
   },
@@ -152,8 +153,8 @@ Filter by node or by node metadata:
       if (found.size === 0) io.err('No services match the given query - try expanding your search.')
       else if (flags.tags) {
         const rows = [...found].sort(byName).map(([name, tags]) => [name, tags.sort().join(',')] as const)
-        io.out(tabbed(rows).trim())
-      } else for (const [name] of [...found].sort(byName)) io.out(name)
+        io.out(tabbed(listedRows(io, rows)).trim())
+      } else for (const [name] of [...found].sort(byName)) io.out(listed(io, name))
       return 0
     })
   },

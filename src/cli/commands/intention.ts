@@ -7,11 +7,11 @@ import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { columnize } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { boolFlag, pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { parseJsonObject } from '../json-input.ts'
+import { printColumns } from '../terminal.ts'
 
 const HTTP = ALL_HTTP_FLAGS
 const DEFAULT_NAMESPACE = 'default'
@@ -224,7 +224,7 @@ const get = command({
         io.err(`Intention not found with ${which}`)
         return 1
       }
-      io.out(columnize(detailsOf(found)))
+      printColumns(io, detailsOf(found))
       if (found.Permissions?.length) io.out(`Permissions:\n${JSON.stringify(found.Permissions, null, 2)}`)
       return 0
     })
@@ -251,7 +251,7 @@ const list = command({
         targetName(row, 'Destination'),
         String(row.Precedence),
       ])
-      io.out(columnize([['ID', 'Source', 'Action', 'Destination', 'Precedence'], ...rows]))
+      printColumns(io, [['ID', 'Source', 'Action', 'Destination', 'Precedence'], ...rows])
       return 0
     }),
 })

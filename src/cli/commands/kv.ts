@@ -1,4 +1,5 @@
 /** `consul kv get`, `put` and `delete`. Export and import are in kv-transfer.ts. */
+
 import type { Consul } from '../../api/index.ts'
 import type { KV, KVPair } from '../../api/kv.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
@@ -12,6 +13,7 @@ import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { AT_FLAG, parseAge, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
+import { listed, listedValue } from '../terminal.ts'
 
 const kv = group(
   'consul kv <subcommand> [options] [args]',
@@ -89,21 +91,20 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
       if (flags.keys) {
         const separator = flags.recurse ? '' : (flags.separator ?? '/')
         for await (const keys of keyPages(kv, key, { stale, at, separator, pageSize })) {
-          for (const each of keys) io.out(each)
+          for (const each of keys) io.out(listed(io, each))
         }
         return 0
       }
       if (flags.recurse) {
-        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) =>
-          detailed
-            ? valueLine(`${position === 0 ? '' : '\n'}${details(pair)}`, pair, base64)
-            : valueLine(`${pair.Key}:`, pair, base64),
-        )
+        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) => {
+          const before = detailed ? `${position === 0 ? '' : '\n'}${details(io, pair)}` : `${listed(io, pair.Key)}:`
+          return listedValue(io, valueLine(before, pair, base64))
+        })
         return 0
       }
       const { value: pair } = await kv.get(key, { stale, at })
       if (pair === null) return fail(io, `Error! No key exists at: ${key}`)
-      io.outBytes(valueLine(detailed ? details(pair) : '', pair, base64))
+      io.outBytes(valueLine(detailed ? details(io, pair) : '', pair, base64))
       return 0
     }
     const keepAlive = flags.recurse || pageSize !== undefined
@@ -295,12 +296,12 @@ function valueLine(before: string, pair: KVPair, base64: boolean | undefined): U
 }
 
 /** The text before the value. */
-function details(pair: KVPair): string {
+function details(io: Io, pair: KVPair): string {
   const rows = [
     ['CreateIndex', String(pair.CreateIndex)],
     ...(pair.ExpiresAt === undefined ? [] : [['ExpiresAt', pair.ExpiresAt] as const]),
     ['Flags', String(pair.Flags)],
-    ['Key', pair.Key],
+    ['Key', listed(io, pair.Key)],
     ['LockIndex', String(pair.LockIndex)],
     ['ModifyIndex', String(pair.ModifyIndex)],
     ['Session', pair.Session || '-'],

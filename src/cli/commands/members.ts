@@ -1,12 +1,13 @@
 /** `consul members`: lists the members of a gossip pool, as seen by the agent. */
+
 import type { AgentMember } from '../../api/agent.ts'
 import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
+import { printColumns } from '../terminal.ts'
 
 /** Serf's member statuses, indexed by their numeric value. */
 const STATUS = ['none', 'alive', 'leaving', 'left', 'failed']
@@ -62,7 +63,7 @@ const members = command({
         }))
         .sort((a, b) => serversFirst(a, b) || order(a.Tags.segment, b.Tags.segment) || order(a.Name, b.Name))
       if (shown.length === 0) return NONE_FOUND
-      io.out(columnize(flags.detailed ? detailed(shown) : standard(shown)))
+      printColumns(io, flags.detailed ? detailed(shown) : standard(shown))
       return 0
     })
   },

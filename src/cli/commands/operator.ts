@@ -1,12 +1,13 @@
 /** `consul operator`: Raft and Autopilot commands. */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { columnize } from '../columns.ts'
 import { command, group } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { printColumns } from '../terminal.ts'
 
 const PARSE_ERROR = 'Failed to parse args'
 const CONNECT_ERROR = 'Error initializing client'
@@ -192,7 +193,7 @@ Each subcommand has its own help.`,
             'Commit Index',
             'Trails Leader By',
           ]
-          io.out(columnize([heading, ...rows]))
+          printColumns(io, [heading, ...rows])
           return 0
         },
         CONNECT_ERROR,

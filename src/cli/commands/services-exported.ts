@@ -1,9 +1,10 @@
 /** `consul services exported-services`: lists the exported services with their consumers. */
+
 import { withAgent } from '../client.ts'
-import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
 import { FORMAT, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
+import { printColumns } from '../terminal.ts'
 
 export const commands = {
   'services exported-services': command({
@@ -22,8 +23,8 @@ export const commands = {
         const { value } = await peering.exportedServices(filter === undefined ? {} : { filter })
         const rows = value.map(({ Service, Consumers }) => [Service, (Consumers.Peers ?? []).join(', ')])
         if (format === 'json') io.out(JSON.stringify(value))
-        else
-          io.out(rows.length === 0 ? 'No exported services found' : columnize([['Service', 'Consumer Peers'], ...rows]))
+        else if (rows.length === 0) io.out('No exported services found')
+        else printColumns(io, [['Service', 'Consumer Peers'], ...rows])
         return 0
       })
     },

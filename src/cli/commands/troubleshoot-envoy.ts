@@ -1,12 +1,13 @@
 /** `consul troubleshoot proxy` and `consul troubleshoot upstreams`. They talk only to Envoy, not to an agent. */
+
 import { messageOf } from '../../base/message-of.ts'
-import { columnize } from '../columns.ts'
 import { command, type Io } from '../command.ts'
 import { activeConfig, envoyStatus } from '../envoy/admin.ts'
 import { diagnose } from '../envoy/diagnose.ts'
 import { destinationsOf, explicitUpstreams, transparentUpstreams } from '../envoy/upstreams.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { printColumns } from '../terminal.ts'
 
 const DEFAULT_ENDPOINT = 'localhost:19000'
 const ENVOY_ADMIN = stringFlag(
@@ -87,7 +88,7 @@ const upstreams = command({
         destinationsOf([chain], config).clusters.join(', '),
       ])
       io.out(`==> Upstream IPs (transparent proxy only) (${rows.length})`)
-      io.out(columnize([['IPs', 'Virtual', 'Cluster Names'], ...rows]))
+      printColumns(io, [['IPs', 'Virtual', 'Cluster Names'], ...rows])
       io.out("\n  If a transparent proxy's upstream is missing:")
       io.out('  -> Check that an intention allows this service to reach it')
       io.out('  -> Compare the addresses above with the result of "dig NAME.virtual.consul"')
