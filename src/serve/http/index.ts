@@ -21,8 +21,8 @@ import { compressedBody } from './framework/cached-body.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
 import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
-import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery } from './framework/params.ts'
-import { makeRouter, type Router } from './framework/router.ts'
+import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery, pathOf } from './framework/params.ts'
+import { makeRouter, READ_METHODS, routeOfWrite } from './framework/router.ts'
 import { Slicer } from './framework/slicer.ts'
 import { eventStream, wantsEvents } from './framework/sse.ts'
 import { ROUTES } from './routes.ts'
@@ -32,8 +32,6 @@ const UNPRINTABLE =
 const ESCAPES_ENDPOINT = 'Invalid path: ".." leads out of this endpoint'
 /** Shorter bodies fit in one packet and are never compressed, as in Consul. */
 const GZIP_BYTES_MIN = 1400
-/** Methods that `allow_write_http_from` does not restrict. */
-const READ_METHODS = new Set(['GET', 'HEAD', 'OPTIONS'])
 
 export interface HttpOptions {
   /** Maximum size of a KV value in bytes (limits.kv_max_value_size). */
@@ -105,19 +103,6 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
     const route = routeOfWrite(router, method, decoded.path)?.route ?? router.find(decoded.path)
     return route === undefined ? 0 : bodyLimit(method, route.endpoint, configured)
   }
-}
-
-/**
- * Routes a write by its literal path, or else by the normalized one (empty, `.` and `..` segments resolved). The body
- * limit lookup and the handler must both route this way, or a body is read under the limit of another endpoint.
- */
-function routeOfWrite(router: Router, method: string, path: string): { route: Route; path: string } | undefined {
-  const match = (candidate: string) => {
-    const route = router.find(candidate)
-    const allowed = route !== undefined && (route.methods.length === 0 || route.methods.includes(method))
-    return allowed ? { route, path: candidate } : undefined
-  }
-  return match(path) ?? match(cleanPath(path))
 }
 
 /** A path below `kv/` outside the API. */
@@ -401,13 +386,6 @@ function redirect({ method }: HttpRequest, path: string, query: string): HttpRes
     .replaceAll('"', '&#34;')
   const headers = ['Content-Type', 'text/html; charset=utf-8', 'Location', location]
   return { status: 301, headers, body: `<a href="${escaped.replaceAll("'", '&#39;')}">Moved Permanently</a>.\n\n` }
-}
-
-/** Extracts the path from a request target. Proxies send an absolute URL. */
-function pathOf(target: string): string {
-  if (target.startsWith('/')) return target
-  const path = /^https?:\/\/[^/]*(\/.*)?$/i.exec(target)
-  return path === null ? '%' : (path[1] ?? '/')
 }
 
 function addressOf({ remote }: HttpRequest): string {

@@ -3,17 +3,18 @@
  * format that Consul Enterprise documents, plus the query string and a request ID shared by both events. Bodies and
  * headers are never logged, and secrets are redacted from everything else.
  */
+import { escapeControls } from '../../../base/controls.ts'
 import { joinHostPort } from '../../../base/host-port.ts'
 import { microTime } from '../../../base/log-lines.ts'
 import { withoutSecret } from '../../../base/secrets.ts'
 import type { WallMs } from '../../../base/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import type { HttpHandler, HttpRequest, HttpResponse } from '../../../host/host.ts'
+import type { HttpRequest } from '../../../host/host.ts'
 import type { AclToken } from '../../../model/acl.ts'
 import { timeJson } from '../../../wire/json/fields.ts'
 import type { Backend } from '../../backend.ts'
 import { requestToken } from './options.ts'
-import { NO_PARAMS, parseQuery } from './params.ts'
+import { NO_PARAMS, Params, parseQuery } from './params.ts'
 
 export interface AuditOptions {
   backend: Pick<Backend, 'authorize' | 'date' | 'tokens' | 'log'>
@@ -30,20 +31,15 @@ const STRING_CHARS_MAX = 4096
 
 type AuditedRequest = Pick<HttpRequest, 'method' | 'url' | 'remote' | 'header'>
 
-/** Records the arrival of a request. @returns the function that records the status of its response */
-export type Auditor = (request: AuditedRequest) => (status: number) => void
-
-export function audited(handle: HttpHandler, audit: Auditor): HttpHandler {
-  return (request) => {
-    const record = audit(request)
-    const finish = (response: HttpResponse): HttpResponse => {
-      record(response.status)
-      return response
-    }
-    const response = handle(request)
-    return response instanceof Promise ? response.then(finish) : finish(response)
-  }
+export interface RoutedTarget {
+  /** In canonical percent-encoding. */
+  path: string
+  /** The names of the query parameters that the endpoint reads. */
+  parameters(): string[]
 }
+
+/** Records the arrival of a request. @returns the function that records the status of its response */
+export type Auditor = (request: AuditedRequest, routed?: RoutedTarget) => (status: number) => void
 
 export function makeAuditor(options: AuditOptions): Auditor {
   const { backend, bearerOf, nextId, write } = options
@@ -60,7 +56,7 @@ export function makeAuditor(options: AuditOptions): Auditor {
     const more =
       token === undefined
         ? ''
-        : `,"description":${JSON.stringify(secrets.redact(token.Description))},"create_time":${timeJson(token.CreateTime)}`
+        : `,"description":${escapeControls(JSON.stringify(secrets.redact(token.Description)))},"create_time":${timeJson(token.CreateTime)}`
     const text = `"auth":{${accessor}${more}},`
     authCache.set(authorizer, text)
     return text
@@ -82,11 +78,11 @@ export function makeAuditor(options: AuditOptions): Auditor {
     write(`{"created_at":"${created}","event_type":"audit","payload":{${payload},"stage":"${stage}"}}`)
   }
 
-  return (request) => {
+  return (request, routed) => {
     const at = backend.date()
     const secret = secretOf(request)
     const auth = authOf(secret || (backend.tokens?.get('default') ?? ''))
-    const requestField = requestJson(request, secret, nextId(), secrets.redact)
+    const requestField = requestJson(request, routed, secret, nextId(), secrets.redact)
     const started = (authField: string) => event('OperationStart', at, authField, requestField)
     if (typeof auth === 'string') started(auth)
     else void auth.then(started)
@@ -111,21 +107,38 @@ function secretOf(request: AuditedRequest): string {
 
 function requestJson(
   request: AuditedRequest,
+  routed: RoutedTarget | undefined,
   secret: string,
   id: string,
   redactKnown: (text: string) => string,
 ): string {
   const { method, url, remote } = request
-  const text = (value: string) => JSON.stringify(value.slice(0, STRING_CHARS_MAX))
+  const text = (value: string) => escapeControls(JSON.stringify(value.slice(0, STRING_CHARS_MAX)))
   const redact = (value: string) => withoutSecret(redactKnown(value), secret)
-  const target = redact(url)
+  const search = url.includes('?') ? url.slice(url.indexOf('?')) : ''
+  const target = redact(routed === undefined ? url : routed.path + search)
   const mark = target.indexOf('?')
   const path = text(mark < 0 ? target : target.slice(0, mark))
-  const query = mark < 0 ? '' : `,"query":${text(target.slice(mark + 1))}`
+  const query = mark < 0 ? '' : `,"query":${text(fitQuery(target.slice(mark + 1), routed))}`
   const from = JSON.stringify(joinHostPort(remote.host, remote.port))
   const agent = text(redact(request.header('user-agent') ?? ''))
   const host = text(request.header('host') ?? '')
   return `"request":{"id":"${id}","operation":${text(method)},"endpoint":${path}${query},"remote_addr":${from},"user_agent":${agent},"host":${host}}`
+}
+
+/** Maximum length of one parameter in a query that is too long. */
+const PARAMETER_CHARS_MAX = 160
+
+/** Reorders a long query so that padding cannot push the parameters that take effect out of the event. */
+function fitQuery(query: string, routed: RoutedTarget | undefined): string {
+  if (query.length <= STRING_CHARS_MAX || routed === undefined) return query
+  const params = parseQuery(query)
+  if (params === undefined) return query
+  const effective = [...new Set(routed.parameters())]
+    .filter((name) => params.has(name))
+    .map((name) => new Params([name], [params.get(name).slice(0, PARAMETER_CHARS_MAX)]))
+    .map((one) => one.encode().slice(0, PARAMETER_CHARS_MAX))
+  return [...effective, `...${query}`].join('&')
 }
 
 /** Returns a timestamp formatter that caches its last result: many requests arrive within one millisecond. */

@@ -72,6 +72,13 @@ export function parseQuery(query: string): Params | undefined {
   return names.length === 0 ? NO_PARAMS : new Params(names, values)
 }
 
+/** Extracts the path from a request target. Proxies send an absolute URL. */
+export function pathOf(target: string): string {
+  if (target.startsWith('/')) return target
+  const path = /^https?:\/\/[^/]*(\/.*)?$/i.exec(target)
+  return path === null ? '%' : (path[1] ?? '/')
+}
+
 export type PathError = 'malformed' | 'unprintable'
 
 /** Returns the decoded path, or the reason why it is invalid. */

@@ -7,12 +7,30 @@
  * or hashed. Measured: 10 ns for a KV key and 50 to 230 ns for other paths. find-my-way takes 130 to 160 ns for each,
  * decodes paths differently, and lacks Go's rules.
  */
+
 import type { Route } from './endpoint.ts'
+import { cleanPath } from './params.ts'
 
 export interface Router {
   find(path: string): Route | undefined
   /** True if the path has no route but would match with a trailing slash. */
   wantsSlash(path: string): boolean
+}
+
+/** Methods that `allow_write_http_from` does not restrict. */
+export const READ_METHODS = new Set(['GET', 'HEAD', 'OPTIONS'])
+
+/**
+ * Routes a write by its literal path, or else by the normalized one (empty, `.` and `..` segments resolved). The body
+ * limit lookup, the audit log and the handler must all route this way, or a body is read under the limit of another endpoint.
+ */
+export function routeOfWrite(router: Router, method: string, path: string): { route: Route; path: string } | undefined {
+  const match = (candidate: string) => {
+    const route = router.find(candidate)
+    const allowed = route !== undefined && (route.methods.length === 0 || route.methods.includes(method))
+    return allowed ? { route, path: candidate } : undefined
+  }
+  return match(path) ?? match(cleanPath(path))
 }
 
 /** KV paths are checked first: they are the most frequent, and no other pattern starts with this prefix. */
