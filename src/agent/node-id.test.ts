@@ -17,8 +17,8 @@ function setUp(machine: string | undefined) {
     () => 'info',
   )
   const host = { random: seededRandom(1), machineId: () => machine, log }
-  const find = (nodeId = '', disableHostNodeId = true) =>
-    findNodeId({ nodeId, dataDir: 'd', disableHostNodeId }, host, disk)
+  const find = (nodeId = '', disableHostNodeId = true, server = false) =>
+    findNodeId({ nodeId, dataDir: 'd', disableHostNodeId, server }, host, disk)
   return { files, find }
 }
 
@@ -53,4 +53,14 @@ test('an invalid node-id file is an error', async () => {
   const { files, find } = setUp(MACHINE)
   files.set('node-id', Buffer.from('who knows'))
   await assert.rejects(find(), /node-id in d does not hold a node id: who knows/)
+})
+
+test('an empty node-id file gives a client agent a new ID, and stops a server', async () => {
+  for (const content of ['', '\n', '\0'.repeat(37)]) {
+    const { files, find } = setUp(MACHINE)
+    files.set('node-id', Buffer.from(content))
+    await assert.rejects(find('', true, true), /node-id in d is empty: write this server's ID into it/)
+    const id = await find()
+    assert.equal(Buffer.from(files.get('node-id')!).toString(), `${id}\n`)
+  }
 })

@@ -4,7 +4,7 @@
  */
 
 import { createHash } from 'node:crypto'
-import { textOfFile } from '../base/file-text.ts'
+import { isBlank, textOfFile } from '../base/file-text.ts'
 import { formatUuid, uuid } from '../base/random.ts'
 import type { Disk, Host } from '../host/host.ts'
 import { ConsulError } from '../model/errors.ts'
@@ -12,19 +12,24 @@ import type { RuntimeConfig } from './config/runtime.ts'
 
 const NODE_ID_FILE = 'node-id'
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/
+const RESTORE_SERVER_ID =
+  'write this server\'s ID into it, as "consul operator raft list-peers" shows it, or set node_id to that ID'
 
-/** @throws ConsulError if the persisted ID is invalid */
+/** @throws ConsulError if the persisted ID is invalid, or a server's is empty */
 export async function findNodeId(
-  config: Pick<RuntimeConfig, 'nodeId' | 'dataDir' | 'disableHostNodeId'>,
+  config: Pick<RuntimeConfig, 'nodeId' | 'dataDir' | 'disableHostNodeId' | 'server'>,
   host: Pick<Host, 'random' | 'machineId' | 'log'>,
   disk: Pick<Disk, 'readFile' | 'writeFile'>,
 ): Promise<string> {
   const stored = await disk.readFile(NODE_ID_FILE)
   if (config.nodeId === '' && stored !== undefined) {
     const id = textOfFile(stored).trim().toLowerCase()
-    if (!UUID.test(id))
-      throw new ConsulError('refused', `${NODE_ID_FILE} in ${config.dataDir} does not hold a node id: ${id}`)
-    return id
+    if (UUID.test(id)) return id
+    const file = `${NODE_ID_FILE} in ${config.dataDir}`
+    if (!isBlank(stored)) throw new ConsulError('refused', `${file} does not hold a node id: ${id}`)
+    // A server's ID is its identity in Raft. With a new one, it would no longer count toward the quorum.
+    if (config.server) throw new ConsulError('refused', `${file} is empty: ${RESTORE_SERVER_ID}`)
+    host.log.warn('the node ID file is empty, generating a new ID', { file })
   }
   const id = config.nodeId === '' ? newNodeId(config.disableHostNodeId, host) : config.nodeId
   await disk.writeFile(NODE_ID_FILE, Buffer.from(`${id}\n`))

@@ -34,3 +34,8 @@ function decodeFile(bytes: Uint8Array): string {
 function decode(encoding: 'utf-16le' | 'utf-16be', bytes: Uint8Array): string {
   return new TextDecoder(encoding).decode(bytes)
 }
+
+/** Whether a file has only white space and zero bytes, as one that was being written during a power cut may. */
+export function isBlank(bytes: Uint8Array): boolean {
+  return bytes.every((byte) => byte === 0 || byte === 0x20 || (byte >= 0x09 && byte <= 0x0d))
+}

@@ -3,6 +3,7 @@
  * without the servers, and translates it to configuration settings. The file is Protobuf JSON, as Consul writes it.
  * Source: Consul's agent/auto-config/persist.go, config_translate.go.
  */
+import { isBlank } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Disk } from '../../host/host.ts'
 import type { AutoConfigResponse, AutoConfigSettings } from '../../model/auto-config.ts'
@@ -76,10 +77,10 @@ const EMPTY_ROOT = {
   ...{ SigningCert: '', SigningKey: '', Active: false, PrivateKeyType: '', PrivateKeyBits: 0 },
 } as const
 
-/** @returns undefined if the file does not exist. @throws Error if it cannot be decoded */
+/** @returns undefined if the file is missing or empty. @throws Error if it cannot be decoded */
 export async function loadAutoConfig(disk: Pick<Disk, 'readFile'>): Promise<AutoConfigResponse | undefined> {
   const bytes = await disk.readFile(FILE)
-  if (bytes === undefined) return undefined
+  if (bytes === undefined || isBlank(bytes)) return undefined
   try {
     const json = JSON.parse(Buffer.from(bytes).toString()) as Partial<AutoConfigResponse>
     const { Config = null, CARoots, Certificate, ExtraCACertificates = null } = json
