@@ -97,6 +97,17 @@ test('deregisters by file and by ID', async () => {
   assert.equal((await services(['deregister', '-id=db'])).out, 'Deregistered service: db\n')
 })
 
+test('warns about an ID that the agent does not have', async () => {
+  const { env } = await cannedAgent({
+    'GET /v1/agent/services': { body: JSON.stringify({ 'web-1': { ID: 'web-1', Service: 'web' } }) },
+    'PUT /v1/agent/service/deregister/web-1': { body: '' },
+    'PUT /v1/agent/service/deregister/db': { body: '' },
+  })
+  const { code, err } = await run(['services', 'deregister', both()], { env })
+  assert.equal(code, 0)
+  assert.match(err, /^Warning: this agent had no service with the ID "db"\. [^\n]+\n$/)
+})
+
 const REFUSED: [string[], RegExp][] = [
   [['register'], /^Service registration requires at least one argument or flags\.\n$/],
   [['register', '-name=x', 'y.json'], /^Service registration requires arguments or -id, not both\.\n$/],

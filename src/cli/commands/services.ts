@@ -110,6 +110,8 @@ const deregister = command({
     }
     if (ids.includes('')) return fail(io, 'Error: a service in the files has neither an id nor a name')
     return withAgent(io, flags, 'Error deregistering services', async (consul) => {
+      // The agent reports success for an unknown ID too.
+      const known = await consul.agent.services().catch(() => undefined)
       for (const each of ids) {
         try {
           await consul.agent.deregisterService(each)
@@ -117,6 +119,7 @@ const deregister = command({
           return fail(io, `Error deregistering service ${JSON.stringify(each)}: ${messageOf(error)}`)
         }
         io.out(`Deregistered service: ${each}`)
+        if (known !== undefined && !Object.hasOwn(known, each)) io.err(unknownServiceWarning(each))
       }
       return 0
     })
@@ -156,6 +159,10 @@ function taggedAddresses(given: Record<string, string>): ServiceDefinition['Tagg
 function fail(io: Io, message: string): number {
   io.err(message)
   return 1
+}
+
+function unknownServiceWarning(id: string): string {
+  return `Warning: this agent had no service with the ID ${JSON.stringify(id)}. Pass the service's ID, not its name, to the agent that it was registered with.`
 }
 
 export const commands = { services, 'services register': register, 'services deregister': deregister }

@@ -210,7 +210,7 @@ export async function checkDeregister(exchange: Exchange): Promise<HttpResponse>
   return done()
 }
 
-/** As in Consul, deregistering something that does not exist succeeds. */
+/** Deregistering something that does not exist succeeds, as in Consul 1.8. Consul 1.16 responds with 404. */
 async function ignoreNotFound(removal: Promise<void>): Promise<void> {
   try {
     await removal
