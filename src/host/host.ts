@@ -490,6 +490,8 @@ export interface Host {
    */
   capture?(request: CaptureRequest): Promise<string>
   hostname(): string
+  /** Time since the machine booted. Absent if it is unknown. */
+  uptimeMs?(): Millis
   /** The machine's UUID from the operating system; undefined if it cannot be read. */
   machineId(): string | undefined
   /** Addresses of this machine's interfaces, for `bind` and `advertise`. */

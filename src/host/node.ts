@@ -1,7 +1,7 @@
 /** The real `Host`: Node's clock, timers, sockets and files. Contains no Consul logic. */
 
 import { randomBytes } from 'node:crypto'
-import { hostname } from 'node:os'
+import { hostname, uptime } from 'node:os'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import { NO_METRICS } from '../base/metrics.ts'
@@ -94,6 +94,7 @@ export function nodeHost(log: Log): Host {
     memory: processMemory,
     ...(hasLibc() && { threads: { usableCores, spareMemoryBytes, idleCpuMs, busyMeter } }),
     hostname,
+    uptimeMs: () => uptime() * 1000,
     machineId,
     interfaces,
     log,

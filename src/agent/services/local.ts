@@ -31,6 +31,7 @@ import { nodeHealth } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localDefinitions } from './definitions.ts'
 import { localFiles } from './files.ts'
+import { hadOutage, recordLastRun } from './last-run.ts'
 
 export interface RunningLocal {
   self: Pick<
@@ -292,10 +293,12 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     }
   })
   const restored = await files.read()
+  const outage = await hadOutage(host, disk)
   const loaded = load(config)
-  driven.send({ kind: 'restore', date: host.date(), files: restored })
+  driven.send({ kind: 'restore', date: host.date(), files: restored, outage })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
+  if (config.dataDir !== '') disposables.defer(recordLastRun(host, disk, () => core.checks().length > 0))
 
   return {
     self: {

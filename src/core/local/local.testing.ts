@@ -229,7 +229,7 @@ export class Harness {
   }
 
   /** Returns a new core with this one's files and catalog, restored but not started. */
-  restart(configured: Partial<LocalDefinitions> = {}, date = 0): Harness {
+  restart(configured: Partial<LocalDefinitions> = {}, date = 0, outage = false): Harness {
     const next = new Harness()
     next.catalog = this.catalog
     next.files = this.files
@@ -240,7 +240,7 @@ export class Harness {
       ...{ states: folder('checks/state'), configs: folder('services/configs') },
     }
     const definitions = { services: [], checks: [], meta: {}, discardCheckOutput: false, ...configured }
-    return next.request({ kind: 'load', definitions }).step({ kind: 'restore', files, date })
+    return next.request({ kind: 'load', definitions }).step({ kind: 'restore', files, date, outage })
   }
 
   /** Advances the clock until an interval check runs, and reports this result. @returns what was probed */

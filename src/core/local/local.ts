@@ -137,6 +137,7 @@ export function makeLocal(options: LocalOptions): Local {
         return registry.revert(now, undo.settle(input.ticket, input.ok))
       case 'restore':
         restored = true
+        state.shortRestart = !input.outage
         return registry.restore(now, input.files, input.date)
       case 'start':
         return sync.start(now)

@@ -120,8 +120,11 @@ export type LocalInput =
    * is undone.
    */
   | { kind: 'written'; ticket: number; ok: boolean }
-  /** Restores the persisted registrations. Precedes `start`. */
-  | { kind: 'restore'; files: PersistedFiles; date: WallMs }
+  /**
+   * Restores the persisted registrations. Precedes `start`. After an `outage`, the statuses in the catalog are too old
+   * to be kept.
+   */
+  | { kind: 'restore'; files: PersistedFiles; date: WallMs; outage?: boolean }
   /** Starts anti-entropy. */
   | { kind: 'start' }
   /** Stops anti-entropy because the node is leaving. */

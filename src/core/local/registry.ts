@@ -179,6 +179,8 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     if (sameData(entry.defaults, defaults)) return
     persist('services/configs', id, persistedDefaults(id, defaults))
     state.setService(id, { ...entry, service: mergedService(entry.registered, defaults), defaults })
+    // Writing the service without adopting the catalog's tags first would undo them.
+    if (entry.registered.EnableTagOverride) state.needsFullSync = true
   }
 
   function centralDenied(id: string): void {
@@ -221,7 +223,10 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     return undefined
   }
 
-  /** Re-registering a check keeps its status, so that it does not flap, unless it now belongs to another service. */
+  /**
+   * Re-registering a check keeps its status, so that it does not flap, unless it now belongs to another service. Its
+   * critical time starts again, since a restarted application needs time to become healthy.
+   */
   function storeCheck(
     now: Instant,
     given: HealthCheck,
@@ -241,7 +246,7 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
       token: how.token,
       deleted: false,
       configured: origin !== 'api',
-      criticalSince: old?.criticalSince ?? null,
+      criticalSince: null,
       lastOutput: old?.lastOutput ?? '',
       reapAfterMs: 0,
     })
@@ -280,7 +285,9 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     for (const [id, entry] of previous.checks) {
       if (entry?.check && (entry.check.ServiceID === '' || state.service(entry.check.ServiceID))) {
         storeCheck(now, entry.check, entry, entry.configured ? 'defined' : 'api')
-        state.setCheck(id, { ...state.checks.get(id)!, definition: entry.definition })
+        const stored = state.checks.get(id)!
+        const criticalSince = stored.criticalSince === null ? null : (entry.criticalSince ?? now)
+        state.setCheck(id, { ...stored, definition: entry.definition, criticalSince })
       } else removeCheck(id)
     }
   }

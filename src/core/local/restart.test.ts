@@ -112,6 +112,45 @@ suite('local: a restored check', () => {
     assert.equal(statusOf(agent), 'passing')
   })
 
+  const FAILED = {
+    'is still failed': { Status: 'critical', CreateIndex: 5, ModifyIndex: 20 },
+    'is already alive again': { Status: 'passing', CreateIndex: 5, ModifyIndex: 21 },
+  }
+  for (const [what, serf] of Object.entries(FAILED)) {
+    test(`is critical if the node was declared failed and ${what}`, () => {
+      for (const [kind, run] of Object.entries(KINDS)) {
+        const before = running(run)
+        before.catalog.checks.set('serfHealth', checkRow('serfHealth', serf))
+        assert.equal(statusOf(before.restart().step({ kind: 'start' })), 'critical', kind)
+      }
+    })
+  }
+
+  test('keeps its status if the node failed before that status was written, or only joined after it', () => {
+    for (const serf of [
+      { CreateIndex: 5, ModifyIndex: 9 },
+      { CreateIndex: 11, ModifyIndex: 11 },
+    ]) {
+      const before = running(HTTP)
+      before.catalog.checks.set('app', { ...before.catalog.checks.get('app')!, ModifyIndex: 10 })
+      before.catalog.checks.set('serfHealth', checkRow('serfHealth', { Status: 'passing', ...serf }))
+      assert.equal(statusOf(before.restart().step({ kind: 'start' })), 'passing')
+    }
+  })
+
+  test('is critical after an outage that nobody noticed, until its first result', () => {
+    const agent = running({ ...HTTP, SuccessBeforePassing: 3 }).restart({}, 0, true)
+    assert.equal(statusOf(agent.step({ kind: 'start' })), 'critical')
+    agent.probe('app', 'passing')
+    assert.equal(statusOf(agent), 'passing')
+  })
+
+  test('is synced as soon as a server appears, without the delay that spreads a cluster', () => {
+    const agent = running(HTTP).restart({}, 0, true).step({ kind: 'cluster-size', nodes: 5 })
+    agent.step({ kind: 'start' }).failAll('no servers')
+    assert.equal(statusOf(agent.step({ kind: 'leader-changed' })), 'critical')
+  })
+
   test('is critical if its TTL ran out meanwhile', () => {
     const before = running(ttl(60))
     before.request({ kind: 'update-check', id: 'app', status: 'passing', output: '', date: 0 }).settle()

@@ -65,6 +65,10 @@ export class LocalState {
   redefined = false
   /** IDs of the checks from before the start whose status is neither a result of their own nor the catalog's yet. */
   readonly restoredChecks = new Set<string>()
+  /** Whether the agent was down only briefly, so that restored checks may keep the status that the catalog has. */
+  shortRestart = true
+  /** The next sync must read the catalog before it writes. sync.ts resets it. */
+  needsFullSync = false
   readonly #checksByService = new Map<string, Set<string>>()
 
   service(id: string): NodeService | undefined {

@@ -7,16 +7,18 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { IndexedNodeServiceList, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
+import type { IndexedNodeServiceList, NodeService, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
 import { isAclError } from '../../model/errors.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
 import type { IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import { wasDeclaredFailed } from './carry-over.ts'
 import { type Checks, earliest } from './checks.ts'
 import { compareChecks, compareServices, recoverExposedPorts } from './compare.ts'
 import type { LocalContext, LocalInput, SyncMethod } from './messages.ts'
 import { sameNodeInfo } from './same.ts'
 import type { CheckEntry, LocalState, ServiceEntry } from './state.ts'
+import { logFailure, type Sent } from './sync-calls.ts'
 import { registrationToken } from './tokens.ts'
 
 const RETRY_MS = 15_000
@@ -69,19 +71,9 @@ interface Run {
   failure: string | null
   services: IndexedNodeServiceList | null
   checks: IndexedHealthChecks | null
-  /** The catalog's rows of restored checks, as read with any token. */
+  /** The catalog's rows of restored checks and of serfHealth, as read with any token. */
   restored: Map<string, HealthCheck>
 }
-
-/** What an RPC sent. An entry that has changed since then stays dirty. */
-type Sent =
-  | { kind: 'read-services' | 'read-checks' | 'read-restored' | 'node' }
-  | { kind: 'service'; id: string; entry: ServiceEntry; checks: Map<string, HealthCheck> }
-  /** `alone`: without its service, which the servers cannot store. */
-  | { kind: 'check'; id: string; check: HealthCheck; alone: boolean }
-  | { kind: 'delete-service'; id: string; entry: ServiceEntry }
-  | { kind: 'delete-check'; id: string; entry: CheckEntry }
-  | { kind: 'evict'; id: string }
 
 export function makeSync(context: LocalContext, state: LocalState, checks: Checks, random: Random): Sync {
   const { settings, emit, log } = context
@@ -96,7 +88,9 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
 
   const stagger = (ms: Millis) => random.float() * ms * scaleFactor(nodes)
 
-  function begin(now: Instant, full: boolean): void {
+  function begin(now: Instant, scheduled: boolean): void {
+    const full = scheduled || state.needsFullSync
+    state.needsFullSync = false
     changed = false
     const read = { services: null, checks: null, restored: new Map() }
     run = { full, stage: 'node', jobs: [], started: 0, inFlight: 0, failure: null, ...read }
@@ -230,7 +224,8 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     call(current, 'Catalog.Register', args, { kind: 'service', id, entry, checks: piggybacked })
   }
 
-  function performCheck(current: Run, id: string): void {
+  /** @param isServiceMissing the catalog has just rejected the check for lack of its service */
+  function performCheck(current: Run, id: string, isServiceMissing = false): void {
     const entry = state.checks.get(id)
     if (entry === undefined) return
     if (entry.deleted || entry.check === null) {
@@ -239,10 +234,16 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     }
     const args: RegisterRequest = { ...registration(writingToken(entry)), Check: entry.check }
     const service = state.service(entry.check.ServiceID)
-    // If the catalog has the service from earlier, its health must stay current.
-    const alone = service !== undefined && settings.refusal?.(service) !== undefined
-    if (service !== undefined && !alone) args.Service = service
+    const alone = service && reasonToOmit(service, isServiceMissing)
+    if (service !== undefined && alone === undefined) args.Service = service
     call(current, 'Catalog.Register', args, { kind: 'check', id, check: entry.check, alone })
+  }
+
+  function reasonToOmit(service: NodeService, isMissing: boolean): 'refused' | 'tag-override' | undefined {
+    // If the catalog has the service from earlier, its health must stay current.
+    if (settings.refusal?.(service) !== undefined) return 'refused'
+    // Its tags may have been changed in the catalog since the last full sync.
+    return service.EnableTagOverride && !isMissing && !state.dirtyServices.has(service.ID) ? 'tag-override' : undefined
   }
 
   /** Deregistrations also use the agent token, since the registration's token may have been deleted. */
@@ -278,7 +279,12 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   function compare(now: Instant, { services, checks: found, restored }: Run): void {
     const previous = [...restored.values()]
     recoverExposedPorts(state, previous)
-    checks.resume(now, previous)
+    const serf = restored.get(SERF_HEALTH)
+    checks.resume(
+      now,
+      previous.filter((check) => state.shortRestart && !wasDeclaredFailed(serf, check)),
+    )
+    for (const id of restored.keys()) state.restoredChecks.delete(id)
     const node = services?.NodeServices ?? { Node: null, Services: null }
     state.nodeDirty ||= !sameNodeInfo(node.Node, settings)
     compareServices(state, node.Services ?? [])
@@ -295,7 +301,8 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         if (!('HealthChecks' in reply)) return
         if (sent.kind === 'read-checks') current.checks = reply as IndexedHealthChecks
         for (const check of reply.HealthChecks ?? []) {
-          if (state.restoredChecks.has(check.CheckID)) current.restored.set(check.CheckID, check)
+          const id = check.CheckID
+          if (id === SERF_HEALTH || state.restoredChecks.has(id)) current.restored.set(id, check)
         }
         return
       case 'node':
@@ -407,21 +414,6 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     }
   }
 
-  function logFailure(sent: Sent, error: string): void {
-    switch (sent.kind) {
-      case 'node':
-        return log('warn', 'Syncing node info failed.', { error })
-      case 'service':
-        return log('warn', 'Syncing service failed.', { service: sent.id, error })
-      case 'check':
-        return log('warn', 'Syncing check failed.', { check: sent.id, error })
-      case 'delete-service':
-        return log('warn', 'Deregistering service failed.', { service: sent.id, error })
-      case 'delete-check':
-        return log('warn', 'Deregistering check failed.', { check: sent.id, error })
-    }
-  }
-
   /** Completes a pending RPC. @returns undefined if its run was stopped */
   function completeCall(id: number): { sent: Sent; current: Run } | undefined {
     const sent = pending.get(id)
@@ -447,8 +439,9 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     },
     leaderChanged(now) {
       if (phase === 'stopped') return
-      // A single node needs no stagger. Repeated notifications do not postpone the sync.
-      soonFull ??= now + (nodes > 1 ? stagger(LEADER_STAGGER_MS) : 0)
+      // A single node needs no stagger, and one that has just restarted may be listed with statuses that are no longer
+      // true. Repeated notifications do not postpone the sync.
+      soonFull ??= now + (nodes > 1 && state.restoredChecks.size === 0 ? stagger(LEADER_STAGGER_MS) : 0)
     },
     tokensChanged(now) {
       if (phase !== 'stopped') soonFull = now
@@ -472,11 +465,13 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
       const { sent, current } = end
       if (sent.kind === 'delete-service' && message.includes('Unknown service')) dropDeletedService(sent.id, sent.entry)
       else if (sent.kind === 'delete-check' && message.includes('Unknown check')) dropDeletedCheck(sent.id, sent.entry)
-      else if (sent.kind === 'check' && sent.alone && MISSING_SERVICE.test(message)) cleanCheck(sent.id, sent.check)
-      else if (sent.kind === 'evict')
+      else if (sent.kind === 'check' && sent.alone !== undefined && MISSING_SERVICE.test(message)) {
+        if (sent.alone === 'refused') cleanCheck(sent.id, sent.check)
+        else performCheck(current, sent.id, true)
+      } else if (sent.kind === 'evict')
         log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error: message })
       else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor, message)))) {
-        logFailure(sent, message)
+        logFailure(context, sent, message)
         current.failure ??= message
       }
       advance(now, current)

@@ -1,0 +1,58 @@
+/**
+ * Records when an agent last ran its checks, so that the next process can tell a short restart from an outage. Gossip
+ * does not notice the outage of a single server, or of a whole cluster.
+ */
+import type { Millis } from '../../base/units.ts'
+import type { Cancel, Disk, Host } from '../../host/host.ts'
+
+/** Wall-clock times in milliseconds, one per line. */
+const FILE = 'last-run'
+const INTERVAL_MS: Millis = 5_000
+/** Covers an upgrade or a supervisor's restart delay, plus the interval. */
+const RESTART_MS_MAX: Millis = 30_000
+/** Times are appended, which needs no fsync. The file is replaced at this length, so it stays within one block. */
+const LINES_MAX = 256
+
+/** False if there is no record, as after an upgrade from Consul. */
+export async function hadOutage(host: Pick<Host, 'date' | 'uptimeMs'>, disk: Pick<Disk, 'readFile'>): Promise<boolean> {
+  const bytes = await disk.readFile(FILE)
+  if (bytes === undefined) return false
+  // The last element is empty, or a torn line.
+  const downMs = host.date() - Number(Buffer.from(bytes).toString().split('\n').at(-2))
+  // A reboot ends the services too. A record from the future or a damaged one (NaN) proves nothing.
+  const isShort = downMs > -INTERVAL_MS && downMs < Math.min(RESTART_MS_MAX, host.uptimeMs?.() ?? RESTART_MS_MAX)
+  return !isShort
+}
+
+/** @returns a function that stops recording */
+export function recordLastRun(
+  host: Pick<Host, 'date' | 'now' | 'wake'>,
+  disk: Pick<Disk, 'writeFile' | 'appendFile'>,
+  hasChecks: () => boolean,
+): () => Promise<void> {
+  let lines = 0
+  let writing: Promise<void> | undefined
+  let cancel: Cancel
+
+  function record(): Promise<void> {
+    const line = Buffer.from(`${Math.floor(host.date())}\n`)
+    writing ??= (lines++ % LINES_MAX === 0 ? disk.writeFile(FILE, line) : disk.appendFile(FILE, line))
+      // Without a current record, checks merely start as critical after the next restart.
+      .catch(() => {})
+      .finally(() => {
+        writing = undefined
+      })
+    return writing
+  }
+
+  function tick(): void {
+    if (lines === 0 || hasChecks()) void record()
+    cancel = host.wake(host.now() + INTERVAL_MS, tick)
+  }
+
+  tick()
+  return async () => {
+    cancel()
+    await (hasChecks() ? record() : writing)
+  }
+}
