@@ -171,7 +171,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       ({ acceptGossip }) => acceptGossip({ host, tls, pool: pools.wan, log: log.named('rpc') }, conn),
       (error: Error) => conn.destroy(error),
     )
-  const caller = servingOlderAgents(calls.limited, () => calls.features.onlyProconsul('templated-policies'))
+  const served = servingOlderAgents(calls.limited, () => calls.features.onlyProconsul('templated-policies'))
+  const caller = { ...served, authorize: async (token: string) => (await resolveToken(token)).authorizer }
   port.open({ caller, bootstrap, gossip, raft: raft.accept, snapshot, grpc: subscriptions.accept })
   disposables.adopt(port, close)
   disposables.adopt(subscriptions, stop)

@@ -5,6 +5,7 @@
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { HclBlocks, positionOf } from '../../base/hcl/hcl.ts'
+import { NESTING_MAX, nestsDeeperThan } from '../../model/request-limits.ts'
 import { ConfigError, listProblems } from './error.ts'
 import { CONFIG_SHAPE } from './keys.ts'
 import type { Setting, Settings } from './settings.ts'
@@ -80,8 +81,9 @@ function decode(state: DecodeState, raw: unknown, shape: Shape, path: string, in
   if (!inside && (typeof shape === 'string' || shape.kind !== 'struct')) state.given.push(path)
   if (typeof shape === 'string') {
     if (shape !== 'object') return decodeLeaf(state, raw, shape, path)
-    if (isObject(raw)) return plainObject(raw)
-    state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'`)
+    if (!isObject(raw)) state.typeErrors.push(`'${path}' expected a map, got '${goKind(raw)}'`)
+    else if (!nestsDeeperThan(raw, NESTING_MAX)) return plainObject(raw)
+    else state.typeErrors.push(`'${path}' is nested more than ${NESTING_MAX} levels deep`)
     return undefined
   }
   if (shape.kind === 'list') {

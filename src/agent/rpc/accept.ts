@@ -13,7 +13,7 @@ import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { SnapshotCaller } from '../../model/snapshot.ts'
 import { portMeters } from '../telemetry/meters.ts'
-import { serveCalls } from './calls.ts'
+import { type PortCaller, serveCalls } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
 import { makeMux } from './mux.ts'
 import { isGossip } from './protocols.ts'
@@ -82,7 +82,7 @@ export interface PortTls {
 export interface ServerPortDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon' | 'listen' | 'metrics'>
   bind: Address
-  caller: Caller
+  caller: PortCaller
   /** Serves agents that have no certificate yet. If absent, they are rejected. */
   bootstrap?: Caller
   limits: PortLimits

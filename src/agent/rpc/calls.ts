@@ -25,6 +25,7 @@ import {
 import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
+import { ARGUMENT_VALUES, ArgumentsTooLarge, type Authorize, readArguments } from './read-arguments.ts'
 import type { Validators } from './validators.ts'
 
 /** Maximum number of queued requests before backpressure. Consul waits for each response and never queues any. */
@@ -36,12 +37,15 @@ const BOOTSTRAP_BYTES_MAX = 1 << 18
 /** Maximum unsent response bytes. Beyond this, no further request is served until the peer reads. */
 const UNSENT_BYTES_MAX = 1 << 20
 
+/** `authorize` resolves the token of a large request before the rest of it is decoded. */
+export type PortCaller = Caller & { authorize?: Authorize }
+
 /**
  * @param methods `bootstrap` serves only the methods for agents without a certificate, and `all` only the others
  * @param validators if absent, conditional reads are answered in full
  */
 export function serveCalls(
-  caller: Caller,
+  caller: PortCaller,
   log: Log,
   duplex: Duplex,
   meters: PortMeters,
@@ -108,12 +112,31 @@ export function serveCalls(
       return
     }
     try {
-      const args = codec.args.read(body)
-      perform(header, codec, args)
+      const args = readArguments(name as Method, codec.args, body, caller.authorize)
+      if (args instanceof Promise) performLater(header, codec, args)
+      else perform(header, codec, args)
     } catch (error) {
-      if (error instanceof MsgpackError) failStream(seq, name, error.message)
-      else fail(seq, name, textOf(error))
+      refuse(header, error)
     }
+  }
+
+  function refuse({ Seq: seq, ServiceMethod: method }: CallHeader, error: unknown): void {
+    if (error instanceof ArgumentsTooLarge) reportLimit(ARGUMENT_VALUES, { method, client: duplex.from })
+    if (error instanceof MsgpackError) failStream(seq, method, error.message)
+    else fail(seq, method, textOf(error))
+  }
+
+  function performLater(header: CallHeader, codec: MethodCodec<Method>, pending: Promise<Args<Method>>): void {
+    busy = true
+    void pending
+      .then((args) => {
+        busy = false
+        if (!closed) perform(header, codec, args)
+      })
+      .then(run, (error: unknown) => {
+        refuse(header, error)
+        serveNext()
+      })
   }
 
   /** Responds synchronously if possible, so that a fast read allocates no promise. */

@@ -14,6 +14,7 @@ import type {
   ServiceNode,
 } from '../../model/catalog.ts'
 import { checkType } from '../../model/check-settings.ts'
+import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Found } from '../../model/query.ts'
 import { withDefaultPort } from '../../model/service-ports.ts'
@@ -35,6 +36,7 @@ import {
 import { overwriteOps } from '../store/catalog/overwrite.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import type { Slices } from '../store/engine/slices.ts'
+import { serviceKey } from '../store/engine/tables.ts'
 import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
@@ -49,6 +51,10 @@ import { type MethodTable, sliced } from './table.ts'
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
 const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
 const DONE: Empty = {}
+/** Maximum size of the service tags that one registration copies into its checks. */
+const COPIED_TAG_BYTES_MAX = 16 << 20
+/** What a tag costs besides its text. */
+const TAG_BYTES = 8
 
 export const catalogMethods = withPeerReads({
   'Catalog.Register': {
@@ -56,6 +62,7 @@ export const catalogMethods = withPeerReads({
     propose(txn, args, authorizer, env) {
       const body = registration(args, authorizer, env.datacenter)
       vetRegistration(txn, authorizer, body)
+      limitCopiedTags(txn, body)
       if (body.Service && !env.envoyOverridesUnrestricted)
         authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
       const Ops = overwriteOps(txn, body)
@@ -234,6 +241,18 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
     Service: service,
     Check: null,
     Checks: checks === null ? null : checks.map((check) => checkOf(check, args.Node)),
+  }
+}
+
+/** Each check's row has its service's tags, so a short request could add gigabytes to every snapshot. */
+function limitCopiedTags(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
+  let bytes = 0
+  for (const { ServiceID } of Checks ?? []) {
+    const service = ServiceID === Service?.ID ? Service : txn.get('services', serviceKey(Node, ServiceID))?.Service
+    for (const tag of service?.Tags ?? []) bytes += TAG_BYTES + tag.length
+    if (bytes <= COPIED_TAG_BYTES_MAX) continue
+    const problem = `its checks would hold more than ${COPIED_TAG_BYTES_MAX} bytes of their services' tags`
+    throw new ConsulError('too-large', `Registration too large: ${problem}`)
   }
 }
 

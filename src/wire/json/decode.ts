@@ -5,12 +5,14 @@
  * A decoder is a pure function of a value and its location. A decoder that iterates over many values can be interrupted
  * and called again to resume (base/resumable.ts), so that large bodies are decoded in time slices.
  */
+
 import { decodeBase64 } from '../../base/base64.ts'
 import { goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { nearestName } from '../../base/nearest.ts'
 import { loop, Resumable } from '../../base/resumable.ts'
 import type { WithOthers } from '../../model/fields.ts'
+import type { BodyLimits } from '../../model/request-limits.ts'
 import type { GoTime } from '../../model/time.ts'
 import { mergeDuplicateKeys } from './duplicate-keys.ts'
 import { JsonError, JsonParser, parseJson } from './parse.ts'
@@ -36,8 +38,8 @@ export type Decode<T> = (value: Json, at: FieldLocation) => T | undefined
 
 const TOP: FieldLocation = { struct: null, path: '' }
 
-export function decodeJson<T>(bytes: Uint8Array, decode: Decode<T>): T | undefined {
-  return decode(parseJson(bytes), TOP)
+export function decodeJson<T>(bytes: Uint8Array, decode: Decode<T>, limits?: BodyLimits): T | undefined {
+  return decode(parseJson(bytes, limits), TOP)
 }
 
 /** Number of fields and elements decoded per time slice: about 3 ms of work. */
@@ -52,8 +54,9 @@ export function* decodeJsonInSlices<T>(
   decode: Decode<T>,
   windowBytes?: number,
   rounds: number = SLICE_ROUNDS,
+  limits?: BodyLimits,
 ): Generator<undefined, T | undefined, undefined> {
-  const parser = new JsonParser(bytes, windowBytes)
+  const parser = new JsonParser(bytes, windowBytes, limits)
   while (!parser.step()) yield
   const decoding = new Resumable(() => decode(parser.value, TOP))
   while (!decoding.step(rounds)) yield

@@ -7,6 +7,7 @@
  */
 import { Buffer } from 'node:buffer'
 import { byteKey, isAscii } from '../../base/text.ts'
+import { NESTING_MAX, STORED_NESTING_MAX } from '../../model/request-limits.ts'
 
 /** The depth of a fragment; `COMPACT` means no white space at all. */
 export type Depth = number
@@ -14,8 +15,8 @@ export const COMPACT: Depth = -1
 
 const INDENT = '    '
 const INDENTS: string[] = Array.from({ length: 16 }, (_, depth) => `\n${INDENT.repeat(depth)}`)
-/** Maximum nesting depth. It protects the stack, and no real configuration comes close. */
-export const JSON_DEPTH_MAX = 1000
+/** Maximum nesting depth, which protects the stack: the deepest stored value, and the structs around it. */
+export const JSON_DEPTH_MAX = STORED_NESTING_MAX + NESTING_MAX
 
 /** Characters that Go may escape: quotes, backslashes, control characters, `<`, `>`, `&`, U+2028/9 and surrogates. */
 const NEEDS_ESCAPE = /["\\<>&\0-\x1f\u2028\u2029\ud800-\udfff]/

@@ -7,6 +7,7 @@
  * slices. Slice boundaries do not affect the result.
  */
 import { printable, textFromBytes } from '../../base/text.ts'
+import type { BodyLimits } from '../../model/request-limits.ts'
 import { hasDuplicateKeys, trackDuplicateKeys } from './duplicate-keys.ts'
 import { JSON_DEPTH_MAX } from './json.ts'
 import { type Json, JsonNumber, type JsonObject } from './values.ts'
@@ -31,12 +32,8 @@ export class JsonTooLarge extends JsonError {}
 export const WINDOW_BYTES = 32 << 10
 /** Minimum window size, so that every window holds at least one character. */
 const CHARACTER_BYTES_MAX = 4
-/**
- * Maximum number of values in one input, with an object counting as `OBJECT_WEIGHT`. It bounds memory: 12 million take
- * about 400 MB, while input with a few bytes per value could otherwise take gigabytes.
- */
-const WEIGHT_MAX = 12_000_000
-const OBJECT_WEIGHT = 8
+/** For input that is not a request. They bound memory to about 400 MB, whatever the input's size per value. */
+const DEFAULT_LIMITS: BodyLimits = { nesting: JSON_DEPTH_MAX, objects: 1_000_000, values: 6_000_000 }
 
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
 const EXPONENT = /[eE]/
@@ -72,8 +69,8 @@ const CLOSE_OBJECT = 0x7d
 const END = -1
 
 /** @returns the first value in the input. Throws `JsonError`. */
-export function parseJson(bytes: Uint8Array): Json {
-  const parser = new JsonParser(bytes, bytes.length)
+export function parseJson(bytes: Uint8Array, limits?: BodyLimits): Json {
+  const parser = new JsonParser(bytes, bytes.length, limits)
   parser.step(Number.POSITIVE_INFINITY)
   return parser.value
 }
@@ -99,6 +96,7 @@ export class JsonParser {
   value: Json = null
   readonly #bytes: Uint8Array
   readonly #windowBytes: number
+  readonly #limits: BodyLimits
   /** Number of input bytes decoded so far. */
   #decoded = 0
   #windows = 0
@@ -113,11 +111,13 @@ export class JsonParser {
   /** The part of a string that was read in earlier windows. */
   #part = ''
   #escapes = false
-  #weight = 0
+  #objects = 0
+  #values = 0
   /** Whether any object has a duplicate key. */
   #hasDuplicates = false
 
-  constructor(bytes: Uint8Array, windowBytes = WINDOW_BYTES) {
+  constructor(bytes: Uint8Array, windowBytes = WINDOW_BYTES, limits = DEFAULT_LIMITS) {
+    this.#limits = limits
     this.#bytes = bytes
     this.#windowBytes = Math.max(CHARACTER_BYTES_MAX, windowBytes)
   }
@@ -183,21 +183,12 @@ export class JsonParser {
     // Input with only whitespace is a plain EOF, not a truncated value.
     if (char === END && !this.#begun) throw new JsonError('EOF')
     this.#begun = true
-    if (this.#open.length > JSON_DEPTH_MAX) throw new JsonError('exceeded max depth')
     switch (char) {
       case OPEN_OBJECT:
-        this.#weigh(OBJECT_WEIGHT)
-        this.#names.push(this.#name)
-        this.#open.push(new Map())
-        this.#at += 1
-        this.#expecting = 'first-name'
-        return false
+        if (++this.#objects > this.#limits.objects) throw new JsonTooLarge(`more than ${this.#limits.objects} objects`)
+        return this.#begin(new Map(), 'first-name')
       case OPEN_LIST:
-        this.#names.push(this.#name)
-        this.#open.push([])
-        this.#at += 1
-        this.#expecting = 'first-item'
-        return false
+        return this.#begin([], 'first-item')
       case QUOTE:
         this.#beginString('in-string')
         return false
@@ -213,7 +204,7 @@ export class JsonParser {
 
   /** Adds a complete value to its container. @returns whether it was the top-level value */
   #emit(value: Json): boolean {
-    this.#weigh(1)
+    if (++this.#values > this.#limits.values) throw new JsonTooLarge(`more than ${this.#limits.values} values`)
     this.#expecting = 'after'
     const container = this.#open.at(-1)
     if (container === undefined) {
@@ -233,9 +224,14 @@ export class JsonParser {
     object.set(this.#name, value)
   }
 
-  #weigh(weight: number): void {
-    this.#weight += weight
-    if (this.#weight > WEIGHT_MAX) throw new JsonTooLarge('too many values')
+  #begin(container: Json[] | JsonObject, expecting: Expecting): false {
+    const { nesting } = this.#limits
+    if (this.#open.length >= nesting) throw new JsonError(`exceeded max depth of ${nesting} levels`)
+    this.#names.push(this.#name)
+    this.#open.push(container)
+    this.#at += 1
+    this.#expecting = expecting
+    return false
   }
 
   #close(): boolean {

@@ -14,6 +14,9 @@ export type MsgpackErrorReason =
   | 'range'
   /** A limit on nesting depth or decoded size was exceeded. */
   | 'too-large'
+  /** A request exceeds its `ReadLimits`. */
+  | 'too-many'
+  | 'too-deep'
 
 export class MsgpackError extends Error {
   override name = 'MsgpackError'

@@ -1,13 +1,11 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
 import { Buffer } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
+import { STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import { BAD, FIXED, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 
-/**
- * Maximum nesting depth of untyped values. Consul has no limit, and real configurations stay below ten. It must exceed
- * JSON_DEPTH_MAX plus the nesting of a command, so that anything that HTTP accepts into the log can be decoded again.
- */
-export const DEPTH_MAX = 1100
+/** Maximum nesting depth of untyped values, unless the reader has `ReadLimits`. */
+export const DEPTH_MAX = STORED_NESTING_MAX
 /**
  * Decoding budget: a message may decode to this many struct fields, plus one per input byte. Real messages include
  * their field names and stay far below the budget. A malicious list of empty structs, one byte each, exceeds it.
@@ -30,6 +28,22 @@ const HEAP_BYTES = 64
 /** The raw encoding of a value that `Reader.any` cannot represent, such as a map with integer keys. */
 export class Encoded extends Uint8Array {}
 
+/** Limits for decoding one request. They are used up, also by the readers of values that it embeds as bytes. */
+export class ReadLimits {
+  /** Maximum depth of an untyped value. */
+  readonly nesting: number
+  /** How many more list elements and map entries may be read or skipped. */
+  elements: number
+  /** How many more struct fields may be allocated, including those that the input omits. */
+  fields: number
+
+  constructor(nesting: number, values: number) {
+    this.nesting = nesting
+    this.elements = values
+    this.fields = values
+  }
+}
+
 /**
  * Reads consecutive values from `input`. `at` is the offset of the next one. Methods throw only `MsgpackError`, after
  * which the reader is unusable.
@@ -38,6 +52,7 @@ export class Reader {
   at: number
   /** Called with the name of each unknown field that is preserved. */
   onOther: ((field: string) => void) | undefined = undefined
+  limits: ReadLimits | undefined = undefined
   readonly #bytes: Buffer
   readonly #end: number
   #fieldsLeft: number
@@ -59,8 +74,26 @@ export class Reader {
 
   /** Charges fields against the decoding budget before a struct is allocated. */
   charge(fields: number): void {
+    const { limits } = this
+    if (limits !== undefined) {
+      limits.fields -= fields
+      if (limits.fields < 0) throw this.#tooMany()
+    }
     this.#fieldsLeft -= fields
     if (this.#fieldsLeft < 0) throw this.#error('too-large', 'the message decodes to too many fields for its size')
+  }
+
+  /** A new reader of the same input, which is usable even if this one has thrown. */
+  from(at: number): Reader {
+    return new Reader(this.#bytes, at, this.#end, this.#shared)
+  }
+
+  /** A reader for a value that this input embeds as bytes. */
+  embedded(bytes: Uint8Array): Reader {
+    const inner = new Reader(bytes)
+    inner.onOther = this.onOther
+    inner.limits = this.limits
+    return inner
   }
 
   /** Consumes a nil, if one is next. */
@@ -270,9 +303,9 @@ export class Reader {
   /** Returns an array's length, or -1 for nil. At least that many bytes remain. */
   arrayHeader(): number {
     const code = this.#next()
-    if (code >= 0x90 && code <= 0x9f) return this.#sized(code & 0x0f)
-    if (code === 0xdc) return this.#sized(this.#u16())
-    if (code === 0xdd) return this.#sized(this.#u32())
+    if (code >= 0x90 && code <= 0x9f) return this.#counted(this.#sized(code & 0x0f))
+    if (code === 0xdc) return this.#counted(this.#sized(this.#u16()))
+    if (code === 0xdd) return this.#counted(this.#sized(this.#u32()))
     if (code === 0xc0) return -1
     throw this.#mismatch('a list', code)
   }
@@ -287,7 +320,7 @@ export class Reader {
     else if (code === 0xc0) return -1
     else throw this.#mismatch('a map', code)
     this.#sized(count * 2)
-    return count
+    return this.#counted(count)
   }
 
   /** Consumes the next string and returns true if its encoding is exactly `key`. */
@@ -328,9 +361,9 @@ export class Reader {
   other(): unknown {
     const bytes = this.encoded()
     try {
-      return new Reader(bytes).any()
+      return this.embedded(bytes).any()
     } catch (error) {
-      if (error instanceof MsgpackError) return bytes
+      if (error instanceof MsgpackError && error.reason !== 'too-many' && error.reason !== 'too-deep') return bytes
       throw error
     }
   }
@@ -357,6 +390,7 @@ export class Reader {
         this.#sized(amount)
         this.at += amount
       } else {
+        this.#counted(amount)
         if (kind === MAP) amount *= 2
         this.#sized(amount)
         pending += amount
@@ -383,6 +417,8 @@ export class Reader {
 
   #nested<T>(read: () => T): T {
     this.#depth += 1
+    if (this.limits !== undefined && this.#depth > this.limits.nesting)
+      throw this.#error('too-deep', `nested deeper than ${this.limits.nesting}`)
     if (this.#depth > DEPTH_MAX) throw this.#error('too-large', `nested deeper than ${DEPTH_MAX}`)
     const value = read()
     this.#depth -= 1
@@ -408,6 +444,18 @@ export class Reader {
   #sized(size: number): number {
     if (size > this.#end - this.at) throw this.#truncated()
     return size
+  }
+
+  #counted(elements: number): number {
+    const { limits } = this
+    if (limits === undefined) return elements
+    limits.elements -= elements
+    if (limits.elements < 0) throw this.#tooMany()
+    return elements
+  }
+
+  #tooMany(): MsgpackError {
+    return this.#error('too-many', 'too many values')
   }
 
   #length(bytes: number): number {

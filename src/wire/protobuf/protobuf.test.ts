@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { seededRandom } from '../../base/random.ts'
+import { STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import { recordedMessages } from '../grpc/recorded.testing.ts'
 import { subscribeEvent, subscribeRequest } from '../grpc/subscribe.ts'
 import {
@@ -85,8 +86,8 @@ suite('protobuf', () => {
   test('nesting depth is limited', () => {
     const nested = (depth: number): unknown => (depth === 0 ? 1 : [nested(depth - 1)])
     const of = (depth: number) => encode(sample, { ...sample.zero(), Config: { a: nested(depth) } })
-    assert.ok(decode(sample, of(10)))
-    assert.throws(() => decode(sample, of(40)), ProtobufError)
+    assert.ok(decode(sample, of(STORED_NESTING_MAX)))
+    assert.throws(() => decode(sample, of(STORED_NESTING_MAX + 1)), ProtobufError)
   })
 
   test('corrupted messages throw only ProtobufError', () => {

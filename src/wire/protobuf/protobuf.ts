@@ -6,7 +6,8 @@
 import { assert } from '../../base/assert.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
-import { BYTES, FIXED64, ProtobufError, Reader, VARINT } from './reader.ts'
+import { readStruct, writeStruct } from './json-value.ts'
+import { BYTES, ProtobufError, Reader, VARINT } from './reader.ts'
 import { Writer } from './writer.ts'
 
 export { ProtobufError }
@@ -60,12 +61,6 @@ const UINT: Scalar<number> = {
   read: (r) => r.varint(),
 }
 const INT: Scalar<number> = { wireType: VARINT, zero: 0, write: (w, value) => w.varint(value), read: (r) => r.signed() }
-const DOUBLE: Scalar<number> = {
-  wireType: FIXED64,
-  zero: 0,
-  write: (w, value) => w.double(value),
-  read: (r) => r.double(),
-}
 
 function scalar<T>(type: Scalar<T>) {
   return <U extends T = T>(number: number): Field<U> => ({
@@ -319,6 +314,8 @@ export function map<T>(number: number, value: Field<T>): Field<Record<string, T>
 const writer = new Writer()
 
 export function encode<T>(type: Message<T>, value: T): Uint8Array {
+  // An earlier call may have thrown halfway.
+  writer.reset()
   type.write(writer, value)
   return writer.take()
 }
@@ -354,51 +351,9 @@ export function duration(number: number): Field<number> {
   }
 }
 
-/** `google.protobuf.Value`: any JSON value. */
-const JSON_VALUE: Message<unknown> = {
-  write(w, value) {
-    if (typeof value === 'string') tagged(w, 3, TEXT, value)
-    else if (typeof value === 'number' || typeof value === 'bigint') tagged(w, 2, DOUBLE, Number(value))
-    else if (typeof value === 'boolean') tagged(w, 4, BOOL, value)
-    else if (value instanceof Uint8Array) tagged(w, 3, TEXT, Buffer.from(value).toString('base64'))
-    else if (Array.isArray(value)) writeMessage(w, 6, JSON_LIST, { values: value })
-    else if (typeof value === 'object' && value !== null) {
-      writeMessage(w, 5, JSON_OBJECT, { fields: value as Record<string, unknown> })
-    } else tagged(w, 1, UINT, 0)
-  },
-  read(r) {
-    let value: unknown = null
-    while (!r.done) {
-      const tag = r.tag()
-      if (tag === 2 * 8 + FIXED64) value = r.double()
-      else if (tag === 3 * 8 + BYTES) value = r.text()
-      else if (tag === 4 * 8 + VARINT) value = r.varint() !== 0
-      else if (tag === 5 * 8 + BYTES) value = JSON_OBJECT.read(r.message()).fields ?? {}
-      else if (tag === 6 * 8 + BYTES) value = JSON_LIST.read(r.message()).values
-      else r.skip(tag % 8)
-    }
-    return value
-  },
-  zero: () => null,
-}
-
-function tagged<T>(w: Writer, number: number, type: Scalar<T>, value: T): void {
-  type.write(w, value)
-  w.varint(number * 8 + type.wireType)
-}
-
-const JSON_LIST = message<{ values: unknown[] }>({ values: messages(1, JSON_VALUE as Message<object>) })
-const JSON_OBJECT = message<{ fields: Record<string, unknown> | null }>({
-  fields: map<unknown>(1, present(2, JSON_VALUE as Message<object>)),
-})
+const JSON_OBJECT: Message<Record<string, unknown>> = { write: writeStruct, read: readStruct, zero: () => ({}) }
 
 /** `google.protobuf.Struct`: a JSON object. */
 export function json(number: number): Field<Record<string, unknown> | null> {
-  const field = optional(number, JSON_OBJECT)
-  return {
-    number,
-    write: (w, value) => field.write(w, value ? { fields: value } : null),
-    read: (r, wireType) => field.read(r, wireType, null)?.fields ?? {},
-    zero: () => null,
-  }
+  return optional(number, JSON_OBJECT)
 }

@@ -1,6 +1,7 @@
 /** Low-level protobuf decoding. A reader covers one message and throws on malformed input. */
+import { NESTING_MAX, STORED_NESTING_MAX } from '../../model/request-limits.ts'
 
-/** Maximum nesting depth. Actual messages reach about ten. */
+/** Maximum nesting depth of messages other than JSON values. Actual messages reach about ten. */
 const DEPTH_MAX = 32
 
 /** Wire types. */
@@ -91,6 +92,18 @@ export class Reader {
     const size = this.varint()
     const at = this.#take(size)
     return new Reader(this.#bytes.subarray(at, at + size), this.#depth + 1, budget)
+  }
+
+  /** Like `message`, for the parts of a JSON value, whose depth `nestingMax` limits. */
+  jsonMessage(): Reader {
+    const size = this.varint()
+    const at = this.#take(size)
+    return new Reader(this.#bytes.subarray(at, at + size), this.#depth, this.#budget)
+  }
+
+  /** Maximum depth of a JSON value. Input with a budget is a peer's; other input is what our servers have stored. */
+  get nestingMax(): number {
+    return this.#budget === undefined ? STORED_NESTING_MAX : NESTING_MAX
   }
 
   /** The current offset, for `since`. */

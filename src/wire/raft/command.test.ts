@@ -3,8 +3,8 @@ import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { COMMAND_NUMBERS, type Command, type CommandType, IGNORABLE } from '../../model/command.ts'
 import type { ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
+import { STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import { decodeJson, untypedMap } from '../json/decode.ts'
-import { JSON_DEPTH_MAX } from '../json/json.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { emptyEntry } from '../structs/config-entry.ts'
 import { matchesVector, type Vector, vectorFile, vectors } from '../testdata/vectors.ts'
@@ -43,8 +43,8 @@ suite('log commands', () => {
     assert.equal(hex(encodeCommand(command)), hex(KVS_SET))
   })
 
-  test('values at the maximum JSON nesting depth round-trip', () => {
-    const within = JSON_DEPTH_MAX - 2
+  test('values at the maximum stored nesting depth round-trip', () => {
+    const within = STORED_NESTING_MAX
     const body = Buffer.from(
       `{"a":${'{"b":'.repeat(within / 2)}${'['.repeat(within / 2)}1${']'.repeat(within / 2)}${'}'.repeat(within / 2)}}`,
     )

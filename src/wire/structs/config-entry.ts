@@ -26,7 +26,7 @@ import {
 } from '../../model/config-entries/config-entry.ts'
 import { accessLogs } from '../../model/config-entries/proxy.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { MsgpackError, type Reader, Writer } from '../msgpack/msgpack.ts'
 import {
   bool,
   type Codec,
@@ -63,9 +63,7 @@ function wrapped<T>(write: (w: Writer, value: T | undefined) => void, read: (r: 
     read(r) {
       const raw = r.bytes()
       if (raw === null) return zero()
-      const inner = new Reader(raw)
-      inner.onOther = r.onOther
-      return read(inner)
+      return read(r.embedded(raw))
     },
     zero,
     fields: 0,

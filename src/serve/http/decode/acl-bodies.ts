@@ -13,6 +13,7 @@ import {
   aclToken,
 } from '../../../model/acl.ts'
 import type { AclAuthorization } from '../../../model/acl-methods.ts'
+import { type BodyLimits, DOCUMENT_LIMITS } from '../../../model/request-limits.ts'
 import { type GoTime, isZeroTime } from '../../../model/time.ts'
 import { type Decode, list, struct, text, time } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
@@ -75,7 +76,12 @@ const bootstrap = struct<{ BootstrapSecret: string }>({ BootstrapSecret: text },
  * Returns a function that reads and decodes a request body; it throws HttpError 400 or 413.
  * @param errorPrefix precedes the reason in error messages
  */
-export function reader<T>(decode: Decode<T>, blank: T, errorPrefix: string): (exchange: Exchange) => Promise<T> {
+export function reader<T>(
+  decode: Decode<T>,
+  blank: T,
+  errorPrefix: string,
+  limits?: BodyLimits,
+): (exchange: Exchange) => Promise<T> {
   return async (exchange) => {
     const makeError = (reason: string) => {
       const enterpriseNote = reason.endsWith('unknown field "Namespace"')
@@ -83,7 +89,7 @@ export function reader<T>(decode: Decode<T>, blank: T, errorPrefix: string): (ex
         : ''
       return new HttpError(400, `${errorPrefix}: ${reason}${enterpriseNote}`)
     }
-    const decoded = await readJson(exchange, decode, makeError)
+    const decoded = await readJson(exchange, decode, makeError, limits)
     return decoded ?? blank
   }
 }
@@ -94,7 +100,7 @@ export const readToken = reader(token, blank(token), 'Token decoding failed')
 export const readPolicy = reader(policy, blank(policy), 'Policy decoding failed')
 export const readRole = reader(role, blank(role), 'Role decoding failed')
 export const readBindingRule = reader(bindingRule, blank(bindingRule), 'BindingRule decoding failed')
-export const readAuthMethod = reader(authMethod, blank(authMethod), 'AuthMethod decoding failed')
+export const readAuthMethod = reader(authMethod, blank(authMethod), 'AuthMethod decoding failed', DOCUMENT_LIMITS)
 export const readTemplateVariables = reader(decoderOf(aclTemplateVariables), { Name: '' }, 'Failed to decode variables')
 export const readAuthorizations = reader(authorizations, [], 'Failed to decode request body')
 export const readBootstrap = reader(bootstrap, {}, 'Request decoding failed')

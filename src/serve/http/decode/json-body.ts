@@ -4,6 +4,7 @@
  * one at a time, because a decoded body takes many times the memory of its text.
  */
 import { Resumable } from '../../../base/resumable.ts'
+import { REQUEST_LIMITS } from '../../../model/request-limits.ts'
 import { type Decode, decodeJson, decodeJsonInSlices, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
@@ -17,19 +18,21 @@ const SLICE_ITERATIONS = 2000
 /**
  * Reads and decodes the body.
  * @param makeError wraps a `JsonError` message in the endpoint's own error
- * @throws HttpError 413 if the body has too many values to hold in memory; the result of `makeError` if it is invalid
+ * @throws HttpError 413 if the body has too many objects or values; the result of `makeError` if it is invalid
  */
 export async function readJson<T>(
   exchange: Exchange,
   decode: Decode<T>,
   makeError: (reason: string) => Error,
+  limits = REQUEST_LIMITS,
 ): Promise<T | undefined> {
   const { request } = exchange
   try {
-    if (isSmall(exchange)) return decodeJson(request.body, decode)
-    return await exchange.context.slicer.run(exchange, decodeJsonInSlices(request.body, decode))
+    if (isSmall(exchange)) return decodeJson(request.body, decode, limits)
+    const slices = decodeJsonInSlices(request.body, decode, undefined, undefined, limits)
+    return await exchange.context.slicer.run(exchange, slices)
   } catch (error) {
-    if (error instanceof JsonTooLarge) throw tooLarge()
+    if (error instanceof JsonTooLarge) throw new HttpError(413, `Request body too large: it has ${error.message}`)
     if (error instanceof JsonError) throw makeError(error.message)
     throw error
   }
@@ -45,10 +48,6 @@ export async function computeFromBody<T>(exchange: Exchange, compute: () => T): 
 
 function isSmall({ request }: Exchange): boolean {
   return request.body.byteLength <= SYNC_BYTES_MAX
-}
-
-function tooLarge(): HttpError {
-  return new HttpError(413, 'Request body too large')
 }
 
 function* inSlices<T>(compute: () => T): Slices<T> {

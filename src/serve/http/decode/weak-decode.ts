@@ -7,9 +7,11 @@
  * around a loop runs again in every slice, so to be reported only once, an error or unknown field must be recorded in a
  * loop's initializer or steps, or by a decoder without a loop.
  */
+
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
+import { ENTRY_LIST_MAX } from '../../../model/request-limits.ts'
 import { isZeroValue } from '../../../wire/json/unset.ts'
 
 /** The problems found while decoding, with their paths: errors and unknown fields. */
@@ -132,6 +134,10 @@ export const weakDuration: Weak<number> = (given, at, found) => {
 export function weakList<T>(item: Weak<T>): Weak<T[] | null> {
   return (value, at, found) => {
     if (value === null || value === undefined) return null
+    if (Array.isArray(value) && value.length > ENTRY_LIST_MAX) {
+      found.errors.push(`'${at}' has more than ${ENTRY_LIST_MAX} elements`)
+      return null
+    }
     if (Array.isArray(value)) return mapped(value, (each, i) => item(each, `${at}[${i}]`, found))
     return isMap(value) && Object.keys(value).length === 0 ? [] : [item(value, `${at}[0]`, found)]
   }

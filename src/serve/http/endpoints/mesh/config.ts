@@ -6,6 +6,7 @@ import { type ConfigEntry, isConfigKind } from '../../../../model/config-entries
 import type { DiscoveryChainResponse } from '../../../../model/discovery-chain.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
+import { DOCUMENT_LIMITS } from '../../../../model/request-limits.ts'
 import { type Decode, untyped, untypedMap } from '../../../../wire/json/decode.ts'
 import { inside, jsonObject } from '../../../../wire/json/json.ts'
 import { chainJson, configEntryJson } from '../../../../wire/json/mesh.ts'
@@ -90,7 +91,7 @@ function rethrowAsBadRequest(error: unknown): never {
 }
 
 function readBody<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
-  return readJson(exchange, decode, undecodable)
+  return readJson(exchange, decode, undecodable, DOCUMENT_LIMITS)
 }
 
 export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> {

@@ -1,0 +1,74 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
+import { sampleCheck, sampleService } from '../../core/store/testing/samples.ts'
+import { NESTING_MAX, REQUEST_LIMITS } from '../../model/request-limits.ts'
+import type { Method } from '../../model/rpc.ts'
+import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
+import { METHOD_CODECS, methodCodec } from '../../wire/rpc/methods.ts'
+import type { Shape } from '../../wire/schema.ts'
+import { untyped } from '../../wire/schema.ts'
+import { emptyEntry } from '../../wire/structs/config-entry.ts'
+import { readArguments } from './read-arguments.ts'
+
+const DENY_ALL: Authorizer = { allowed: () => false, all: false }
+const authorize = async (token: string) => (token === 'writer' ? allowAll : DENY_ALL)
+
+async function read(method: Method, args: object, codec = methodCodec(method)!.args) {
+  const bytes = encodeWith((w) => codec.write(w, args as never))
+  return readArguments(method, methodCodec(method)!.args, new Reader(bytes), authorize)
+}
+
+const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
+
+test('free-form values, unknown fields and embedded entries have one nesting limit', async () => {
+  const { Service } = sampleService('n', 'web')
+  const requests = (a: unknown): [Method, object][] => [
+    ['Catalog.Register', { Service: { ...Service, Proxy: { ...Service.Proxy, Config: { a } } } }],
+    ['Catalog.Register', { Service: { ...Service, others: { a } } }],
+    ['ConfigEntry.Apply', { Entry: { ...emptyEntry('proxy-defaults', 'global'), Config: { a } } }],
+    ['ACL.AuthMethodSet', { AuthMethod: { Config: { a } } }],
+    ['ConnectCA.ConfigurationSet', { Config: { Config: { a } } }],
+  ]
+  for (const [method, args] of requests(nested(NESTING_MAX))) await read(method, args)
+  for (const [method, args] of requests(nested(NESTING_MAX + 1)))
+    await assert.rejects(read(method, args), /limited to 64 levels of nesting/, method)
+})
+
+test('a large write is decoded only for a token that may write', async () => {
+  const Checks = Array(REQUEST_LIMITS.objects).fill(sampleCheck('n', 'c'))
+  const Entry = { ...emptyEntry('service-intentions', 'web'), Sources: Array(20_000).fill({ Name: 'a' }) }
+  const requests: [Method, object][] = [
+    ['Catalog.Register', { Checks }],
+    ['ConfigEntry.Apply', { Entry }],
+  ]
+  for (const [method, args] of requests) {
+    await assert.rejects(read(method, args), { code: 'permission-denied' })
+    assert.partialDeepStrictEqual(await read(method, { ...args, Token: 'writer' }), { Token: 'writer' })
+  }
+  const tooMany = { Checks: [...Checks, ...Checks, ...Checks, ...Checks], Token: 'writer' }
+  await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 600000 values/)
+})
+
+/** For each list that the shape has, a value in which only that one is set. */
+function* withList(shape: Shape, items: unknown[]): Generator<unknown> {
+  if (shape.kind === 'list') yield items
+  else if (shape.kind === 'pointer') yield* withList(shape.to, items)
+  else if (shape.kind === 'struct')
+    for (const [name, field] of Object.entries(shape.fields))
+      for (const value of withList(field, items)) yield { [name]: value }
+}
+
+test('every list of every method is bounded for a caller without permissions, and so is an unknown field', async () => {
+  const items = Array(70_000).fill(null)
+  let lists = 0
+  for (const [method, { args }] of Object.entries(METHOD_CODECS)) {
+    if (args.shape.kind !== 'struct') continue
+    for (const value of [...withList(args.shape, items), { Unknown: items }]) {
+      lists += 1
+      const reading = read(method as Method, value as object, untyped as never)
+      await assert.rejects(reading, /limited to 65536 values|Permission denied/, method)
+    }
+  }
+  assert.ok(lists > 100)
+})
