@@ -6,7 +6,16 @@
 import { seededRandom } from '../../src/base/random.ts'
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
 import { methods } from '../../src/core/methods/index.ts'
-import type { Env, NonBlockingRead, QueryContext, Read, Write } from '../../src/core/methods/table.ts'
+import {
+  type Env,
+  type Failover,
+  type FoundOnce,
+  isFailover,
+  type NonBlockingRead,
+  type QueryContext,
+  type Read,
+  type Write,
+} from '../../src/core/methods/table.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { type Commit, makeStore, type Store, type WatchSet } from '../../src/core/store/store.ts'
 import type { NodeService, RegisterRequest } from '../../src/model/catalog.ts'
@@ -94,7 +103,7 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
         )
         // Add the query metadata as the dispatcher does. A remote reply brings its own.
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
-        return { ...meta, ...(finish(found, cluster) as object) } as Reply<M>
+        return { ...meta, ...(finish<M>(found, cluster) as object) } as Reply<M>
       }
       if (definition.kind === 'handler') throw new Error(`${method} is a handler, which this cluster cannot run`)
       const proposed = proposal(method, args, authorizer)
@@ -109,21 +118,20 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
 }
 
 /** Runs the remote part of a query against the fake datacenters. */
-function finish(found: unknown, { remote }: TestCluster): unknown {
-  if (typeof found !== 'object' || found === null || !(Symbol.iterator in found)) return found
-  const query = found as Generator<{ method: Method; args: unknown }, unknown, unknown>
-  let step = query.next()
-  while (step.done !== true) {
-    let reply: unknown
+function finish<M extends Method>(found: FoundOnce<M> | Failover<M>, { remote }: TestCluster): unknown {
+  if (!isFailover(found)) return found
+  const replies: (Reply<'PreparedQuery.ExecuteRemote'> | undefined)[] = []
+  for (const args of found.failoverTargets) {
     try {
-      reply = remote(step.value.method, step.value.args)
+      const reply = remote('PreparedQuery.ExecuteRemote', args) as Reply<'PreparedQuery.ExecuteRemote'>
+      replies.push(reply)
+      if (found.isFinal(reply)) break
     } catch (error) {
-      step = query.throw(error)
-      continue
+      if (!(error instanceof ConsulError)) throw error
+      replies.push(undefined)
     }
-    step = query.next(reply)
   }
-  return step.value
+  return found.result(replies)
 }
 
 export function aRegistration(fields: Partial<RegisterRequest> & { Node: string }): RegisterRequest {

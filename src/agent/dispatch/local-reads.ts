@@ -4,14 +4,21 @@
  */
 import { type Index, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import type { FoundOnce, NonBlockingRead, QueryContext, Read, RemoteQuery } from '../../core/methods/table.ts'
+import {
+  type FoundOnce,
+  isFailover,
+  type NonBlockingRead,
+  type QueryContext,
+  type Read,
+} from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
-import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
+import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
+import { callTargets } from './failover.ts'
 import type { Freshness } from './freshness.ts'
 import { makeReads } from './reads.ts'
 import { timed } from './timed.ts'
@@ -162,7 +169,7 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     }
   }
 
-  /** Runs a non-blocking query and the calls to other datacenters that it yields. */
+  /** Runs a non-blocking query and the calls to its failover targets. */
   async function once<M extends Method>(
     definition: NonBlockingRead<M>,
     args: Args<M>,
@@ -171,18 +178,17 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     meters.query.add(1)
     if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
     const found = await runOnce(definition, args)
-    if (!isRemoteQuery(found)) return freshness.withContact<M>(found)
-    let step = found.next()
-    while (step.done !== true) {
-      const { method, args: remoteArgs } = step.value
-      const reply = await call(method, remoteArgs, context).then(
-        (value) => ({ value }),
-        (error: unknown) => ({ error }),
-      )
-      step = 'value' in reply ? found.next(reply.value) : found.throw(reply.error)
-    }
+    if (!isFailover<M>(found)) return freshness.withContact<M>(found)
+    const { failoverTargets, isFinal } = found
+    const callTarget = (target: number, signal: CancelSignal) =>
+      call('PreparedQuery.ExecuteRemote', failoverTargets[target]!, { signal })
+    const replies = await callTargets(
+      host,
+      { count: failoverTargets.length, call: callTarget, isFinal },
+      context.signal,
+    )
     // A reply from another datacenter already has its own query metadata.
-    const result = step.value as FoundOnce<M> & object
+    const result = found.result(replies) as FoundOnce<M> & object
     return 'KnownLeader' in result ? (result as Reply<M>) : freshness.withContact<M>(result)
   }
 
@@ -196,7 +202,7 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
       if (definition.kind === 'once') {
         const start = host.now()
         const found = runOnceNow(definition, args)
-        if (found === undefined || isRemoteQuery(found)) return undefined
+        if (found === undefined || isFailover<typeof method>(found)) return undefined
         meters.readTimer(method)?.add(host.now() - start)
         return freshness.withContact<typeof method>(found)
       }
@@ -233,10 +239,4 @@ class UnresolvedToken {
     this.token = token
     this.pending = pending
   }
-}
-
-function isRemoteQuery<M extends Method>(
-  found: ReturnType<NonBlockingRead<M>['run']>,
-): found is RemoteQuery<M, 'PreparedQuery.ExecuteRemote'> {
-  return typeof found === 'object' && found !== null && Symbol.iterator in found
 }

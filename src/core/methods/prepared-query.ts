@@ -11,7 +11,6 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type {
   PreparedQuery,
   PreparedQueryExecuteRequest,
-  PreparedQueryExecuteResponse,
   PreparedQueryRequest,
   QueryFailoverTarget,
   ServiceQuery,
@@ -29,7 +28,7 @@ import { catalogOf } from '../store/peering/imported.ts'
 import { refused, requirePermission } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { sortByDistance } from './near.ts'
-import type { Env, FoundOnce, MethodTable, QueryContext, RemoteQuery } from './table.ts'
+import type { Env, FoundOnce, MethodTable, QueryContext, Failover as QueryFailover } from './table.ts'
 
 const REDACTED_TOKEN = '<hidden>'
 /** The source node is moved to the front if it is among this many nearest results. */
@@ -306,7 +305,7 @@ function failover(
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
   { datacenter, datacenters }: QueryContext,
-): ExecuteResult | RemoteQuery<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
+): ExecuteResult | QueryFailover<'PreparedQuery.Execute'> {
   const { Failover } = query.Service
   if (Failover.NearestN <= 0 && !Failover.Datacenters?.length && !Failover.Targets?.length) return found
   const others = datacenters().filter((name) => name !== datacenter)
@@ -320,26 +319,22 @@ function failover(
   )
 }
 
-function* queryTargets(
+function queryTargets(
   query: PreparedQuery,
   args: PreparedQueryExecuteRequest,
   found: LocalResult,
   others: readonly QueryFailoverTarget[],
-): RemoteQuery<'PreparedQuery.Execute', 'PreparedQuery.ExecuteRemote'> {
+): QueryFailover<'PreparedQuery.Execute'> {
   const { QueryIDOrName: _name, Source: _source, Agent: _agent, ...rest } = args
-  let result: ExecuteResult | PreparedQueryExecuteResponse = found
-  let failovers = 0
-  for (const { Peer, Datacenter } of others) {
-    failovers += 1
-    const Query = Peer || query.Service.Peer ? { ...query, Service: { ...query.Service, Peer } } : query
-    try {
-      result = yield { method: 'PreparedQuery.ExecuteRemote', args: { ...rest, Datacenter, Query } }
-    } catch (error) {
-      // Skip an unreachable target.
-      if (!(error instanceof ConsulError)) throw error
-      continue
-    }
-    if (result.Nodes !== null && result.Nodes.length > 0) break
+  return {
+    failoverTargets: others.map(({ Peer, Datacenter }) => {
+      const Query = Peer || query.Service.Peer ? { ...query, Service: { ...query.Service, Peer } } : query
+      return { ...rest, Datacenter, Query }
+    }),
+    isFinal: ({ Nodes }) => Nodes !== null && Nodes.length > 0,
+    result: (replies) => ({
+      ...(replies.findLast((reply) => reply !== undefined) ?? found),
+      Failovers: replies.length,
+    }),
   }
-  return { ...result, Failovers: failovers }
 }

@@ -142,28 +142,27 @@ export interface QueryContext extends Pick<Env, 'lockDelayed' | 'datacenter'> {
 export type FoundOnce<M extends Method> =
   Reply<M> extends QueryMeta ? Omit<Reply<M>, 'Index' | 'LastContact' | 'KnownLeader'> : Reply<M>
 
-/**
- * The remote part of a query: yields calls to other datacenters and receives their replies. The error of a failed call
- * is thrown into the generator.
- */
-export type RemoteQuery<M extends Method, R extends Method> = Generator<
-  { method: R; args: Args<R> },
-  FoundOnce<M> | Reply<M>,
-  Reply<R>
->
+/** The remote part of a prepared query: the calls to its failover targets, which the agent makes. */
+export interface Failover<M extends Method> {
+  /** In order of preference. */
+  failoverTargets: readonly Args<'PreparedQuery.ExecuteRemote'>[]
+  /** Whether the reply ends the failover. */
+  isFinal(reply: Reply<'PreparedQuery.ExecuteRemote'>): boolean
+  /** @param replies of the targets that were tried; undefined for those that did not respond */
+  result(replies: readonly (Reply<'PreparedQuery.ExecuteRemote'> | undefined)[]): FoundOnce<M> | Reply<M>
+}
+
+export function isFailover<M extends Method>(found: FoundOnce<M> | Failover<M>): found is Failover<M> {
+  return typeof found === 'object' && found !== null && 'failoverTargets' in found
+}
 
 /** A non-blocking query: it runs once, and its reply has no index. */
 export type NonBlockingRead<M extends Method> = {
   kind: 'once'
   /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
-  /** Throws `ConsulError` to reject the request. A returned generator runs after the transaction has ended. */
-  run(
-    txn: ReadTxn,
-    args: Args<M>,
-    authorizer: Authorizer,
-    context: QueryContext,
-  ): FoundOnce<M> | RemoteQuery<M, 'PreparedQuery.ExecuteRemote'>
+  /** Throws `ConsulError` to reject the request. A returned failover runs after the transaction has ended. */
+  run(txn: ReadTxn, args: Args<M>, authorizer: Authorizer, context: QueryContext): FoundOnce<M> | Failover<M>
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */
