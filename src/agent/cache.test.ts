@@ -324,6 +324,20 @@ suite('after a restore', () => {
     assert.deepEqual(seen, ['b'])
   })
 
+  test('an older result replaces the cached one only if it comes from the leader', async () => {
+    const { cache, calls, answer, fail, turn } = setUp()
+    const cached = async () => (await cache.get('ConnectCA.Roots', after(0))).reply.ActiveRootID
+    void cached()
+    await answer(roots(9, 'a'))
+    await answer({ ...roots(4, 'old'), KnownLeader: false })
+    assert.deepEqual([await cached(), calls[0]!.args.RequireConsistent], ['a', true])
+    await fail()
+    await turn(1000)
+    await answer(roots(4, 'restored'))
+    await answer(roots(4, 'restored'))
+    assert.equal(await cached(), 'restored')
+  })
+
   test('a refresh that follows a failure does not block on the old index', async () => {
     const { cache, calls, answer, fail, turn } = setUp()
     void cache.get('ConnectCA.Roots', after(0))

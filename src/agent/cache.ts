@@ -17,6 +17,7 @@ import type { Args, CallContext, Caller, CancelSignal, Reply } from '../model/rp
 import type { CachedMethod, CachedReply } from '../serve/backend.ts'
 import type { ResolveToken } from './acl/resolved-token.ts'
 import type { FetchLimit } from './config/runtime.ts'
+import { CONSISTENT, mayBeOlder } from './rpc/rollback.ts'
 import { cacheMeters } from './telemetry/meters.ts'
 
 /** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
@@ -174,7 +175,7 @@ export function makeCache(
     const MinQueryIndex = entry.failures > 0 ? 0 : entry.index
     if (refreshed) Object.assign(request, { MinQueryIndex, MaxQueryTime: REFRESH_WAIT_NANOS })
     const expiriesBefore = expiries
-    caller.call(method, request, { signal: entry.abort.signal }).then(
+    readNoOlder(method, request, entry).then(
       (reply) => {
         meters.fetched(method, true)
         entry.fetching = false
@@ -203,6 +204,13 @@ export function makeCache(
         else if (refreshed) scheduleRefresh(method, args, entry, backoffMs(entry.failures))
       },
     )
+  }
+
+  async function readNoOlder<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry): Promise<Reply<M>> {
+    const context = { signal: entry.abort.signal }
+    const reply = await caller.call(method, args, context)
+    if (!REFRESHED[method] || !mayBeOlder(reply as Partial<QueryMeta>, entry.index)) return reply
+    return caller.call(method, { ...args, ...CONSISTENT, MinQueryIndex: 0 }, context)
   }
 
   function scheduleRefresh<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry, inMs: number): void {

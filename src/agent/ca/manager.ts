@@ -216,6 +216,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       }
       rootsWatch = watchBlocking({
         host,
+        consistent: true,
         read: (blocking, signal) =>
           caller.call('ConnectCA.Roots', { ...blocking, Datacenter: primaryDatacenter }, { signal }),
         async onReply({ Roots, ActiveRootID }) {

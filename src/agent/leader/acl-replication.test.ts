@@ -6,7 +6,7 @@ import { Registry } from '../../base/metrics.ts'
 import { HIDDEN } from '../../core/methods/acl-token.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
-import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { timeOf } from '../../model/time.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
@@ -24,7 +24,12 @@ const token = (AccessorID: string, SecretID = `secret-of-${AccessorID}`): AclTok
 /** A fake primary whose blocking list queries the test resolves. */
 function setup() {
   const store = makeStore(memoryRows())
-  const primary = { policies: [policy('a', '1'), policy('b', '1')], tokens: [token('t')], secrets: true }
+  const primary = {
+    policies: [policy('a', '1'), policy('b', '1')],
+    tokens: [token('t')],
+    roles: [] as AclRole[],
+    secrets: true,
+  }
   const lists = new Map<string, (reply: object) => void>()
   const asked: string[] = []
   const secret = { replication: '' }
@@ -34,6 +39,7 @@ function setup() {
     'ACL.PolicyBatchRead': ({ PolicyIDs }: { PolicyIDs: string[] }) => ({
       Policies: primary.policies.filter(({ ID }) => PolicyIDs.includes(ID)),
     }),
+    'ACL.RoleBatchRead': () => ({ Roles: primary.roles }),
     'ACL.TokenBatchRead': () => ({
       Tokens: primary.tokens.map((each) => (primary.secrets ? each : { ...each, SecretID: HIDDEN })),
     }),
@@ -76,11 +82,14 @@ function setup() {
     },
     async publish(Index: number) {
       lists.get('ACL.PolicyList')?.({ Index, Policies: primary.policies })
+      lists.get('ACL.RoleList')?.({ Index, Roles: primary.roles })
       lists.get('ACL.TokenList')?.({ Index, Tokens: primary.tokens })
       for (let tick = 0; tick < 5; tick++) await new Promise<void>((done) => setImmediate(done))
     },
     policies: () =>
       store.read((txn) => [...txn.prefix('acl-policies', '')]).map((row) => `${row.ID}${row.Description}`),
+    names: (table: 'acl-policies' | 'acl-roles') =>
+      store.read((txn) => [...txn.prefix(table, '')]).map(({ ID, Name }) => `${ID}=${Name}`),
     tokens: () => store.read((txn) => [...txn.prefix('acl-tokens', '')]).map(({ SecretID }) => SecretID),
   }
 }
@@ -119,6 +128,38 @@ suite('ACL replication', () => {
     primary.tokens = []
     await publish(9)
     assert.deepEqual([policies(), tokens()], [['b2', 'c1'], []])
+    duty.stop()
+  })
+
+  test('replicates names that were swapped or reused, also across batches', async () => {
+    const { duty, primary, setToken, publish, names } = setup()
+    duty.start()
+    setToken('x')
+    const ids = Array.from({ length: 300 }, (_, n) => `id-${100 + n}`)
+    const rounds = [ids, ids.toReversed(), [...ids.slice(1), 'new']]
+    for (const [round, wanted] of rounds.entries()) {
+      primary.policies = ids.map((ID, at) => ({ ...policy(ID, wanted[at]!), Name: wanted[at]! }))
+      primary.roles = primary.policies.map((row) => ({
+        ...row,
+        Policies: null,
+        ServiceIdentities: null,
+        NodeIdentities: null,
+      }))
+      await publish(7 + round)
+      const expected = ids.map((ID, at) => `${ID}=${wanted[at]}`)
+      assert.deepEqual([names('acl-policies'), names('acl-roles')], [expected, expected])
+    }
+    duty.stop()
+  })
+
+  test('replaces a token that was created again with its accessor and another secret', async () => {
+    const { duty, primary, setToken, publish, tokens } = setup()
+    duty.start()
+    setToken('x')
+    await publish(7)
+    primary.tokens = [{ ...token('t', 'rotated'), CreateTime: timeOf(1_000) }]
+    await publish(9)
+    assert.deepEqual(tokens(), ['rotated'])
     duty.stop()
   })
 

@@ -5,6 +5,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { policyUpserts, roleUpserts, tokenUpserts } from '../../core/leader/acl-upserts.ts'
 import { HIDDEN } from '../../core/methods/acl-token.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -15,11 +16,12 @@ import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { timeOf, ZERO_TIME } from '../../model/time.ts'
+import { type GoTime, timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { CONSISTENT } from '../rpc/rollback.ts'
 import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
@@ -42,6 +44,8 @@ export interface AclReplicationDuty extends Duty {
 interface Listed {
   id: string
   hash: Uint8Array | null
+  /** Tells a token from a later one with the same accessor: the hash does not cover the secret. */
+  created?: GoTime
 }
 
 /** How one type of row is listed in the primary, listed locally and written. */
@@ -55,7 +59,7 @@ interface Kind<Row> {
   list(options: QueryOptions, signal: AbortSignal): Promise<{ Index: number; rows: Listed[] }>
   listLocal(txn: ReadTxn): Iterable<Listed>
   fetch(ids: string[]): Promise<Row[]>
-  set(rows: Row[]): Command
+  upsert(txn: ReadTxn, rows: Row[]): Command[]
   remove(ids: string[]): Command
 }
 
@@ -69,7 +73,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     ...{ ReplicatedIndex: 0, ReplicatedRoleIndex: 0, ReplicatedTokenIndex: 0 },
     ...{ LastSuccess: ZERO_TIME, LastError: ZERO_TIME, LastErrorMessage: '' },
   }
-  const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), AllowStale: true })
+  const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), ...CONSISTENT })
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)
 
   function progressGauges(name: string): Kind<never>['progress'] {
@@ -95,7 +99,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     },
     fetch: async (PolicyIDs) =>
       (await caller.call('ACL.PolicyBatchRead', { ...baseRequest(), PolicyIDs })).Policies ?? [],
-    set: (Policies) => ({ type: 'ACLPolicySet', body: { Policies } }),
+    upsert: policyUpserts,
     remove: (PolicyIDs) => ({ type: 'ACLPolicyDelete', body: { PolicyIDs } }),
   }
 
@@ -112,7 +116,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
     },
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
-    set: (Roles) => ({ type: 'ACLRoleSet', body: { Roles, AllowMissingLinks: true } }),
+    upsert: roleUpserts,
     remove: (RoleIDs) => ({ type: 'ACLRoleDelete', body: { RoleIDs } }),
   }
 
@@ -124,11 +128,11 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     async list(options, signal) {
       const wanted = { ...baseRequest(), ...options, IncludeLocal: false, IncludeGlobal: true }
       const { Index, Tokens } = await caller.call('ACL.TokenList', wanted, { signal })
-      return { Index, rows: (Tokens ?? []).map(({ AccessorID, Hash }) => ({ id: AccessorID, hash: Hash })) }
+      return { Index, rows: (Tokens ?? []).map(listedToken) }
     },
     *listLocal(txn) {
-      for (const { AccessorID, Hash, Local } of txn.prefix('acl-tokens', '')) {
-        if (!Local && AccessorID !== '') yield { id: AccessorID, hash: Hash }
+      for (const token of txn.prefix('acl-tokens', '')) {
+        if (!token.Local && token.AccessorID !== '') yield listedToken(token)
       }
     },
     async fetch(AccessorIDs) {
@@ -138,10 +142,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       }
       return Tokens ?? []
     },
-    set: (Tokens) => ({
-      type: 'ACLTokenSet',
-      body: { Tokens, CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: false, FromReplication: true },
-    }),
+    upsert: tokenUpserts,
     remove: (TokenIDs) => ({ type: 'ACLTokenDelete', body: { TokenIDs } }),
   }
 
@@ -151,17 +152,17 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   }
 
   async function sync<Row>(kind: Kind<Row>, remote: readonly Listed[]): Promise<void> {
-    const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map(({ id, hash }) => [id, hash]))
+    const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map((row) => [row.id, row]))
     const removed = new Set(local.keys())
     const changed: string[] = []
-    for (const { id, hash } of remote) {
-      removed.delete(id)
-      if (!local.has(id) || !sameBytes(local.get(id)!, hash)) changed.push(id)
+    for (const row of remote) {
+      removed.delete(row.id)
+      if (!isCopy(local.get(row.id), row)) changed.push(row.id)
     }
     for (const ids of batches([...removed])) await write(kind.remove(ids))
     for (const ids of batches(changed)) {
       const rows = await kind.fetch(ids).catch(wrapError(`failed to retrieve ACL ${kind.noun} updates`))
-      await write(kind.set(rows))
+      for (const command of store.read((txn) => kind.upsert(txn, rows))) await write(command)
     }
     if (removed.size + changed.length > 0) {
       log.debug(`replicated ACL ${kind.plural}`, { updates: changed.length, deletions: removed.size })
@@ -171,6 +172,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   function watch<Row>(kind: Kind<Row>): BlockingWatch {
     return watchBlocking({
       host,
+      consistent: true,
       read: (options, signal) =>
         kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`)),
       async onReply({ Index, rows }) {
@@ -219,8 +221,13 @@ function wrapError(what: string): (error: unknown) => never {
   }
 }
 
-function sameBytes(one: Uint8Array | null, other: Uint8Array | null): boolean {
-  return one !== null && other !== null && Buffer.compare(one, other) === 0
+function listedToken(token: Pick<AclToken, 'AccessorID' | 'Hash' | 'CreateTime'>): Listed {
+  return { id: token.AccessorID, hash: token.Hash, created: token.CreateTime }
+}
+
+function isCopy(copy: Listed | undefined, { hash, created }: Listed): boolean {
+  if (!copy?.hash || hash === null || Buffer.compare(copy.hash, hash) !== 0) return false
+  return copy.created?.seconds === created?.seconds && copy.created?.nanos === created?.nanos
 }
 
 function* batches<T>(items: readonly T[]): Generator<T[]> {

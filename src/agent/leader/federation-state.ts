@@ -132,6 +132,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
   const watchPrimary = () =>
     watchBlocking({
       host,
+      consistent: true,
       read: (blocking: QueryOptions, signal) =>
         caller.call('FederationState.List', { ...blocking, Datacenter: primaryDatacenter, Token: token() }, { signal }),
       async onReply({ Index, States }) {

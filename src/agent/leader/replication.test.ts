@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type LogRecord, makeLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
+import { tokenOfLegacy } from '../../core/store/acl/acl.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
@@ -47,6 +48,7 @@ function setup() {
   return {
     duty,
     state,
+    store,
     records,
     asked,
     async answer(names: string[], overrides: object = {}) {
@@ -79,6 +81,36 @@ suite('config entry replication', () => {
     await answer([], { Index: 9, Entries: [web('grpc', 9)] })
     await answer([], { Index: 12, Entries: [web('http', 4), { ...entry('x'), ModifyIndex: 12 }] })
     assert.equal((entries()[0] as ServiceDefaults).Protocol, 'http')
+    duty.stop()
+  })
+
+  test('writes and deletes entries that depend on each other, in whatever order they come', async () => {
+    const { duty, answer, names } = setup()
+    const router = { Kind: 'service-router', Name: 'web', Routes: null }
+    duty.start()
+    await answer([], { Entries: [router, entry('web')] })
+    assert.deepEqual(names(), ['web', 'web'])
+    await answer([], { Index: 6 })
+    assert.deepEqual(names(), [])
+    duty.stop()
+  })
+
+  test('does not read with a local token, which the primary would take for the anonymous one', async () => {
+    const { duty, store, asked, records } = setup()
+    const legacy = { ID: 'first', Name: '', Type: '', Rules: '', CreateIndex: 0, ModifyIndex: 0 }
+    const local = { ...tokenOfLegacy(legacy), AccessorID: 'a', Local: true }
+    store.apply(1, { type: 'ACLTokenSet', body: { Tokens: [local] } } as Command)
+    duty.start()
+    await new Promise(setImmediate)
+    assert.equal(asked.length, 0)
+    assert.match(JSON.stringify(records[0]), /is a local token/)
+    duty.stop()
+  })
+
+  test("reads only from the primary's leader", () => {
+    const { duty, asked } = setup()
+    duty.start()
+    assert.deepEqual([asked[0]!.args.AllowStale, asked[0]!.args.RequireConsistent], [false, true])
     duty.stop()
   })
 

@@ -5,6 +5,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { configReplication, intentionReplication } from '../../core/leader/replication.ts'
+import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { configEntries } from '../../core/store/mesh/config-entry.ts'
 import { intentions } from '../../core/store/mesh/intention.ts'
@@ -16,6 +17,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller, Reply } from '../../model/rpc.ts'
 import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { CONSISTENT } from '../rpc/rollback.ts'
 import type { Duty } from './leadership.ts'
 
 export interface ReplicationDeps {
@@ -70,17 +72,40 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   }
 
   /**
-   * Proposes the commands in order, since each may depend on earlier ones.
+   * Proposes the commands in order, and repeats the refused ones for as long as others succeed: an entry may depend on a
+   * later one, as a router does on the protocol of its service.
+   */
+  async function proposeAll(commands: readonly Command[]): Promise<void> {
+    const refused: Command[] = []
+    let reason: string | undefined
+    for (const command of commands) {
+      const { result } = await propose(command)
+      if (result.kind !== 'failed') continue
+      refused.push(command)
+      reason ??= result.message
+    }
+    if (reason === undefined) return
+    if (refused.length === commands.length) throw new ConsulError('refused', reason)
+    await proposeAll(refused)
+  }
+
+  /** @throws for a local token: the primary would serve an anonymous request, without reporting what it has filtered */
+  function globalToken(): string {
+    const secret = token()
+    if (store.read((txn) => tokenBySecret(txn, secret))?.Local) {
+      throw new ConsulError('refused', 'the replication token is a local token: set a global one')
+    }
+    return secret
+  }
+
+  /**
    * @param partial whether ACLs filtered the primary's results, in which case nothing is deleted
    */
   async function write(what: string, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
     const all = store.read(find)
     const commands = partial ? all.filter((command) => !deletes(command)) : all
     if (partial) log.warn(`the replication token cannot read all ${what}; skipping deletions`)
-    for (const command of commands) {
-      const { result } = await propose(command)
-      if (result.kind === 'failed') throw new ConsulError('refused', result.message)
-    }
+    await proposeAll(commands)
     if (commands.length > 0) log.debug(`replicated ${what}`, { changes: commands.length })
   }
 
@@ -100,7 +125,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   const readEntries = (blocking: QueryOptions, signal?: AbortSignal) =>
     caller.call(
       'ConfigEntry.ListAll',
-      { ...blocking, Datacenter, Token: token(), Kinds: [...KINDS] },
+      { ...blocking, Datacenter, Token: globalToken(), Kinds: [...KINDS] },
       signal && { signal },
     )
 
@@ -113,6 +138,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
       watches = [
         watchBlocking({
           host,
+          consistent: true,
           read: readEntries,
           async onReply(reply) {
             await writeEntries(reply)
@@ -130,11 +156,12 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
         }),
         watchBlocking({
           host,
+          consistent: true,
           read: (blocking, signal) =>
-            caller.call('Intention.List', { ...blocking, Datacenter, Token: token(), Legacy: true }, { signal }),
+            caller.call('Intention.List', { ...blocking, Datacenter, Token: globalToken(), Legacy: true }, { signal }),
           async onReply({ Intentions, ResultsFilteredByACLs }) {
             // Replicate entries first, so that an intention migrated into one is never missing.
-            await writeEntries(await readEntries({}))
+            await writeEntries(await readEntries(CONSISTENT))
             await write('intentions', ResultsFilteredByACLs === true, (txn) =>
               intentionReplication(intentions(txn, true).Intentions, Intentions ?? [], datacenter),
             )

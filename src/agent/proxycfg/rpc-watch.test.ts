@@ -101,6 +101,21 @@ test('without a leader, any server may give the first result', async () => {
   assert.equal(api.asks(), 'any server after 0 with own')
 })
 
+test('a server without a leader changes no result, by a reply or by a refusal', async () => {
+  for (const rpc of [instancesIn('dc1'), RPC_QUERIES.preparedQuery({ query: 'q', datacenter: 'dc1' })]) {
+    const { watch, advance } = setUp()
+    const api = watch(rpc)
+    await api.answer(reply(10, ['a']))
+    await advance(60_000)
+    await api.answer(reply(11, ['old'], { KnownLeader: false }))
+    await api.fail('no-leader')
+    await api.fail('permission-denied')
+    assert.deepEqual(api.published, ['a'])
+    await api.fail('permission-denied')
+    assert.deepEqual(api.published, ['a', ''])
+  }
+})
+
 test('the last result stays through errors that last', async () => {
   const { watch, advance } = setUp()
   const api = watch(instancesIn('dc2'))

@@ -8,6 +8,7 @@ import type { Host } from '../../host/host.ts'
 import { ConsulError, type ErrorCode, isAclError } from '../../model/errors.ts'
 import type { IndexedCheckServiceNodes } from '../../model/health-methods.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
+import { CONSISTENT, mayBeOlder } from '../rpc/rollback.ts'
 import type { Rpc } from './queries.ts'
 import type { Loops } from './retries.ts'
 import { CatalogScope, type Scope } from './scopes.ts'
@@ -54,23 +55,28 @@ export function rpcWatches({ host, caller, datacenter, loops }: RpcWatchDeps): W
 
     function call(Token: string, signal: CancelSignal): Promise<AnyReply> {
       const blocking = rpc.pollMs === undefined && { MinQueryIndex: index, MaxQueryTime: WAIT_NANOS }
-      const options = askLeader ? {} : { AllowStale: true, ...blocking }
+      const options = askLeader ? (hasResult ? CONSISTENT : {}) : { AllowStale: true, ...blocking }
       const args = { ...rpc.args, Datacenter: rpc.args.Datacenter || datacenter, Token, ...options }
       return caller.call(rpc.method, args as never, { signal }) as Promise<AnyReply>
     }
 
     /** Whether a reply may be wrong: from a lagging server, or a stream that does not say if ACLs have filtered it. */
-    function isDoubtful({ Index = index, streamed, Nodes }: AnyReply): boolean {
-      return Index < index || (catalog !== undefined && streamed === true && (Nodes?.length ?? 0) < instances)
+    function isDoubtful(reply: AnyReply): boolean {
+      // A polled result has no index to compare.
+      if (rpc.pollMs !== undefined) return hasResult && reply.KnownLeader === false
+      if (mayBeOlder(reply, index)) return true
+      return catalog !== undefined && reply.streamed === true && (reply.Nodes?.length ?? 0) < instances
     }
 
     function onError(error: unknown, token: string): void {
       const code = error instanceof ConsulError ? error.code : undefined
+      // A server with an old state may not know the query or the token's permissions yet.
+      const isConfirmed = askLeader || !hasResult
       // Without a leader, any server's state is better than none.
       askLeader = !(askLeader && code === 'no-leader')
       if (probesServers) [unsettledAt, isDown] = [host.now(), true]
       if (catalog !== undefined && code !== undefined && isAclError(code)) return catalog.demote(token)
-      if (rpc.fallback === undefined || TRANSIENT.includes(code)) return
+      if (rpc.fallback === undefined || TRANSIENT.includes(code) || !isConfirmed) return
       const isSettled = !isDown && host.now() - unsettledAt >= SETTLE_MS
       const isLasting = isSettled && !hasResult && code !== 'no-leader'
       if (FINAL.includes(code) || UNSUPPORTED.test(String(error)) || isLasting) publish(rpc.fallback)

@@ -24,7 +24,7 @@ interface Subscription {
 const settled = () => new Promise((done) => setImmediate(done))
 
 /** @param greets whether the servers speak HTTP/2 */
-function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
+function setup({ names = ['a', 'b', 'c'], greets = true, hasLeader = true } = {}) {
   const order = [...names]
   const subscriptions: Subscription[] = []
   const unsupported: string[] = []
@@ -71,6 +71,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
     servers: () =>
       order.filter((name) => !unsupported.includes(name)).map((name) => ({ name, address: name }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
+    hasLeader: async () => hasLeader,
     unsupported: ({ name }: ServerInfo) => void unsupported.push(name),
   }
   const log = makeLog(
@@ -176,6 +177,18 @@ suite('Materializer', () => {
     const waiting = shows(5)
     ;(await subscription()).send(NEW_SNAPSHOT, ...snapshotOf(3, 'old'))
     assert.equal(await waiting, '3 old')
+  })
+
+  test('never accepts an older snapshot while there is no leader', async () => {
+    const { asked: subscription, shows, fireTimers } = setup({ names: ['a'], hasLeader: false })
+    const first = await subscription()
+    first.send(...snapshotOf(5, 'x'))
+    first.end(2, 'this server stops')
+    for (let attempt = 0; attempt < 3; attempt++) {
+      ;(await subscription()).send(NEW_SNAPSHOT, ...snapshotOf(3, 'old'))
+      assert.equal(await shows(), '5 x')
+      await fireTimers()
+    }
   })
 
   test('discards its view on a reset, and wakes waiting callers whatever the index', async () => {

@@ -42,6 +42,8 @@ export interface Upstream {
   failed(server: ServerInfo): void
   /** Records that the server does not support streaming. */
   unsupported(server: ServerInfo): void
+  /** Whether the datacenter has a leader that has applied its log. */
+  hasLeader(datacenter: string): Promise<boolean>
 }
 
 export interface MaterializerDeps {
@@ -163,6 +165,8 @@ export class Materializer {
       if (end === 'unserved') upstream.unsupported(server)
       else if (end !== 'reset') upstream.failed(server)
       if (this.#deps.once) break
+      // Consul's servers stream even the snapshot that they have restarted from, and only a leader can restore one.
+      if (end === 'behind' && !(await upstream.hasLeader(subject.Datacenter))) this.#behind = 0
       if (end !== 'unserved') {
         this.#failures += 1
         const backoffMs = this.#failures === 1 ? 0 : host.random.float() * BACKOFF_MS * 2 ** (this.#failures - 1)

@@ -19,6 +19,7 @@ import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { encode } from '../../wire/protobuf/protobuf.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Router } from '../dispatch/router.ts'
+import { CONSISTENT } from '../rpc/rollback.ts'
 import { Materializer, type MaterializerDeps, type Upstream } from './materializer.ts'
 import { makePeers } from './peers.ts'
 import { makeSlices } from './slices.ts'
@@ -89,6 +90,12 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
         log.info('server does not support streaming, falling back to blocking queries', { server: name })
       unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
     },
+    // Any consistent read will do. This one is small and needs no permission.
+    hasLeader: (Datacenter) =>
+      caller.call('Catalog.NodeServices', { Datacenter, Node: '-', ...CONSISTENT }).then(
+        () => true,
+        () => false,
+      ),
   }
 
   function scheduleSweep(): void {

@@ -12,6 +12,7 @@
  */
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
 import { STALENESS_MS_MAX } from './heartbeat.ts'
 import type { Query, Result } from './queries.ts'
@@ -46,6 +47,8 @@ export interface Ticket {
   sourceIndex: Index
   /** The highest index that the view had served. */
   servedIndex: Index
+  /** The index that a reply must not go back from. */
+  latestIndex: Index
   indexMin: Index
 }
 
@@ -71,6 +74,8 @@ export class ReadView {
   /** The highest index that an RPC has returned since the source was opened. */
   #indexMin: Index = 0
   #servedIndex: Index = 0
+  /** The last result that a caller got while there was a source, and the time at which it was current. */
+  #latest: { result: Result; at: Instant } | undefined
   /** A result of the source that RPCs return under another index. */
   #reindexed: { result: Result; index: Index } | undefined
   #behindSince: Instant | undefined
@@ -100,7 +105,18 @@ export class ReadView {
     this.#sourceUsed = true
     this.#behindSince = undefined
     this.#servedIndex = Index
-    return { ...result, Index, LastContact, KnownLeader: true }
+    const served = { ...result, Index, LastContact, KnownLeader: true }
+    this.#latest = { result: served, at: now - stalenessMs }
+    return served
+  }
+
+  /** The result for a caller whose reply may be older than the view, when no leader can settle that. */
+  latestInsteadOf(reply: Result): Result {
+    if (this.#latest === undefined) return reply
+    const { result, at } = this.#latest
+    // Followers that have lost their leader can still be ahead of the view.
+    if (reply.Index > result.Index && reply.LastContact < UNKNOWN_AGE) return reply
+    return { ...result, LastContact: Math.ceil((this.#deps.host.now() - at) * NANOS_PER_MS), KnownLeader: false }
   }
 
   /** Call before a stale read is sent as an RPC. */
@@ -110,7 +126,9 @@ export class ReadView {
     const sourceIndex = result === undefined ? Number.POSITIVE_INFINITY : this.#indexOf(result)
     const [servedIndex, indexMin] = [this.#servedIndex, this.#indexMin]
     this.#sentAt = this.#deps.host.now()
-    return { sentAt: this.#sentAt, epoch: this.#epoch, source: this.#source, sourceIndex, servedIndex, indexMin }
+    const latestIndex = Math.max(servedIndex, this.#latest?.result.Index ?? 0)
+    const [sentAt, epoch, source] = [this.#sentAt, this.#epoch, this.#source]
+    return { sentAt, epoch, source, sourceIndex, servedIndex, latestIndex, indexMin }
   }
 
   /** Reports the reply to the stale read that `ticket` was taken for. */
@@ -122,6 +140,7 @@ export class ReadView {
     if (ticket.epoch !== this.#epoch || this.#token === undefined) return
     if (this.#source === undefined) this.#open(this.#token, ticket, reply)
     else if (ticket.source === this.#source) this.#confirm(this.#source, ticket, reply)
+    this.#remember(ticket, reply)
   }
 
   /** Reports the index that any RPC has returned for the query. */
@@ -139,12 +158,14 @@ export class ReadView {
   distrust(): void {
     this.invalidate()
     this.#sourceVerified = false
+    this.#latest = undefined
   }
 
   /** Discards the source, because its result may be wrong whatever its index. */
   reset(): void {
     this.invalidate()
     this.#close()
+    this.#latest = undefined
   }
 
   /** Like `reset`, after a restore: indexes may be lower. */
@@ -164,6 +185,16 @@ export class ReadView {
     this.#unwatchToken?.()
     this.#token = undefined
     this.reset()
+  }
+
+  /** Without a source, the memory budget does not cover the result. */
+  #remember({ sentAt, latestIndex }: Ticket, reply: Result): void {
+    const latest = this.#latest?.result.Index ?? 0
+    if (this.#source === undefined) this.#latest = undefined
+    // A later read may have overtaken this one.
+    else if (reply.Index >= latest || latest === latestIndex) {
+      this.#latest = { result: reply, at: sentAt - reply.LastContact / NANOS_PER_MS }
+    }
   }
 
   #indexOf(result: Result): Index {

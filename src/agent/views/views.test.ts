@@ -135,6 +135,18 @@ for (const streaming of [false, true]) {
       assert.equal((await world.read()).Index, 11)
     })
 
+    test('keeps its last result while a restarted server has no leader', async () => {
+      const world = await warmed()
+      const before = rowsOf(world.peek())
+      world.advance(STALENESS_MS_MAX + 1)
+      for (const index of [4, 11]) {
+        world.state = { index, value: 'old', restarted: true }
+        const reply = await world.read()
+        assert.deepEqual([rowsOf(reply), reply.Index, reply.KnownLeader], [before, 10, false])
+        assert.ok(reply.LastContact > STALENESS_MS_MAX * 1e6)
+      }
+    })
+
     test('waits for a write through this agent, and ignores replies from before it', async () => {
       const world = await warmed()
       const write = world.views.caller.call('Catalog.Register', REGISTRATION)

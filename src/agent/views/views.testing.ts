@@ -5,6 +5,7 @@ import { NO_METRICS } from '../../base/metrics.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { AclToken } from '../../model/acl.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
+import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
 import { noArchive } from '../../model/snapshot.ts'
 import { RevocableToken } from '../acl/resolved-token.ts'
@@ -20,6 +21,8 @@ export const settled = () => new Promise((done) => setImmediate(done))
 export interface State {
   index: number
   value: string
+  /** The server has restarted from this state, and has no leader. */
+  restarted?: boolean
 }
 
 export function instances({ value }: State): CheckServiceNode[] {
@@ -28,7 +31,7 @@ export function instances({ value }: State): CheckServiceNode[] {
 }
 
 function replyOf(method: Method, args: ViewArgs, state: State): object {
-  const meta = { Index: state.index, LastContact: 0, KnownLeader: true }
+  const meta = { Index: state.index, LastContact: state.restarted ? UNKNOWN_AGE : 0, KnownLeader: !state.restarted }
   const exists = !(args.Key ?? args.ServiceName ?? '').startsWith('unknown')
   if (method === 'KVS.Get') return { ...meta, Entries: exists ? [{ Key: args.Key, Session: state.value }] : null }
   return { ...meta, Nodes: exists ? instances(state) : null }

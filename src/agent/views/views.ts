@@ -11,6 +11,7 @@ import type { KVSRequest } from '../../model/kv.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
 import type { SnapshotCaller } from '../../model/snapshot.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
+import { CONSISTENT, mayBeOlder } from '../rpc/rollback.ts'
 import { Admission, READS_MIN } from './admission.ts'
 import { makeSourceOpener, type SourceOpenerDeps } from './open-source.ts'
 import {
@@ -133,11 +134,11 @@ export function makeViews(deps: ViewsDeps): Views {
   async function fallBack(view: ReadView, query: Query, context: CallContext | undefined): Promise<Result> {
     const ticket = view.begin()
     let reply = await send(query, context)
-    if (reply.Index < ticket.servedIndex && reply.KnownLeader) {
+    if (mayBeOlder(reply, ticket.latestIndex)) {
       // Either this server lags behind the one that fed the view, or a snapshot was restored. The leader knows which.
-      const args = { ...query.args, AllowStale: false, MaxStaleDuration: 0 }
-      const current = await send({ ...query, args }, context).catch(() => undefined)
-      if (current === undefined) return reply
+      const args = { ...query.args, ...CONSISTENT, MaxStaleDuration: 0 }
+      const current = reply.KnownLeader ? await send({ ...query, args }, context).catch(() => undefined) : undefined
+      if (current === undefined) return view.latestInsteadOf(reply)
       if (current.Index < ticket.servedIndex) view.rewind()
       reply = current
     }
