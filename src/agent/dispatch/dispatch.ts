@@ -19,10 +19,11 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { FeatureGate } from './feature-gate.ts'
-import { makeFreshness, statusOf } from './freshness.ts'
+import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
 import type { KvRestores } from './kv-restore.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
 import { makeLocalReads } from './local-reads.ts'
+import type { LocalTokens } from './local-tokens.ts'
 import type { PendingWrites } from './pending-writes.ts'
 import { callDatacenter } from './remote.ts'
 import type { Router } from './router.ts'
@@ -61,6 +62,8 @@ export interface DispatchDeps {
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
+  /** Absent where there is no other datacenter. */
+  localTokens?: Pick<LocalTokens, 'outgoingArgs'>
   /** Absent where all servers run this version. */
   features?: Pick<FeatureGate, 'check' | 'refusal'>
   env: Env
@@ -160,10 +163,9 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     context: CallContext,
     runLocal: () => Promise<Reply<M>>,
   ): Promise<Reply<M>> {
-    const { AllowStale } = args as QueryOptions
-    if (freshness.canServeStale(args as QueryOptions)) return runLocal()
+    if (freshness.canServeStale(method, args as QueryOptions)) return runLocal()
     // Without a snapshot, a restarted server's state is empty, and would report every service and token as missing.
-    return AllowStale === true && replica.status().appliedIndex > 0
+    return acceptsUnknownAge(method, args as QueryOptions) && replica.status().appliedIndex > 0
       ? forwardStaleRead(method, args, context, runLocal)
       : leader.call(method, args, context, runLocal)
   }
@@ -197,14 +199,15 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     },
   }
 
-  function callRemote<M extends Method>(
+  async function callRemote<M extends Method>(
     datacenter: string,
     method: M,
     args: Args<M>,
     context: CallContext,
   ): Promise<Reply<M>> {
     countCrossDatacenter(datacenter)
-    return callDatacenter({ router, pool }, datacenter, method, args, context)
+    const outgoing = (await deps.localTokens?.outgoingArgs(method, args)) ?? args
+    return callDatacenter({ router, pool }, datacenter, method, outgoing, context)
   }
 
   /** @param runLocal handles the write unless it must be forwarded to the primary datacenter */
@@ -257,7 +260,8 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
         const meter = meters.writeTimer(method)
         const runLocal = meter === undefined ? run : () => timed(host, meter, async () => run())
         const needsLeader =
-          LEADER_HANDLERS.has(method) || (LEADER_READS.has(method) && !freshness.canServeStale(args as QueryOptions))
+          LEADER_HANDLERS.has(method) ||
+          (LEADER_READS.has(method) && !freshness.canServeStale(method, args as QueryOptions))
         return needsLeader ? leader.call(method, args, context, runLocal) : runLocal()
       }
     }
@@ -271,7 +275,8 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
       const definition = methods[method]
       if (definition.kind !== 'read' && definition.kind !== 'once') return undefined
       const options = args as QueryOptions
-      if (!(leader.ready || freshness.canServeStale(args)) || freshness.needsQuorum(options)) return undefined
+      if (!(leader.ready || freshness.canServeStale(method, options)) || freshness.needsQuorum(options))
+        return undefined
       if (remoteDatacenter(args) !== undefined) return undefined
       const use = requestUse(method, args)
       // `call` reports the refusal.

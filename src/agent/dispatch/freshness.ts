@@ -2,16 +2,16 @@
  * Read consistency: decides whether this server may serve a read from its own state, must first confirm its leadership
  * with a quorum, or must forward it. Also sets the query metadata of responses.
  */
-import { NANOS_PER_MS } from '../../base/units.ts'
+import { NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { FoundOnce } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
-import type { QueryMeta, QueryOptions } from '../../model/query.ts'
+import { type QueryMeta, type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
 import type { Replica } from '../raft/replica.ts'
 
 export interface Freshness {
   /** The request allows a stale read and this server can serve one. */
-  canServeStale(args: QueryOptions): boolean
+  canServeStale(method: Method, args: QueryOptions): boolean
   /** Leadership must be confirmed by a quorum before the read. */
   needsQuorum(args: QueryOptions): boolean
   /** Sets the query metadata of a response. */
@@ -42,28 +42,55 @@ export function statusOf(replica: Replica): ReplicaStatus {
   }
 }
 
+/**
+ * The reads on which replication, token resolution and the authorization of proxies rest. Consul's agents make them as
+ * stale reads and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
+ */
+const AUTHORITATIVE_READS: ReadonlySet<Method> = new Set<Method>([
+  'ACL.TokenRead',
+  'ACL.TokenList',
+  'ACL.TokenBatchRead',
+  'ACL.PolicyList',
+  'ACL.PolicyBatchRead',
+  'ACL.PolicyResolve',
+  'ACL.RoleList',
+  'ACL.RoleBatchRead',
+  'ACL.RoleResolve',
+  'ConfigEntry.ListAll',
+  'ConnectCA.Roots',
+  'FederationState.List',
+  'Intention.List',
+  'Intention.Match',
+])
+
+/** Whether a restarted server may serve the read from its snapshot while there is no leader. */
+export function acceptsUnknownAge(method: Method, { AllowStale, MaxStaleDuration }: QueryOptions): boolean {
+  if (AllowStale !== true) return false
+  return MaxStaleDuration ? MaxStaleDuration >= UNKNOWN_AGE : !AUTHORITATIVE_READS.has(method)
+}
+
+/** Nanoseconds since the last contact with the leader; 0 on the leader. */
+export function stateAge(host: Pick<Host, 'now'>, replica: ReplicaStatus): Nanos {
+  if (replica.isLeader()) return 0
+  const contact = replica.isCaughtUp() ? replica.lastContact() : null
+  return contact === null ? UNKNOWN_AGE : Math.round((host.now() - contact) * NANOS_PER_MS)
+}
+
 export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): Freshness {
   let leaderless = false
-  const startedAt = host.now()
 
   function withMeta<M extends Method>(found: unknown): Reply<M> {
     if (typeof found !== 'object' || found === null || !('Index' in found)) return found as Reply<M>
     const meta = found as QueryMeta
     if (meta.Index < 1) meta.Index = 1
     meta.KnownLeader = knowsLeader()
-    meta.LastContact = lastContact()
+    meta.LastContact = stateAge(host, replica)
     return found as Reply<M>
   }
 
-  /** Nanoseconds since the last contact with the leader, or since the start if there was none; 0 on the leader. */
-  function lastContact(): number {
-    if (replica.isLeader()) return 0
-    return Math.round((host.now() - (replica.lastContact() ?? startedAt)) * NANOS_PER_MS)
-  }
-
   /** A stale read must not go back in time, so a restarted server first has to catch up with its own log. */
-  function canServeStale(args: QueryOptions): boolean {
-    return args.AllowStale === true && (leaderless || replica.isCaughtUp())
+  function canServeStale(method: Method, args: QueryOptions): boolean {
+    return args.AllowStale === true && (replica.isCaughtUp() || (leaderless && acceptsUnknownAge(method, args)))
   }
 
   /** A response served from incomplete state reports no known leader. */
@@ -73,7 +100,8 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
 
   /** A leader serves reads locally while its lease is valid. Otherwise, and for consistent reads, it needs a quorum. */
   function needsQuorum(args: QueryOptions): boolean {
-    return args.RequireConsistent === true || !(canServeStale(args) || replica.leaseHolds())
+    const isStale = args.AllowStale === true && (leaderless || replica.isCaughtUp())
+    return args.RequireConsistent === true || !(isStale || replica.leaseHolds())
   }
 
   return {
@@ -81,7 +109,12 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
     needsQuorum,
     withMeta,
     withContact: <M extends Method>(found: FoundOnce<M>) =>
-      ({ ...(found as object), Index: 0, LastContact: lastContact(), KnownLeader: knowsLeader() }) as Reply<M>,
+      ({
+        ...(found as object),
+        Index: 0,
+        LastContact: stateAge(host, replica),
+        KnownLeader: knowsLeader(),
+      }) as Reply<M>,
     serveWithoutLeader(allowed) {
       leaderless = allowed
     },

@@ -41,6 +41,7 @@ import { type FeatureGate, makeFeatureGate } from './feature-gate.ts'
 import { type HandlersDeps, serverHandlers } from './handlers.ts'
 import { recordStatusChanges } from './health-history.ts'
 import { makeKvRestores } from './kv-restore.ts'
+import { type LocalTokens, makeLocalTokens } from './local-tokens.ts'
 import { measuredCaller } from './measured-calls.ts'
 import { methodTable } from './method-table.ts'
 import { operatorHandlers } from './operator.ts'
@@ -92,6 +93,7 @@ export interface OpenDispatch {
   pool: Pool
   router: Router
   features: FeatureGate
+  localTokens: LocalTokens
   /** Resolves the tokens of callers. */
   resolveToken: ResolveToken
   /** The secret that this server uses for its internal requests. */
@@ -147,6 +149,8 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const validators = makeValidators(host, log.named('authmethod'))
   const features = makeFeatureGate({ datacenter, pools, resolveToken })
   const env = environment(deps, validators, features)
+  const enabled = () => config.acl.enabled && env.tokens !== 'none'
+  const localTokens = makeLocalTokens({ datacenter, store, replica, pool, enabled })
   const kvRestores = makeKvRestores({ host, store, replica, authorize })
   const handlers = serverHandlers({
     restoreKeys: kvRestores.restore,
@@ -182,12 +186,14 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
       ...{ host, config, methods, handlers, store, replica, resolveToken, router, features, env, log },
       pendingWrites: deps.pendingWrites,
       kvRestores,
+      localTokens,
       pool: withSharedReads(withBootstrapCalls(pool, { host: deps.plainHost, tls, datacenter }), host),
     }),
     stop,
   )
   const snapshot = makeSnapshots({
     ...{ ...raft, config, host, router, authorize },
+    localTokens,
     incompatibleServer: () => serverCrashingOnUnknown(pools.lanMembers()),
     reassert: () => leader().reassert(),
     log: log.named('snapshot'),
@@ -197,7 +203,8 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const limited = limitedServer(measured, {
     ...{ host, methods, onReload, leads, limits: config.requestLimits, log: log.named('limits') },
   })
-  return { dispatch, limited, admit: limited.admit, snapshot, pool, router, features, resolveToken, serverSecret }
+  const { admit } = limited
+  return { dispatch, limited, admit, snapshot, pool, router, features, localTokens, resolveToken, serverSecret }
 }
 
 /** Builds the environment of write methods: everything that they need besides the state. */

@@ -5,7 +5,6 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
 import type { StateReplacement, Store } from '../../core/store/store.ts'
@@ -24,6 +23,8 @@ import type { RetainedSnapshots } from '../raft/open-state.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
+import { stateAge, statusOf } from './freshness.ts'
+import type { LocalTokens } from './local-tokens.ts'
 import { releasing } from './releasing.ts'
 import type { Router } from './router.ts'
 
@@ -31,11 +32,12 @@ export interface SnapshotsDeps {
   config: Pick<RuntimeConfig, 'datacenter'>
   host: Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'dial'>
   store: Store
-  replica: Pick<Replica, 'role' | 'status' | 'verify' | 'barrier' | 'stateMeta' | 'restore'>
+  replica: Replica
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
   chunks: ChunkAssembler
   router: Pick<Router, 'of' | 'failed'>
+  localTokens: Pick<LocalTokens, 'outgoingToken'>
   authorize: Authorize
   /** The name of a server that would crash on unknown record types or config entry kinds, if there is one. */
   incompatibleServer(): string | undefined
@@ -50,8 +52,8 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
 
   async function save(stale: boolean): Promise<SnapshotResponse> {
     if (!stale) await replica.verify()
-    const { leading, leader } = replica.role()
-    const contact = leading ? null : replica.status().lastContact
+    const { leader } = replica.role()
+    const LastContact = stateAge(host, statusOf(replica))
     const meta = replica.stateMeta()
     if (meta.index === 0) throw new ConsulError('refused', 'Raft error when taking snapshot: nothing new to snapshot')
     const pending = chunks.pending()
@@ -69,7 +71,6 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
     const archive = releasing(host, writeArchive({ meta, size, state: state(), now: host.date() }), () =>
       rows.release(),
     )
-    const LastContact = contact === null ? 0 : Math.round((host.now() - contact) * NANOS_PER_MS)
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
   }
 
@@ -163,7 +164,10 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
 
   return async (request, archive) => {
     const { Datacenter, AllowStale, Op } = request
-    if (Datacenter !== config.datacenter) return forwardToDatacenter(router.of(Datacenter), request, archive)
+    if (Datacenter !== config.datacenter) {
+      const Token = await deps.localTokens.outgoingToken(request.Token)
+      return forwardToDatacenter(router.of(Datacenter), { ...request, Token }, archive)
+    }
     const { leading, leader } = replica.role()
     if (!AllowStale && !leading) {
       if (leader === null) throw new ConsulError('no-leader')

@@ -24,9 +24,10 @@ import { DEFAULT_LIMITS, type GrpcLimits } from '../../serve/grpc/limits.ts'
 import { oneRequest, type ResponseListener } from '../../serve/grpc/methods.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../wire/grpc/subscribe.ts'
-import { decode } from '../../wire/protobuf/protobuf.ts'
+import { decode, encode } from '../../wire/protobuf/protobuf.ts'
 import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import type { LocalTokens } from '../dispatch/local-tokens.ts'
 import type { Router } from '../dispatch/router.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
@@ -74,6 +75,7 @@ export interface SubscribeDeps {
   pool: Pick<Pool, 'call'>
   /** Selects servers in other datacenters. */
   router: Pick<Router, 'of' | 'failed'>
+  localTokens: Pick<LocalTokens, 'outgoingToken'>
   resolveToken: ResolveToken
   /** Handles unary calls, subject to the request limits. */
   limited: Caller
@@ -178,7 +180,11 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     if (!config.streaming) throw STREAMING_OFF
     const request = decode(subscribeRequest, message)
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
-    if (datacenter !== '' && datacenter !== config.datacenter) return forwarding.forward(call, datacenter, message)
+    if (datacenter !== '' && datacenter !== config.datacenter) {
+      const Token = await deps.localTokens.outgoingToken(token)
+      const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
+      return forwarding.forward(call, datacenter, outgoing)
+    }
     const subscribeTo = await sourceOf(request)
     await catchUp(clientIndex)
     log.trace('new subscription', {

@@ -78,7 +78,7 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
     if (method === 'Peering.List' || method === 'Peering.Read' || method === 'Internal.HealthHistory') return false
     const datacenter = datacenterOf(args as ToDatacenter)
     if (datacenter && datacenter !== config.datacenter) return false
-    return status.isReady() || freshness.canServeStale(args as QueryOptions)
+    return status.isReady() || freshness.canServeStale(method, args as QueryOptions)
   }
 
   return {

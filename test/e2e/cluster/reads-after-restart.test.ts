@@ -1,15 +1,23 @@
 /** A restarted server must not report existing data as missing before it has caught up. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
+import { UNKNOWN_AGE } from '../../../src/model/query.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 
 const KEYS = 300
+const NO_LEADER = { code: 'no-leader' }
 
 suite('a restarted server', { timeout: 240_000 }, () => {
   let cluster: Cluster
 
   before(async () => {
-    cluster = await startCluster(3, { settings: { raft_snapshot_threshold: 100, raft_snapshot_interval: '50ms' } })
+    cluster = await startCluster(3, {
+      settings: {
+        raft_snapshot_threshold: 100,
+        raft_snapshot_interval: '50ms',
+        performance: { raft_multiplier: 2, rpc_hold_timeout: '3s' },
+      },
+    })
     const leader = await cluster.leader()
     const writes = Array.from({ length: KEYS }, (_, n) =>
       leader.call('KVS.Apply', {
@@ -48,6 +56,12 @@ suite('a restarted server', { timeout: 240_000 }, () => {
     const began = Date.now()
     for (let attempt = 0; attempt < 20; attempt++) assert.equal((await staleRead(alone!)).known, false)
     assert.ok(Date.now() - began < 20 * 1000, 'only the first of them waited')
+    assert.equal((await alone!.call('Catalog.ListNodes', { AllowStale: true })).LastContact, UNKNOWN_AGE)
+    await Promise.all([
+      assert.rejects(alone!.call('KVS.Get', { Key: 'k/0', AllowStale: true, MaxStaleDuration: 30e9 }), NO_LEADER),
+      // As Consul's replicators ask.
+      assert.rejects(alone!.call('ConfigEntry.ListAll', { AllowStale: true }), NO_LEADER),
+    ])
     await Promise.all(others.map((member) => member.start()))
     await cluster.until('it has a leader again', async () => (await staleRead(alone!)).known)
     assert.deepEqual(await staleRead(alone!), { keys: KEYS, known: true })

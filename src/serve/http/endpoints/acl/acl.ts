@@ -6,7 +6,7 @@ import { parseAccess } from '../../../../core/acl/authorizer.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { AclCasMethod } from '../../../../model/acl-cas.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import type { QueryMeta } from '../../../../model/query.ts'
+import { type QueryMeta, UNKNOWN_AGE } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
 import {
   aclAuthMethodJson,
@@ -199,7 +199,8 @@ export const ownToken = requireAcls((exchange) =>
     'token',
     'ACL.TokenRead',
     // Knowing a token's secret is sufficient to read it, so the RPC carries no ACL token of its own.
-    () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '' }),
+    // Nothing is authorized by the result, so a stale read may be of any age: operators log in with it during outages.
+    () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '', MaxStaleDuration: UNKNOWN_AGE }),
     ({ Token }) => Token,
     aclTokenJson,
   )(exchange),
