@@ -3,6 +3,8 @@
  * servers issue it. Each is signed once, cached, and renewed before it expires or soon after a root rotation. Source:
  * Consul's agent/leafcert.
  */
+import { BoundedCache } from '../base/bounded-cache.ts'
+import { sizeOf } from '../base/heap-size.ts'
 import type { Instant, Millis, WallMs } from '../base/units.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
 import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
@@ -25,10 +27,11 @@ const RENEWED_BY = 0.9
 /** Unused entries are evicted after this long. */
 const IDLE_MS_MAX: Millis = 72 * 3_600_000
 const WAIT_MS: Millis = 600_000
-/** Maximum number of entries; the least recently used is evicted. */
+const SWEEP_MS: Millis = 60_000
 const ENTRIES_MAX = 10_000
 
 interface Entry {
+  key: string
   /** Undefined for the agent's own certificate. */
   service: string | undefined
   issued: IssuedCert | undefined
@@ -62,7 +65,12 @@ export interface LeafCertsDeps {
 }
 
 export function makeLeafCerts({ datacenter, host, caller, cache, signer, observer }: LeafCertsDeps): LeafCerts {
-  const entries = new Map<string, Entry>()
+  const evicted = (entry: Entry) => observer.evicted(entry, entry.service)
+  /** Only the entries that have a certificate, so that a refused request leaves nothing behind. */
+  const entries = new BoundedCache<Entry>({ entriesMax: ENTRIES_MAX }, { isInUse, onEvict: evicted })
+  /** The entries whose first certificate is being issued. */
+  const pending = new Map<string, Entry>()
+  let sweepAt: Instant = 0
   const ended = new AbortController()
 
   function touch(request: LeafRequest): Entry {
@@ -73,27 +81,33 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
       request.names,
       request.token,
     ])
-    const entry = entries.get(key) ?? {
-      service: request.meshGateway ? 'mesh-gateway' : request.agent === undefined ? request.service : undefined,
-      issued: undefined,
-      signerId: '',
-      notAfter: 0,
-      renewAt: 0,
-      rotateAt: undefined,
-      usedAt: 0,
-      renewing: undefined,
-      waiters: new Set(),
-    }
-    const now = host.now()
-    entries.delete(key)
-    for (const [oldest, old] of entries) {
-      if (entries.size < ENTRIES_MAX && now - old.usedAt < IDLE_MS_MAX) break
-      entries.delete(oldest)
-      observer.evicted(old, old.service)
-    }
-    entries.set(key, entry)
-    entry.usedAt = now
+    const entry = entries.get(key) ??
+      pending.get(key) ?? {
+        key,
+        service: request.meshGateway ? 'mesh-gateway' : request.agent === undefined ? request.service : undefined,
+        issued: undefined,
+        signerId: '',
+        notAfter: 0,
+        renewAt: 0,
+        rotateAt: undefined,
+        usedAt: 0,
+        renewing: undefined,
+        waiters: new Set(),
+      }
+    entry.usedAt = host.now()
+    sweep()
     return entry
+  }
+
+  function sweep(): void {
+    const now = host.now()
+    if (now < sweepAt) return
+    sweepAt = now + SWEEP_MS
+    for (const [key, entry] of entries.entries()) {
+      if (now - entry.usedAt < IDLE_MS_MAX) continue
+      entries.delete(key)
+      evicted(entry)
+    }
   }
 
   async function roots(after = 0, waitMs = WAIT_MS, signal?: CancelSignal): Promise<IndexedCaRoots> {
@@ -103,7 +117,9 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
   }
 
   function renew(entry: Entry, request: LeafRequest): Promise<void> {
+    if (entry.issued === undefined) pending.set(entry.key, entry)
     entry.renewing ??= issue(entry, request).finally(() => {
+      pending.delete(entry.key)
       entry.renewing = undefined
     })
     return entry.renewing
@@ -118,6 +134,7 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     entry.rotateAt = undefined
     entry.renewAt =
       notBefore + (notAfter - notBefore) * (RENEWED_FROM + (RENEWED_BY - RENEWED_FROM) * host.random.float())
+    entries.set(entry.key, entry, sizeOf(issued))
     observer.issued(entry, entry.service, { notAfter, renewAt: entry.renewAt }, isRenewal)
     for (const wake of entry.waiters) wake()
   }
@@ -221,6 +238,11 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
       entries.clear()
     },
   }
+}
+
+/** The agent's own certificate is always in use. */
+function isInUse({ service, waiters, renewing }: Entry): boolean {
+  return service === undefined || waiters.size > 0 || renewing !== undefined
 }
 
 function failureReason(error: unknown): FailureReason {

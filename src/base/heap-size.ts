@@ -5,6 +5,8 @@ const HEADER_BYTES = 24
 const SLOT_BYTES = 8
 /** V8 copies shorter substrings, and makes longer ones point into their source. */
 const SLICE_LENGTH_MIN = 13
+/** The names of fields are shared by all objects. Longer names are the keys of a map, and count. */
+const FIELD_NAME_LENGTH_MAX = 32
 /** A longer array is estimated from this many items, so that measuring a result costs less than producing it. */
 const SAMPLES_MAX = 64
 
@@ -15,7 +17,10 @@ export function sizeOf(value: unknown): number {
   if (value instanceof Uint8Array) return HEADER_BYTES + value.buffer.byteLength
   if (Array.isArray(value)) return HEADER_BYTES + SLOT_BYTES * value.length + sizeOfItems(value)
   let bytes = HEADER_BYTES
-  for (const name in value) bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name])
+  for (const name in value) {
+    bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name])
+    if (name.length > FIELD_NAME_LENGTH_MAX) bytes += sizeOf(name)
+  }
   return bytes
 }
 

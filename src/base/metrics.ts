@@ -4,6 +4,7 @@
  * packets. Conventions follow github.com/armon/go-metrics, which Consul uses: dotted names, durations in milliseconds,
  * and an optional hostname in gauge names.
  */
+import { detached } from './heap-size.ts'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -140,6 +141,9 @@ export const INTERVAL_MS = 10_000
 const RECENT_MAX = 512
 /** Maximum number of series, since some names derive from client input. Further series are dropped. */
 export const SERIES_MAX = 20_000
+/** Maximum length of a series' name and labels together, and of those of all series. Counters cannot be evicted. */
+export const SERIES_CHARS_MAX = 512
+const ALL_SERIES_CHARS_MAX = 2 << 20
 
 class SeriesState implements Series, Instrument {
   readonly kind: MetricKind
@@ -232,6 +236,7 @@ export class Registry implements Metrics {
   readonly #listeners = new Set<(interval: Interval) => void>()
   #naming: MetricsNaming
   #startedAt: number
+  #keyChars = 0
   #finished: Interval | undefined
 
   /** @param date the current Unix time in milliseconds */
@@ -257,7 +262,10 @@ export class Registry implements Metrics {
 
   /** Removes a gauge whose subject is gone, so that it no longer counts towards `SERIES_MAX`. */
   removeGauge(name: string, labels: Labels): void {
-    if (this.#seriesByKey.delete(seriesKey('gauge', name, labels))) this.#sorted = undefined
+    const key = seriesKey('gauge', name, labels)
+    if (!this.#seriesByKey.delete(key)) return
+    this.#keyChars -= key.length
+    this.#sorted = undefined
   }
 
   /**
@@ -351,8 +359,9 @@ export class Registry implements Metrics {
     const key = seriesKey(kind, name, labels)
     const existing = this.#seriesByKey.get(key)
     if (existing !== undefined) return existing
-    if (this.#seriesByKey.size >= SERIES_MAX) return NO_INSTRUMENT
-    const series = new SeriesState(kind, name, labels, this.#taps)
+    if (!hasRoomFor(key, this.#seriesByKey.size, this.#keyChars)) return NO_INSTRUMENT
+    this.#keyChars += key.length
+    const series = new SeriesState(kind, detached(name), detachedLabels(labels), this.#taps)
     series.help = this.#help.get(name) ?? ''
     this.#name(series)
     this.#sorted = undefined
@@ -381,6 +390,16 @@ export function seriesKey(kind: MetricKind, name: string, labels: Labels): strin
   let key = `${kind} ${name}`
   for (const label in labels) key += ` ${label}=${labels[label]}`
   return key
+}
+
+/** @param keyChars the length of the keys of the existing series */
+export function hasRoomFor(key: string, series: number, keyChars: number): boolean {
+  return series < SERIES_MAX && key.length <= SERIES_CHARS_MAX && keyChars + key.length <= ALL_SERIES_CHARS_MAX
+}
+
+/** A label's value may be a slice of a request. */
+export function detachedLabels(labels: Labels): Labels {
+  return Object.fromEntries(Object.entries(labels).map(([name, value]) => [name, detached(value)]))
 }
 
 export function accumulate(aggregate: Aggregate, value: number): void {

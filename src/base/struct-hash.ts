@@ -2,6 +2,7 @@
  * 64-bit hashes of structured values, compatible with mitchellh/hashstructure over FNV-1. They do not depend on the
  * order of fields or map keys. Consul uses them to detect changed content.
  */
+import { detached } from './heap-size.ts'
 import { bytesFromText } from './text.ts'
 
 const OFFSET_HIGH = 0xcbf2_9ce4
@@ -25,13 +26,16 @@ export function fnv1(bytes: Uint8Array): bigint {
 const HASH_CACHE = new Map<string, bigint>()
 /** Exceeds the number of field and type names. */
 const HASH_CACHE_MAX = 4096
+/** Longer texts are values, which rarely recur. */
+const CACHED_LENGTH_MAX = 64
 
 export function hashText(text: string): bigint {
+  if (text.length > CACHED_LENGTH_MAX) return fnv1(bytesFromText(text))
   const cached = HASH_CACHE.get(text)
   if (cached !== undefined) return cached
   const hash = fnv1(bytesFromText(text))
   if (HASH_CACHE.size >= HASH_CACHE_MAX) HASH_CACHE.clear()
-  HASH_CACHE.set(text, hash)
+  HASH_CACHE.set(detached(text), hash)
   return hash
 }
 

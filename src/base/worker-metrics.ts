@@ -5,14 +5,15 @@
 import {
   type Aggregate,
   accumulate,
+  detachedLabels,
   emptyAggregate,
+  hasRoomFor,
   type Instrument,
   type Labels,
   type MetricKind,
   type Metrics,
   NO_INSTRUMENT,
   type Registry,
-  SERIES_MAX,
   type SeriesId,
   seriesKey,
 } from './metrics.ts'
@@ -83,13 +84,15 @@ export function workerMetrics(): WorkerMetrics {
   const recorders = new Map<string, Recorder>()
   const changed = new Set<Recorder>()
   const gauges = new Map<string, { id: SeriesId; read(): number; sent?: number }>()
+  let keyChars = 0
 
   function recorder(kind: MetricKind, name: string, labels: Labels = {}): Instrument {
     const key = seriesKey(kind, name, labels)
     const existing = recorders.get(key)
     if (existing !== undefined) return existing
-    if (recorders.size >= SERIES_MAX) return NO_INSTRUMENT
-    const created = new Recorder({ kind, name, labels }, changed)
+    if (!hasRoomFor(key, recorders.size, keyChars)) return NO_INSTRUMENT
+    keyChars += key.length
+    const created = new Recorder({ kind, name, labels: detachedLabels(labels) }, changed)
     recorders.set(key, created)
     return created
   }

@@ -4,6 +4,8 @@
  * Consul's agent/consul/acl.go.
  */
 
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
@@ -31,6 +33,8 @@ import { type CacheEntry, TtlCache } from './ttl-cache.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
 const CACHE_SIZE_MAX = 10_240
+/** The heap cost of a resolved token, besides its row. */
+const RESOLVED_BYTES = 1024
 /** How long a client agent skips token resolution after a server reports that ACLs are disabled. */
 const DISABLED_MS: Millis = 30_000
 /** Maximum number of attempts: a token may change between the request for it and those for its roles and policies. */
@@ -94,7 +98,10 @@ interface Attempt {
 
 export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   const { acl, datacenter, sourceDatacenter: Datacenter, compile, caller, host, log, hide, local } = deps
-  const resolvedTokens = new Map<string, CachedToken>()
+  const resolvedTokens = new BoundedCache<CachedToken>(
+    { entriesMax: CACHE_SIZE_MAX },
+    { isInUse: ({ resolved }) => resolved.watched, onEvict: ({ resolved }) => resolved.revoke() },
+  )
   const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, CACHE_SIZE_MAX)
   /** This cache and `roles` are keyed by the digest of the ID. */
   const policies = new TtlCache<AclPolicy | undefined>(host, CACHE_SIZE_MAX)
@@ -103,7 +110,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   let generation = 0
   let resetGeneration = 0
   /** The generation in which each recently changed row was reported, by digest. */
-  const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX)
+  const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX, true)
   const inFlight = new Map<string, Promise<ResolvedToken>>()
   const hits = host.metrics.counter('acl.token.cache_hit')
   const misses = host.metrics.counter('acl.token.cache_miss')
@@ -215,9 +222,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
     }
     const expires = expiryOf(token)
     const resolved = new RevocableToken(authorizer, token, whileWatched(secret, expires))
-    resolvedTokens.delete(secret)
-    resolvedTokens.set(secret, { resolved, until, expires, sources, outdated: false })
-    if (resolvedTokens.size > CACHE_SIZE_MAX) evict(resolvedTokens.keys().next().value!)
+    resolvedTokens.set(secret, { resolved, until, expires, sources, outdated: false }, RESOLVED_BYTES + sizeOf(token))
     before?.resolved.revoke()
     return resolved
   }
@@ -317,7 +322,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   }
 
   local?.onChange(() => {
-    for (const [secret, entry] of resolvedTokens) expire(secret, entry)
+    for (const [secret, entry] of resolvedTokens.entries()) expire(secret, entry)
   })
 
   deps.watchChanges?.(({ Reset, Changed }) => {
@@ -325,7 +330,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
     if (Reset) {
       resetGeneration = generation
       for (const cache of [tokens, policies, roles]) cache.deleteIf(() => true)
-      for (const [secret, entry] of resolvedTokens) expire(secret, entry)
+      for (const [secret, entry] of resolvedTokens.entries()) expire(secret, entry)
       return
     }
     const changed = new Set(Changed)
@@ -335,7 +340,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
       roles.delete(digest)
     }
     tokens.deleteIf(({ digest }) => changed.has(digest))
-    for (const [secret, entry] of resolvedTokens) {
+    for (const [secret, entry] of resolvedTokens.entries()) {
       if (!entry.sources.some((digest) => changed.has(digest))) continue
       entry.outdated = true
       // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later outage.

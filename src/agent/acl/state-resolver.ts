@@ -2,6 +2,7 @@
  * Resolves tokens against the server's own state store. Each result is cached until a row that it depends on changes,
  * so a request costs one map lookup and a revocation takes effect with its commit.
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
 import type { WallMs } from '../../base/units.ts'
 import type { Compile } from '../../core/acl/compile.ts'
 import { policiesOf } from '../../core/acl/grants.ts'
@@ -14,6 +15,9 @@ import { expiryOf, onExpiry, RevocableToken } from './resolved-token.ts'
 
 /** Maximum number of cached tokens. */
 const CACHE_SIZE_MAX = 65_536
+/** The heap cost of a cached token, and of the watch on each of its rows. The rows belong to the store. */
+const TOKEN_BYTES = 1024
+const WATCH_BYTES = 256
 
 export interface StateResolverDeps {
   store: Store
@@ -32,14 +36,16 @@ interface CachedToken {
 
 /** The resolver returns undefined if the secret matches no stored token, or the token has expired. */
 export function stateResolver({ store, datacenter, compile, host, hide }: StateResolverDeps) {
-  const cache = new Map<string, CachedToken>()
+  const cache = new BoundedCache<CachedToken>(
+    { entriesMax: CACHE_SIZE_MAX },
+    { isInUse: ({ resolved }) => resolved.watched, onEvict: end },
+  )
 
   function evict(secret: string): void {
     const cached = cache.get(secret)
     if (cached === undefined) return
     cache.delete(secret)
-    cached.unwatch()
-    cached.resolved.revoke()
+    end(cached)
   }
 
   return (secret: string): RevocableToken | undefined => {
@@ -61,10 +67,14 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
       cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
     const unwatch = store.watch({ keys: rows, prefixes: new Set() }, () => evict(secret))
-    cache.set(secret, { resolved, expires, unwatch })
-    if (cache.size > CACHE_SIZE_MAX) evict(cache.keys().next().value!)
+    cache.set(secret, { resolved, expires, unwatch }, TOKEN_BYTES + WATCH_BYTES * rows.size)
     return resolved
   }
+}
+
+function end({ resolved, unwatch }: CachedToken): void {
+  unwatch()
+  resolved.revoke()
 }
 
 /** Also returns the `WatchSet` keys of all rows read, including missing ones, which may be created later. */

@@ -1,4 +1,6 @@
-/** A bounded map whose entries expire. When it is full, the entry that was set longest ago is evicted. */
+/** A bounded map whose entries expire. */
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 
@@ -8,13 +10,13 @@ export interface CacheEntry<V> {
 }
 
 export class TtlCache<V> {
-  readonly #entries = new Map<string, CacheEntry<V>>()
+  readonly #entries: BoundedCache<CacheEntry<V>>
   readonly #host: Pick<Host, 'now'>
-  readonly #sizeMax: number
 
-  constructor(host: Pick<Host, 'now'>, sizeMax: number) {
+  /** @param isEssential the entries cannot be fetched again, so the budget of all caches spares them until they expire */
+  constructor(host: Pick<Host, 'now'>, entriesMax: number, isEssential = false) {
     this.#host = host
-    this.#sizeMax = sizeMax
+    this.#entries = new BoundedCache({ entriesMax }, { isInUse: ({ until }) => isEssential && host.now() < until })
   }
 
   get(key: string): CacheEntry<V> | undefined {
@@ -24,9 +26,7 @@ export class TtlCache<V> {
 
   set(key: string, value: V, ttl: Millis): CacheEntry<V> {
     const entry = { value, until: this.#host.now() + ttl }
-    this.#entries.delete(key)
-    this.#entries.set(key, entry)
-    if (this.#entries.size > this.#sizeMax) this.#entries.delete(this.#entries.keys().next().value!)
+    this.#entries.set(key, entry, sizeOf(entry))
     return entry
   }
 
@@ -35,6 +35,6 @@ export class TtlCache<V> {
   }
 
   deleteIf(matches: (value: V) => boolean): void {
-    for (const [key, { value }] of this.#entries) if (matches(value)) this.#entries.delete(key)
+    for (const [key, { value }] of this.#entries.entries()) if (matches(value)) this.#entries.delete(key)
   }
 }

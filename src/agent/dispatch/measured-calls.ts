@@ -3,7 +3,7 @@
  * creates one series per label combination, so, as in Consul, it is off (and free) unless `telemetry.prefix_filter`
  * allows it. Source: Consul's agent/rpc/middleware/interceptors.go.
  */
-import type { Instrument } from '../../base/metrics.ts'
+import { type Instrument, NO_INSTRUMENT } from '../../base/metrics.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
@@ -49,7 +49,8 @@ export function measuredCaller(caller: Caller, deps: MeasuredCallerDeps): Caller
         ...(isRead ? { allow_stale, blocking } : {}),
         ...{ target_datacenter: datacenter, locality: datacenter === config.datacenter ? 'local' : 'forwarded' },
       })
-      instruments.set(key, instrument)
+      // The caller chooses the datacenter, so only the registry bounds the number of keys.
+      if (instrument !== NO_INSTRUMENT) instruments.set(key, instrument)
     }
     instrument.add(host.now() - start)
   }

@@ -1,7 +1,9 @@
 /**
  * OIDC logins that await the browser's callback. They are held only in the leader's memory, so users must start over
- * after an election. Anyone can start a login, so their number is bounded and the oldest are evicted.
+ * after an election. Anyone can start a login, so their number and size are bounded and the oldest are evicted.
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import type { AuthRequest, CodeFlow } from './oidc.ts'
@@ -21,22 +23,21 @@ export interface PendingLogins {
 }
 
 const LOGIN_TTL_MS = 10 * 60_000
-/** Bounds memory use to a few megabytes. */
 const PENDING_MAX = 10_000
 /** RFC 6749 section 10.10 recommends 160 bits. */
 const SECRET_BYTES = 20
 
 export function pendingLogins(host: Pick<Host, 'now' | 'random'>): PendingLogins {
   /** By OAuth state, oldest first. */
-  const logins = new Map<string, { login: PendingLogin; until: Instant }>()
+  const logins = new BoundedCache<{ login: PendingLogin; until: Instant }>({ entriesMax: PENDING_MAX })
   const secret = () => Buffer.from(host.random.bytes(SECRET_BYTES)).toString('hex')
 
   return {
     async begin(request, flow) {
       const login = { ...request, state: secret(), nonce: secret(), verifier: secret() + secret() }
       const url = await flow.begin(login)
-      if (logins.size >= PENDING_MAX) logins.delete(logins.keys().next().value!)
-      logins.set(login.state, { login, until: host.now() + LOGIN_TTL_MS })
+      // Copied, since a field may be a slice of the request.
+      logins.set(login.state, { login: structuredClone(login), until: host.now() + LOGIN_TTL_MS }, sizeOf(login))
       return url
     },
 

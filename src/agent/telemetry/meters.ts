@@ -3,7 +3,8 @@
  * working. Each group is created once, by the component that it measures.
  */
 
-import { both, type Instrument, type Labels, type Metrics } from '../../base/metrics.ts'
+import { detached } from '../../base/heap-size.ts'
+import { both, type Instrument, type Labels, type Metrics, NO_INSTRUMENT } from '../../base/metrics.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { CachedMethod } from '../../serve/backend.ts'
 import type { GrpcMeters } from '../../serve/grpc/stream-call.ts'
@@ -66,6 +67,8 @@ const LOOKUPS: Partial<Record<Method, 'catalog' | 'health'>> = {
 const SERVICES_MAX = 2_000
 /** Maximum number of tag counters per service. */
 const TAGS_MAX = 100
+/** Longer names and tags get no counters. */
+const LABEL_LENGTH_MAX = 256
 
 export interface DispatchMeters {
   /** Counts read requests. */
@@ -165,10 +168,10 @@ function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
     const services = new Map<string, LookupCounters>()
     return (service: string) => {
       let found = services.get(service)
-      if (found === undefined && services.size < SERVICES_MAX) {
+      if (found === undefined && services.size < SERVICES_MAX && service.length <= LABEL_LENGTH_MAX) {
         const counter = (what: string) => metrics.counter(`${group}.${kind}.${what}`, { service })
         found = { query: counter('query'), missing: counter('not-found'), tags: new Map() }
-        services.set(service, found)
+        services.set(detached(service), found)
       }
       return found
     }
@@ -185,9 +188,10 @@ function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
       // With several tags, the label is the last one in sort order.
       const tag = tags.reduce((last, each) => (each > last ? each : last))
       let counter = counters.tags.get(tag)
-      if (counter === undefined && counters.tags.size < TAGS_MAX) {
+      if (counter === undefined && counters.tags.size < TAGS_MAX && tag.length <= LABEL_LENGTH_MAX) {
         counter = metrics.counter(`${group}.${kind}.query-tags`, { service, tag })
-        counters.tags.set(tag, counter)
+        // Only the registry bounds the tags of all services together.
+        if (counter !== NO_INSTRUMENT) counters.tags.set(detached(tag), counter)
       }
       counter?.add(1)
     }

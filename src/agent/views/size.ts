@@ -1,24 +1,16 @@
-/** Bounds the memory that the results of all views hold together. */
+/** Bounds the memory that the results of all views hold together, within the budget of all caches. */
+import { CacheShare } from '../../base/cache-budget.ts'
 
-/** Approximate heap cost in V8 of an object's or string's header, and of one property or array item. */
-const HEADER_BYTES = 24
-const SLOT_BYTES = 8
-
-/** Estimates the heap size of decoded data. Byte arrays count with the whole buffer that they keep alive. */
-export function sizeOf(value: unknown): number {
-  if (typeof value === 'string') return value === '' ? 0 : HEADER_BYTES + value.length
-  if (typeof value !== 'object' || value === null) return 0
-  if (value instanceof Uint8Array) return HEADER_BYTES + value.buffer.byteLength
-  let bytes = HEADER_BYTES
-  if (Array.isArray(value)) for (const item of value) bytes += SLOT_BYTES + sizeOf(item)
-  else for (const name in value) bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name])
-  return bytes
+/** Holds a result. It must release its bytes when it stops. */
+interface Owner {
+  stop(): void
 }
 
 export class Budget {
   readonly #bytesMax: number
   readonly #onExceeded: () => void
-  readonly #shares = new Map<object, number>()
+  readonly #shares = new Map<Owner, number>()
+  readonly #ofCaches = new CacheShare(() => this.#evict())
   #bytes = 0
 
   constructor(bytesMax: number, onExceeded: () => void) {
@@ -31,19 +23,28 @@ export class Budget {
   }
 
   /** Sets the owner's share. @returns false if it does not fit; the owner then has none */
-  reserve(owner: object, bytes: number): boolean {
+  reserve(owner: Owner, bytes: number): boolean {
     this.release(owner)
-    if (this.#bytes + bytes > this.#bytesMax) {
+    if (this.#bytes + bytes > Math.min(this.#bytesMax, this.#ofCaches.budget.bytesMax)) {
       this.#onExceeded()
       return false
     }
+    this.#ofCaches.reserve(bytes)
     this.#shares.set(owner, bytes)
     this.#bytes += bytes
     return true
   }
 
-  release(owner: object): void {
-    this.#bytes -= this.#shares.get(owner) ?? 0
+  release(owner: Owner): void {
+    const bytes = this.#shares.get(owner) ?? 0
     this.#shares.delete(owner)
+    this.#bytes -= bytes
+    this.#ofCaches.release(bytes)
+  }
+
+  #evict(): boolean {
+    const [oldest] = this.#shares.keys()
+    oldest?.stop()
+    return oldest !== undefined
   }
 }

@@ -4,6 +4,7 @@
  * its view then opens another (read-view.ts).
  */
 import { deepEqual } from '../../base/deep-equal.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/health-methods.ts'
@@ -12,7 +13,7 @@ import type { CallOptions } from '../rpc/pool.ts'
 import type { Materializer } from '../subscribe/materializer.ts'
 import type { Heartbeat } from './heartbeat.ts'
 import type { Result, ViewArgs } from './queries.ts'
-import { type Budget, sizeOf } from './size.ts'
+import type { Budget } from './size.ts'
 
 export interface Source {
   readonly server: ServerInfo

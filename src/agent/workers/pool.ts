@@ -3,6 +3,7 @@
  * workers that are no longer wanted, and ends those that hang. Loaded when the first one is needed.
  */
 import type { Socket } from 'node:net'
+import { CACHES } from '../../base/cache-budget.ts'
 import { LEVELS } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
@@ -88,7 +89,15 @@ export function makePool(deps: PoolDeps) {
     let worker: WorkerHandle
     try {
       const bodyBudgetBytes = Math.floor(BODY_BUDGET_BYTES / siblingsMax)
-      const data = { config, nodeId, settings: deps.settings(), status: status.memory, bodyBudgetBytes }
+      const cacheBudgetBytes = Math.floor(CACHES.bytesMax / siblingsMax)
+      const data = {
+        config,
+        nodeId,
+        settings: deps.settings(),
+        status: status.memory,
+        bodyBudgetBytes,
+        cacheBudgetBytes,
+      }
       worker = new WorkerHandle(services, subscriber, data)
     } catch (error) {
       subscriber.close()

@@ -27,6 +27,8 @@ export interface WorkerData {
   adopted: Int32Array
   /** This worker's share of the memory for large request bodies. */
   bodyBudgetBytes: number
+  /** This worker's budget for caches. */
+  cacheBudgetBytes: number
 }
 
 /** What can change while a worker runs. */

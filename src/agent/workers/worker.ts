@@ -2,6 +2,7 @@
  * Assembles a read worker: serves the connections that the main thread hands over, and its DNS sockets, with the agent's
  * usual handlers. Requests that need more than the replicated state are relayed to the main thread.
  */
+import { CACHES } from '../../base/cache-budget.ts'
 import { limitReporter } from '../../base/limits.ts'
 import { makeLog } from '../../base/log.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -89,6 +90,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
       return report()
     },
   })
+  CACHES.resize(data.cacheBudgetBytes)
   const state = workerBackend({ data, host, status, channel })
   const { backend, catchUp } = state
 

@@ -1,13 +1,22 @@
 /**
  * Compiles sets of policies into authorizers. Each set is compiled once, because thousands of tokens share a few sets.
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
 import type { AclPolicy } from '../../model/acl.ts'
 import type { Authorizer } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
 import { parseRules, type Rule, repeatedKeyWarning } from './rules.ts'
 
-/** Size of the LRU caches of parsed policies and compiled sets. */
-const CACHE_SIZE_MAX = 4_096
+/** Of each of the caches of parsed policies and compiled sets. */
+const LIMITS = { entriesMax: 4_096 }
+/** The heap cost of a rule, and of the empty tables of a set. */
+const RULE_BYTES = 160
+const SET_BYTES = 4096
+
+interface ParsedPolicy {
+  id: number
+  rules: Rule[]
+}
 
 export type Compile = (policies: readonly AclPolicy[], accessor: string) => Authorizer
 
@@ -16,31 +25,27 @@ export type Compile = (policies: readonly AclPolicy[], accessor: string) => Auth
  * @returns a function that throws a `refused` ConsulError for rules that cannot be parsed
  */
 export function makeCompiler(defaultPolicy: DefaultPolicy, warn?: (message: string) => void): Compile {
-  const rules = new LruCache<string, { id: number; rules: Rule[] }>()
-  const sets = new LruCache<string, Permissions>()
+  const parsed = new BoundedCache<ParsedPolicy>(LIMITS)
+  const sets = new BoundedCache<Permissions>(LIMITS)
   let lastId = 0
-  const rulesOf = ({ Name, Rules }: AclPolicy) =>
-    rules.get(Rules, () => ({
-      id: ++lastId,
-      rules: parseRules(Rules, (problem) => warn?.(repeatedKeyWarning(Name, problem))),
-    }))
-  return (policies, accessor) => {
-    const deps = policies.map(rulesOf)
-    const key = deps.map(({ id }) => id).join()
-    const permissions = sets.get(key, () => new Permissions(deps.flatMap((part) => part.rules)))
-    return makeAuthorizer(permissions, defaultPolicy, accessor)
+
+  function parse({ Name, Rules }: AclPolicy): ParsedPolicy {
+    const rules = parseRules(Rules, (problem) => warn?.(repeatedKeyWarning(Name, problem)))
+    const policy = { id: ++lastId, rules }
+    parsed.set(Rules, policy, RULE_BYTES * rules.length)
+    return policy
   }
-}
 
-/** The map is ordered from least to most recently used. */
-class LruCache<K, V> {
-  readonly #values = new Map<K, V>()
+  function merge(key: string, policies: ParsedPolicy[]): Permissions {
+    const rules = policies.flatMap((policy) => policy.rules)
+    const permissions = new Permissions(rules)
+    sets.set(key, permissions, SET_BYTES + RULE_BYTES * rules.length)
+    return permissions
+  }
 
-  get(key: K, make: () => V): V {
-    const value = this.#values.get(key) ?? make()
-    this.#values.delete(key)
-    this.#values.set(key, value)
-    if (this.#values.size > CACHE_SIZE_MAX) this.#values.delete(this.#values.keys().next().value as K)
-    return value
+  return (policies, accessor) => {
+    const deps = policies.map((policy) => parsed.get(policy.Rules) ?? parse(policy))
+    const key = deps.map(({ id }) => id).join()
+    return makeAuthorizer(sets.get(key) ?? merge(key, deps), defaultPolicy, accessor)
   }
 }

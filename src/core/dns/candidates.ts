@@ -2,7 +2,9 @@
  * The instances that a service lookup picks from, with their parsed addresses. They are derived once per result, not per
  * query: the state store and the views return the same instance objects until these change.
  */
+
 import { fold } from '../../base/text.ts'
+import { WeakCache } from '../../base/weak-cache.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { type Endpoint, endpointOf, healthy, serviceAddress } from './answer.ts'
 import { TYPE } from './message.ts'
@@ -45,7 +47,9 @@ interface Entry extends Lookup {
 }
 
 /** By the first instance of the result, since a server returns a new array for each read. */
-const cache = new WeakMap<CheckServiceNode, Entry[]>()
+const cache = new WeakCache<CheckServiceNode, Entry[]>()
+/** The heap cost of a candidate with its parsed address. */
+const CANDIDATE_BYTES = 256
 const NONE: Candidates = { list: [], hasAliases: false }
 
 /** The candidates among the healthy instances. The caller must leave them as they are. */
@@ -62,7 +66,7 @@ export function healthyCandidates(instances: CheckServiceNode[], lookup: Lookup)
   const candidates = candidatesOf(healthy(instances, zone.onlyPassing), lookup)
   if (at !== -1) entries.splice(at, 1)
   if (entries.push({ zone, type, datacenter, tag, port, instances, candidates }) > LOOKUPS_MAX) entries.shift()
-  cache.set(first, entries)
+  cache.set(first, entries, CANDIDATE_BYTES * (1 + instances.length))
   return candidates
 }
 

@@ -3,6 +3,7 @@
  * @peculiar/x509 is thirty times slower, and runs in a child process.
  * Each function is equivalent to the one of the same name in mesh.ts, or returns undefined to fall back to it.
  */
+
 import {
   createHash,
   createPrivateKey,
@@ -15,6 +16,7 @@ import {
 } from 'node:crypto'
 import { isIP } from 'node:net'
 import { promisify } from 'node:util'
+import { BoundedCache } from '../../base/bounded-cache.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { AlternativeName } from './certificate.ts'
 import {
@@ -243,8 +245,7 @@ interface ParsedCsr {
 }
 
 /** Cache of parsed CSRs: each is read twice, first to authorize its names and then to sign it. */
-const csrCache = new Map<string, Promise<ParsedCsr | undefined>>()
-const CSR_CACHE_MAX = 256
+const csrCache = new BoundedCache<Promise<ParsedCsr | undefined>>({ entriesMax: 256 })
 
 function readRequest(text: string): Promise<ParsedCsr | undefined> {
   const cached = csrCache.get(text)
@@ -255,8 +256,7 @@ function readRequest(text: string): Promise<ParsedCsr | undefined> {
 }
 
 function cacheCsr(text: string, found: Promise<ParsedCsr | undefined>): void {
-  csrCache.set(text, found)
-  for (const oldest of csrCache.keys()) if (csrCache.size > CSR_CACHE_MAX) csrCache.delete(oldest)
+  csrCache.set(text, found, text.length)
 }
 
 async function tryParseRequest(text: string): Promise<ParsedCsr | undefined> {

@@ -8,8 +8,9 @@ import { type HealthCheck, NO_DEFINITION } from '../../../model/health.ts'
 
 const DEFAULT_WEIGHTS: Weights = { Passing: 1, Warning: 1 }
 
-/** Maximum number of interned names. The table is cleared when it is full. */
+/** Maximum number of interned names, and their maximum length. The table is cleared when it is full. */
 const NAMES_MAX = 20_000
+const NAME_CHARS_MAX = 256
 
 /**
  * Maximum number of interned tag lists and metadata maps, and the maximum length of one as JSON. They bound the table to
@@ -68,6 +69,7 @@ export class RowInterner {
   }
 
   private name(text: string): string {
+    if (text.length > NAME_CHARS_MAX) return text
     const known = this.names.get(text)
     if (known !== undefined) return known
     if (this.names.size >= NAMES_MAX) this.names.clear()

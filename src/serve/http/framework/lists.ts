@@ -5,7 +5,7 @@
 import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { type Depth, inside, jsonArray, lineBreak } from '../../../wire/json/json.ts'
-import { cachedBody } from './cached-body.ts'
+import { BodyCache } from './cached-body.ts'
 import { bodyWithMeta, type Exchange } from './exchange.ts'
 
 /** Longer responses are chunked. Encoding this many characters takes a millisecond or two. */
@@ -15,7 +15,7 @@ const CHUNK_CHARS = 64 << 10
 const CACHED_CHARS_MIN = 1024
 
 /** The encoded bodies of frozen lists, which an agent gets again from a read whose result is unchanged. */
-const bodyCache = new WeakMap<readonly unknown[], { encode: unknown; depth: Depth; bytes: Uint8Array }>()
+const bodyCache = new BodyCache<readonly unknown[], unknown>()
 
 /** @param encode encodes one item for the given depth; must depend on nothing else */
 export function listWithMeta<T>(
@@ -25,8 +25,8 @@ export function listWithMeta<T>(
   encode: (item: T, depth: Depth) => string,
   consistency = '',
 ): HttpResponse {
-  const cached = bodyCache.get(items)
-  if (cached?.encode === encode && cached.depth === depth) return bodyWithMeta(meta, cached.bytes, consistency)
+  const cached = bodyCache.get(items, encode, depth)
+  if (cached !== undefined) return bodyWithMeta(meta, cached, consistency)
   const itemDepth = inside(depth)
   const head: string[] = []
   let chars = 0
@@ -38,9 +38,7 @@ export function listWithMeta<T>(
   if (head.length < items.length) return bodyWithMeta(meta, arrayChunks(head, items, encode, depth), consistency)
   const text = arrayText(head, depth)
   if (chars < CACHED_CHARS_MIN || !Object.isFrozen(items)) return bodyWithMeta(meta, text, consistency)
-  const bytes = cachedBody(text)
-  bodyCache.set(items, { encode, depth, bytes })
-  return bodyWithMeta(meta, bytes, consistency)
+  return bodyWithMeta(meta, bodyCache.set(items, encode, depth, text), consistency)
 }
 
 function arrayText(items: readonly string[], depth: Depth): string {

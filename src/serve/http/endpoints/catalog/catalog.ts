@@ -20,7 +20,7 @@ import {
 import { gatewayServiceJson } from '../../../../wire/json/mesh.ts'
 import { nodeJson, nodeServiceJson, serviceNodeJson } from '../../../../wire/json/rows.ts'
 import { decodeDeregister, decodeRegister } from '../../decode/bodies.ts'
-import { cachedBody } from '../../framework/cached-body.ts'
+import { BodyCache } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import {
   bodyWithMeta,
@@ -99,24 +99,16 @@ export function services(exchange: Exchange): HttpResponse | Promise<HttpRespons
   return callCached(exchange, 'Catalog.ListServices', args, uncached, respond)
 }
 
-interface CachedBody {
-  depth: Depth
-  bytes: Uint8Array
-}
-
 /** The last encoded body of a service list, shared by all responses until a service changes. */
-const bodyCache = new WeakMap<object, CachedBody>()
+const bodyCache = new BodyCache<object>()
 
 function servicesBody(services: IndexedServices['Services'], depth: Depth): string | Uint8Array {
-  const cached = bodyCache.get(services)
-  if (cached?.depth === depth) return cached.bytes
+  const cached = bodyCache.get(services, undefined, depth)
+  if (cached !== undefined) return cached
   const text = atDepth(jsonMap(services, jsonTexts), depth)
   const body = depth < 0 ? text : `${text}\n`
   // Only immutable lists can be cached.
-  if (!Object.isFrozen(services)) return body
-  const bytes = cachedBody(body)
-  bodyCache.set(services, { depth, bytes })
-  return bytes
+  return Object.isFrozen(services) ? bodyCache.set(services, undefined, depth, body) : body
 }
 
 /** Lists the instances that accept mesh connections for a service. */

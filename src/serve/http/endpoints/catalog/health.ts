@@ -8,7 +8,7 @@ import type {
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
 import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'
-import { cachedBody } from '../../framework/cached-body.ts'
+import { BodyCache } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { bodyWithMeta, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
@@ -101,12 +101,6 @@ function markStreamed({ headers }: HttpResponse): void {
   headers[headers.indexOf('X-Consul-Query-Backend') + 1] = 'streaming'
 }
 
-interface CachedBody {
-  instances: readonly CheckServiceNode[]
-  depth: Depth
-  bytes: Uint8Array
-}
-
 /** Bodies with more instances are not cached, but encoded incrementally as the client reads them. */
 const CACHED_INSTANCES_MAX = 1000
 
@@ -114,18 +108,15 @@ const CACHED_INSTANCES_MAX = 1000
  * The last encoded response body of a service, keyed by the first instance in it. A service is read far more often than
  * it changes.
  */
-const bodyCache = new WeakMap<CheckServiceNode, CachedBody>()
+const bodyCache = new BodyCache<CheckServiceNode, readonly CheckServiceNode[]>(sameItems)
 
 function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array {
   const first = instances[0]
-  const cached = first === undefined ? undefined : bodyCache.get(first)
-  if (cached?.depth === depth && sameItems(cached.instances, instances)) return cached.bytes
+  const cached = first === undefined ? undefined : bodyCache.get(first, instances, depth)
+  if (cached !== undefined) return cached
   const text = checkServiceNodesJson(instances, depth)
   const body = depth < 0 ? text : `${text}\n`
-  if (first === undefined) return body
-  const bytes = cachedBody(body)
-  bodyCache.set(first, { instances, depth, bytes })
-  return bytes
+  return first === undefined ? body : bodyCache.set(first, instances, depth, body)
 }
 
 /** Instances are immutable and shared between replies until the catalog changes, so identity comparison suffices. */
