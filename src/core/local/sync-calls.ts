@@ -1,4 +1,5 @@
-/** What anti-entropy (sync.ts) remembers of an RPC in flight, and how it logs one that failed. */
+/** What anti-entropy (sync.ts) remembers of an RPC in flight, and what it makes of one that failed. */
+import type { ErrorCode } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { LocalContext } from './messages.ts'
 import type { CheckEntry, ServiceEntry } from './state.ts'
@@ -12,6 +13,14 @@ export type Sent =
   | { kind: 'delete-service'; id: string; entry: ServiceEntry }
   | { kind: 'delete-check'; id: string; entry: CheckEntry }
   | { kind: 'evict'; id: string }
+
+/** The errors that may concern only the request's content. After any other, the next request would fail too. */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set(['refused', 'bad-request', 'not-found', 'too-large', 'memory-full'])
+
+/** Whether only this service or check was refused, so that the node's others must still be synced. */
+export function isRefusedEntry(sent: Sent, code: ErrorCode): boolean {
+  return 'id' in sent && REFUSALS.has(code)
+}
 
 export function logFailure({ log }: LocalContext, sent: Sent, error: string): void {
   switch (sent.kind) {

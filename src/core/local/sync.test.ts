@@ -168,3 +168,39 @@ test("a check that the catalog holds under another spelling of the node's name i
   assert.equal(sameCheck(check, { ...check, Node: 'Web-01' }, true), true)
   assert.equal(sameCheck(check, { ...check, Node: 'web-02' }, true), false)
 })
+
+for (const code of ['refused', 'memory-full'] as const) {
+  test(`services that the servers reject (${code}) hold up no other change, and are retried`, () => {
+    const bench = new Harness()
+    const settle = () => {
+      for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {
+        const isBad = (call.args as Partial<RegisterRequest>).Service?.Service.startsWith('bad')
+        if (isBad) bench.step({ kind: 'failed', id: call.id, code, message: 'rejected' })
+        else bench.respond(call)
+      }
+      return bench.catalog.checks.get('service:web')?.Status
+    }
+    const report = (status: string) =>
+      bench.request({ kind: 'update-check', id: 'service:web', status, output: '', date: 0 })
+    // More than are sent at once.
+    for (let i = 0; i < 20; i++) {
+      bench.request({ kind: 'register-service', registration: web({ service: service(`bad${i}`) }) })
+    }
+    bench.request({ kind: 'register-service', registration: web({ checks: [unnamed(ttl(600))] }) })
+    bench.step({ kind: 'start' })
+    assert.equal(settle(), 'critical')
+    report('passing')
+    assert.equal(settle(), 'passing')
+
+    // A change during a run, after its checks were sent.
+    report('warning')
+    const sendsCheck = () => bench.calls.some(({ args }) => 'Check' in args)
+    while (!sendsCheck()) bench.step({ kind: 'failed', id: bench.calls.shift()!.id, code, message: 'rejected' })
+    report('critical')
+    assert.equal(settle(), 'critical')
+
+    bench.wake().settle()
+    assert.ok(bench.now <= 30_000)
+    assert.ok(bench.catalog.services.has('bad19'))
+  })
+}

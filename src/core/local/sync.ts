@@ -18,7 +18,7 @@ import { compareChecks, compareServices, recoverExposedPorts } from './compare.t
 import type { LocalContext, LocalInput, SyncMethod } from './messages.ts'
 import { sameNodeInfo } from './same.ts'
 import type { CheckEntry, LocalState, ServiceEntry } from './state.ts'
-import { logFailure, type Sent } from './sync-calls.ts'
+import { isRefusedEntry, logFailure, type Sent } from './sync-calls.ts'
 import { registrationToken } from './tokens.ts'
 
 const RETRY_MS = 15_000
@@ -68,7 +68,9 @@ interface Run {
   jobs: Job[]
   started: number
   inFlight: number
+  /** The first error that ends the run, and the first that concerns only one entry. */
   failure: string | null
+  refusal: string | null
   services: IndexedNodeServiceList | null
   checks: IndexedHealthChecks | null
   /** The catalog's rows of restored checks and of serfHealth, as read with any token. */
@@ -93,7 +95,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
     state.needsFullSync = false
     changed = false
     const read = { services: null, checks: null, restored: new Map() }
-    run = { full, stage: 'node', jobs: [], started: 0, inFlight: 0, failure: null, ...read }
+    run = { full, stage: 'node', jobs: [], started: 0, inFlight: 0, failure: null, refusal: null, ...read }
     if (full) {
       nextFull = now + settings.syncInterval + stagger(settings.syncInterval)
       run.stage = 'read'
@@ -142,27 +144,26 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         continue
       }
       if (current.inFlight > 0) return
-      if (current.failure !== null) return fail(now, current.full, current.failure)
+      if (current.failure !== null) return finish(now, current)
       if (current.stage === 'restored') compare(now, current)
       const next = NEXT_STAGE[current.stage]
-      if (next === null) return succeed(now)
+      if (next === null) return finish(now, current)
       current.stage = next
       enter(current)
     }
   }
 
-  function succeed(now: Instant): void {
+  function finish(now: Instant, { full, failure, refusal }: Run): void {
     run = null
-    phase = 'waiting'
-    if (changed && (state.nodeDirty || state.dirtyServices.size > 0 || state.dirtyChecks.size > 0)) begin(now, false)
-  }
-
-  function fail(now: Instant, full: boolean, error: string): void {
-    run = null
-    phase = full ? 'retrying' : 'waiting'
-    log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti-entropy')
-    const retry = now + RETRY_MS + stagger(RETRY_MS)
-    nextFull = full ? retry : earliest(nextFull, retry)
+    phase = full && failure !== null ? 'retrying' : 'waiting'
+    const error = failure ?? refusal
+    if (error !== null) {
+      log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti-entropy')
+      const retry = now + RETRY_MS + stagger(RETRY_MS)
+      nextFull = full ? retry : earliest(nextFull, retry)
+    }
+    const isDirty = state.nodeDirty || state.dirtyServices.size > 0 || state.dirtyChecks.size > 0
+    if (failure === null && changed && isDirty) begin(now, false)
   }
 
   function perform(current: Run, job: Job): void {
@@ -472,7 +473,7 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
         log('warn', 'Deregistering outdated entry failed.', { id: sent.id, error: message })
       else if (!(isAclError(code) && (evict(current, sent) || blocked(sent, accessor, message)))) {
         logFailure(context, sent, message)
-        current.failure ??= message
+        current[isRefusedEntry(sent, code) ? 'refusal' : 'failure'] ??= message
       }
       advance(now, current)
     },
