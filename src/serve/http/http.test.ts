@@ -199,14 +199,16 @@ suite('responses', () => {
     assert.equal(await encodingOf('/v1/kv/wide/?keys'), 'gzip')
   })
 
-  test('configured headers are added to every API response, and the response’s own win', async () => {
+  test('configured headers are added to every response, and the response’s own win', async () => {
     const api = makeTestHttpApi({ responseHeaders: { 'access-control-allow-origin': '*', VARY: 'Origin' } })
     for (const url of ['/v1/status/leader', '/v1/kv/none', '/v1/kv/a?wait=x']) {
       const response = await api.request('GET', url)
       assert.equal(headerOf(response, 'Access-Control-Allow-Origin'), '*')
       assert.equal(headerOf(response, 'Vary'), 'Accept-Encoding')
     }
-    assert.equal(headerOf(await api.request('GET', '/nope'), 'Access-Control-Allow-Origin'), undefined)
+    for (const url of ['/', '/nope', '/v1/nope']) {
+      assert.equal(headerOf(await api.request('GET', url), 'Access-Control-Allow-Origin'), '*', url)
+    }
   })
 
   test('?passing omits failing instances and keeps Consul’s order', async () => {

@@ -165,16 +165,18 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     const route = router.find(path)
     if (route !== undefined) return respond(request, route, path, query)
     if (router.wantsSlash(path)) return redirect(request, `${path}/`, query)
-    return uiResponse(request, path) ?? withoutRoute(path)
+    return uiResponse(request, path) ?? withHeaders(withoutRoute(path))
   }
 
   function uiResponse(request: HttpRequest, path: string): HttpResponse | Promise<HttpResponse> | undefined {
     const found = options.ui?.(request, path)
-    const withHeaders = (response: HttpResponse) => {
-      response.headers = mergeHeaders(context.headers, response.headers)
-      return response
-    }
     return found instanceof Promise ? found.then(withHeaders) : found && withHeaders(found)
+  }
+
+  /** Adds the configured headers to a response from outside the API. */
+  function withHeaders(response: HttpResponse): HttpResponse {
+    response.headers = mergeHeaders(context.headers, response.headers)
+    return response
   }
 
   /**
