@@ -26,7 +26,7 @@ export type NameScope =
 const INVALID: Form = { kind: 'invalid' }
 const BRANCH: Form = { kind: 'branch' }
 /** Labels that select the lookup type. */
-const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'ingress', 'virtual', 'addr'])
+export const LOOKUP_LABELS = new Set(['service', 'node', 'query', 'connect', 'ingress', 'virtual', 'addr'])
 const REVERSE: NameScope = { kind: 'reverse' }
 const ELSEWHERE: NameScope = { kind: 'elsewhere' }
 

@@ -1,0 +1,121 @@
+/** One agent process with the probe in it. It notices a crash, a frozen main thread, and exceptions in the log. */
+import { type ChildProcess, spawn } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { loggedExceptions } from '../../test/support/leaks.ts'
+import type { ProbeReplies } from './probe.ts'
+
+/** The flags of bin/consul, except that the heap is the same on every machine. */
+const NODE_FLAGS = ['--max-semi-space-size=8', '--max-old-space-size=1536', '--disable-warning=ExperimentalWarning']
+const PROBE_FLAGS = ['--expose-gc', `--import=${join(import.meta.dirname, 'probe.ts')}`]
+/** CPU time without a reply from the probe, after which the agent counts as frozen and is killed. */
+const FROZEN_MS = 3000
+const WATCH_MS = 250
+const OUTPUT_CHARS_MAX = 4000
+const CLOCK_TICK_MS = 10
+
+/** The agent has crashed, or was killed because it froze. */
+export class AgentLost extends Error {
+  readonly kind: 'crash' | 'freeze'
+
+  constructor(kind: 'crash' | 'freeze', message: string) {
+    super(message)
+    this.kind = kind
+  }
+}
+
+export class ProbedAgent {
+  readonly name: string
+  /** Rejects with `AgentLost` when the process has exited. */
+  readonly lost: Promise<never>
+  readonly #child: ChildProcess
+  readonly #waiting = new Map<number, (value: unknown) => void>()
+  #requests = 0
+  #output = ''
+  #exception: string | undefined
+  #frozen = false
+  #started = false
+
+  /** @param checkout runs from its bundle if it has one */
+  constructor(name: string, checkout: string, configFile: string) {
+    this.name = name
+    const bundle = join(checkout, '.cache/command/consul.cjs')
+    const main = existsSync(bundle) ? bundle : join(checkout, 'src/cli/main.ts')
+    const args = [...NODE_FLAGS, ...PROBE_FLAGS, main, 'agent', `-config-file=${configFile}`]
+    this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
+    for (const stream of [this.#child.stdout!, this.#child.stderr!]) stream.on('data', (data) => this.#logged(data))
+    this.#child.on('message', ({ id, value }: { id: number; value: unknown }) => this.#waiting.get(id)?.(value))
+    this.lost = new Promise((_, reject) =>
+      this.#child.once('close', (code, signal) => reject(this.#loss(code ?? signal))),
+    )
+    this.lost.catch(() => {})
+  }
+
+  /** From now on a long pause is a freeze, and no longer the loading of code. */
+  markStarted(): void {
+    this.#started = true
+  }
+
+  /** @throws AgentLost */
+  async ask<What extends keyof ProbeReplies>(what: What): Promise<ProbeReplies[What]> {
+    const id = ++this.#requests
+    const reply = new Promise((resolve) => this.#waiting.set(id, resolve))
+    this.#child.send({ id, what }, () => {})
+    const from = this.cpuMs()
+    const watch = setInterval(() => {
+      if (!this.#started || this.cpuMs() - from < FROZEN_MS) return
+      this.#frozen = true
+      this.#child.kill('SIGKILL')
+    }, WATCH_MS)
+    try {
+      return (await Promise.race([reply, this.lost])) as ProbeReplies[What]
+    } finally {
+      clearInterval(watch)
+      this.#waiting.delete(id)
+    }
+  }
+
+  /** Of the main thread, read from outside. */
+  cpuMs(): number {
+    const { pid } = this.#child
+    try {
+      const fields = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ')
+      return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS
+    } catch {
+      // The process has exited, which `lost` reports.
+      return 0
+    }
+  }
+
+  /** The first exception in the log since the previous call. */
+  takeException(): string | undefined {
+    const exception = this.#exception
+    this.#exception = undefined
+    return exception
+  }
+
+  async kill(): Promise<void> {
+    this.#child.kill('SIGKILL')
+    // A child process of the agent may keep its pipes open.
+    await Promise.race([this.lost.catch(() => {}), delay(5000, undefined, { ref: false })])
+  }
+
+  #logged(data: Buffer): void {
+    // Log lines may quote a whole request.
+    const lines = String(data).split('\n')
+    const text = lines
+      .map((line) => (line.length > 600 ? `${line.slice(0, 300)}…${line.slice(-300)}` : line))
+      .join('\n')
+    this.#output = (this.#output + text).slice(-OUTPUT_CHARS_MAX)
+    this.#exception ??= loggedExceptions(text)[0]?.detail.slice(0, 700)
+  }
+
+  #loss(status: number | string | null): AgentLost {
+    if (this.#frozen) return new AgentLost('freeze', `the ${this.name} did not respond for ${FROZEN_MS} ms of CPU time`)
+    return new AgentLost(
+      'crash',
+      `the ${this.name} exited with ${status}: ${this.#exception ?? this.#output.slice(-700)}`,
+    )
+  }
+}

@@ -1,0 +1,122 @@
+/** The parts of a run, each on a cluster of its own. */
+import { seededRandom } from '../../src/base/random.ts'
+import type { Ids } from '../../test/e2e/authorization/inputs.ts'
+import { type Case, ContentDealer, casesOf } from './cases.ts'
+import type { Role } from './cluster.ts'
+import { typicalInputs } from './examples.ts'
+import type { Report } from './findings.ts'
+import { LOADS, runLoad } from './loads.ts'
+import type { Operation } from './operation.ts'
+import { dnsOperations } from './protocols/dns.ts'
+import { grpcOperations } from './protocols/grpc.ts'
+import { httpOperations } from './protocols/http.ts'
+import { rpcOperations } from './protocols/rpc.ts'
+import { ReadBack } from './read-back.ts'
+import { checkRetention, isKeyCase, SMALL_MEMORY_LIMIT_MB } from './retention.ts'
+import { Search, type SearchOptions, type Totals } from './search.ts'
+import { Session, type SessionOptions } from './session.ts'
+import { valueAt } from './value.ts'
+
+export interface SuiteOptions extends SearchOptions {
+  checkout: string
+  via: Role
+  seed: number
+  /** Repetitive contents for each text field. */
+  contents: number
+  /** Whether a case or load with this ID runs. */
+  selects(id: string): boolean
+  report: Report
+  /** Called with the ID of each operation or load before it runs. */
+  progress?(id: string): void
+}
+
+/** High enough that no request of the search is refused for it. */
+const LARGE_MEMORY_LIMIT_MB = 4096
+const NO_IDS: Ids = { sessions: [''], queries: [''], intentions: [''], policies: [''], roles: [''] }
+
+export function allOperations(ids: Ids = NO_IDS): Operation[] {
+  const inputs = typicalInputs(ids)
+  return [...httpOperations(inputs), ...rpcOperations(inputs), ...grpcOperations(), ...dnsOperations()]
+}
+
+interface Part {
+  /** Precedes the IDs of its cases. */
+  prefix: string
+  includes(grown: Case): boolean
+}
+
+const SIZES: Part = { prefix: '', includes: () => true }
+const RETENTION: Part = { prefix: 'retention ', includes: isKeyCase }
+/** Over much data, a request can multiply its cost by the items of its outermost lists, and by its filter. */
+const UNREADABLE: Part = {
+  prefix: 'unreadable ',
+  includes: ({ operation, path, name }) =>
+    name === 'filter of or' ||
+    (name === 'equal items' && operation.examples.some((each) => path.length <= 2 && valueAt(each, path))),
+}
+
+/** The selected cases, by operation. */
+function selectCases(part: Part, operations: Operation[], { seed, contents, selects }: SuiteOptions): Case[][] {
+  const dealer = new ContentDealer(seededRandom(seed), contents)
+  return operations
+    .map((operation) =>
+      casesOf(operation, dealer)
+        .map((grown) => ({ ...grown, id: part.prefix + grown.id }))
+        .filter((grown) => part.includes(grown) && selects(grown.id)),
+    )
+    .filter((cases) => cases.length > 0)
+}
+
+export function listIds(options: SuiteOptions): string[] {
+  const operations = allOperations()
+  const cases = [SIZES, UNREADABLE, RETENTION].flatMap((part) => selectCases(part, operations, options).flat())
+  return [...cases, ...LOADS.filter(({ id }) => options.selects(id))].map(({ id }) => id)
+}
+
+async function withSession(
+  options: SuiteOptions,
+  own: Pick<SessionOptions, 'memoryLimitMb' | 'unreadable'>,
+  work: (session: Session) => Promise<void>,
+): Promise<void> {
+  const session = await Session.start({ checkout: options.checkout, via: options.via, ...own }, options.report)
+  try {
+    await work(session)
+  } finally {
+    await session.stop()
+  }
+}
+
+export async function runSuite(options: SuiteOptions): Promise<Totals> {
+  const totals: Totals = { cases: 0, accepted: 0, climbed: 0, skipped: 0 }
+  const declared = allOperations()
+  const hasCases = (part: Part) => selectCases(part, declared, options).length > 0
+  for (const part of [SIZES, UNREADABLE].filter(hasCases)) {
+    await withSession(
+      options,
+      { memoryLimitMb: LARGE_MEMORY_LIMIT_MB, unreadable: part === UNREADABLE },
+      async (session) => {
+        const operations = allOperations(session.ids)
+        const search = new Search(session, new ReadBack(session, operations), options, totals)
+        for (const cases of selectCases(part, operations, options)) {
+          options.progress?.(part.prefix + cases[0]!.operation.id)
+          await search.run(cases)
+        }
+      },
+    )
+  }
+  const loads = LOADS.filter(({ id }) => options.selects(id))
+  if (loads.length === 0 && !hasCases(RETENTION)) return totals
+  await withSession(options, { memoryLimitMb: SMALL_MEMORY_LIMIT_MB }, async (session) => {
+    for (const cases of selectCases(RETENTION, allOperations(session.ids), options)) {
+      options.progress?.(RETENTION.prefix + cases[0]!.operation.id)
+      await checkRetention(session, cases)
+      totals.cases += cases.length
+    }
+    for (const load of loads) {
+      options.progress?.(load.id)
+      await runLoad(session, load, options.climbs)
+      totals.cases += 1
+    }
+  })
+  return totals
+}
