@@ -33,8 +33,8 @@ const registrations = [
   { ...node, Service: { ...proxy, Proxy: exposing } },
   { ...node, Service: service, Checks: [{ ...check, ServiceID: 'web' }] },
 ]
-const getTree = { Verb: 'get-tree', Key: '' }
-const rpcGetTree = { KV: { Verb: 'get-tree', DirEnt: { Key: '' } } }
+const getTree = { Verb: 'get-tree', Key: 'secret' }
+const rpcGetTree = { KV: { Verb: 'get-tree', DirEnt: { Key: 'secret' } } }
 
 /** Bodies of HTTP operations, and arguments of RPC methods. */
 export const MORE_BODIES: Record<string, (Fields | Fields[])[]> = {
