@@ -91,14 +91,18 @@ async function callEngine(
       Host: 'docker',
       ...(text === '' ? {} : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) }),
     }
+    let hasResponse = false
     const sent = request({ ...connectOptions, path: base + path, method, headers, signal }, (response) => {
+      hasResponse = true
       const reply = { status: response.statusCode ?? 0, body: new Tail(bytesMax) }
       response.on('data', (chunk: Uint8Array) => reply.body.add(chunk))
-      // The engine is known to reset the connection when the command exits.
       response.on('error', () => {})
       response.on('close', () => (signal.aborted ? reject(new Error('timed out')) : resolve(reply)))
     })
-    sent.on('error', (error) => reject(toError(error)))
+    sent.on('error', (error: NodeJS.ErrnoException) => {
+      // The engine is known to reset the connection when the command exits.
+      if (!hasResponse || error.code !== 'ECONNRESET') reject(toError(error))
+    })
     sent.end(text)
   })
 }

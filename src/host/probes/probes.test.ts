@@ -1,10 +1,11 @@
 /** Every kind of probe against real sockets and programs, checking status and output. */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer as createHttp, type Server } from 'node:http'
 import { createServer as createHttp2, type Http2Server, type ServerHttp2Stream } from 'node:http2'
-import { type AddressInfo, createServer as createTcp, type Server as TcpServer } from 'node:net'
+import { type AddressInfo, createServer as createTcp, type Socket, type Server as TcpServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -445,5 +446,33 @@ suite('Docker', () => {
     assert.match((await docker('c1')).output, /dial unix .*nobody: connect: no such file or directory$/)
     process.env.DOCKER_HOST = 'nonsense'
     assert.equal((await docker('c1')).output, 'unable to parse docker host `nonsense`')
+  })
+
+  test('the exit code decides although the engine resets the connection after the output', async (t) => {
+    let streaming: Socket | undefined
+    const engine = createHttp((request, response) => {
+      if (request.url?.endsWith('/start')) {
+        streaming = request.socket
+        return void streaming.write('HTTP/1.1 200 OK\r\n\r\nprinted')
+      }
+      response.statusCode = request.method === 'POST' ? 201 : 200
+      response.end(JSON.stringify({ Id: 'e1', ExitCode: 0 }))
+    })
+    // A reset discards what the client has not read yet, so wait until it has the response.
+    const resetOnce = () => {
+      streaming?.resetAndDestroy()
+      streaming = undefined
+    }
+    subscribe('http.client.response.finish', resetOnce)
+    const before = process.env.DOCKER_HOST
+    process.env.DOCKER_HOST = `tcp://${await listening(engine)}`
+    t.after(() => {
+      unsubscribe('http.client.response.finish', resetOnce)
+      engine.close()
+      if (before === undefined) delete process.env.DOCKER_HOST
+      else process.env.DOCKER_HOST = before
+    })
+    const result = await run({ kind: 'docker', container: 'c', args: ['x'], timeout: LONG_TIMEOUT_MS, outputMax: 100 })
+    assert.deepEqual(result, { status: 'passing', output: 'printed' })
   })
 })
