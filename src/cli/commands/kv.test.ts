@@ -106,6 +106,14 @@ suite('get', () => {
         out: `${details('a/b', 'hello world')}\n${details('a/empty', '')}\n${details('a/z', 'x\ny', 's-1', 2)}`,
       },
     ],
+    [
+      ['-keys', '-recurse', '-detailed', 'a'],
+      {
+        out: [details('a/b', ''), details('a/empty', ''), details('a/z', '', 's-1', 2)]
+          .map((block) => block.replace('Value', ''))
+          .join('\n'),
+      },
+    ],
     [['-recurse', 'none'], { out: '' }],
     [['-keys', 'a'], { out: 'a/\n' }],
     [['-keys', '-separator=', 'a'], { out: 'a/b\na/empty\na/z\n' }],

@@ -4,6 +4,7 @@ import type { Consul } from '../../api/index.ts'
 import type { KV, KVPair } from '../../api/kv.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { bytesFromText } from '../../base/text.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv-expiry.ts'
 import { withAgent } from '../client.ts'
@@ -88,6 +89,12 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     const { stale, detailed, base64 } = flags
     async function print({ kv }: Consul, key: string): Promise<number> {
       const at = parsePoint(flags.at)
+      if (flags.keys && flags.recurse && detailed) {
+        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) =>
+          bytesFromText(`${position === 0 ? '' : '\n'}${tabbed(metadata(io, pair))}\n\n`),
+        )
+        return 0
+      }
       if (flags.keys) {
         const separator = flags.recurse ? '' : (flags.separator ?? '/')
         for await (const keys of keyPages(kv, key, { stale, at, separator, pageSize })) {
@@ -295,9 +302,8 @@ function valueLine(before: string, pair: KVPair, base64: boolean | undefined): U
   return Buffer.concat([Buffer.from(before), value, NEWLINE])
 }
 
-/** The text before the value. */
-function details(io: Io, pair: KVPair): string {
-  const rows = [
+function metadata(io: Io, pair: KVPair): (readonly [label: string, text: string])[] {
+  return [
     ['CreateIndex', String(pair.CreateIndex)],
     ...(pair.ExpiresAt === undefined ? [] : [['ExpiresAt', pair.ExpiresAt] as const]),
     ['Flags', String(pair.Flags)],
@@ -305,10 +311,13 @@ function details(io: Io, pair: KVPair): string {
     ['LockIndex', String(pair.LockIndex)],
     ['ModifyIndex', String(pair.ModifyIndex)],
     ['Session', pair.Session || '-'],
-    // The label of an empty value is not padded.
-    ['Value', ''],
-  ] as const
-  const text = tabbed(rows)
+  ]
+}
+
+/** The text before the value. */
+function details(io: Io, pair: KVPair): string {
+  const text = tabbed([...metadata(io, pair), ['Value', '']])
+  // The label of an empty value is not padded.
   return pair.Value.length === 0 ? text.trimEnd() : text
 }
 
