@@ -56,10 +56,33 @@ suite('expandSidecar', () => {
     assert.deepEqual(
       result.checks.map(({ check, run }) => [check.Name, run.TCP, run.AliasService]),
       [
-        ['Connect Sidecar Listening', '127.0.0.1:21000', ''],
+        ['Connect Sidecar Listening', '[::1]:21000', ''],
         ['Connect Sidecar Aliasing web1', '', 'web1'],
       ],
     )
+  })
+
+  test('forwards to the socket or port of the service, and is checked where it listens', () => {
+    const cases: [Partial<NodeService>, Partial<NodeService['Proxy']>, target: string, check: string][] = [
+      [{ Port: 80 }, {}, '127.0.0.1:80', '127.0.0.1'],
+      [{ Port: 80, Address: '10.0.0.5' }, {}, '127.0.0.1:80', '10.0.0.5'],
+      [{ Port: 80 }, { LocalServiceAddress: '10.0.0.6' }, '10.0.0.6:80', '10.0.0.6'],
+      [{ Port: 80, Address: '10.0.0.5' }, { LocalServiceAddress: '10.0.0.6' }, '10.0.0.6:80', '10.0.0.5'],
+      [{ SocketPath: '/a' }, {}, '/a:0', '127.0.0.1'],
+      [{ SocketPath: '/a' }, { LocalServiceSocketPath: '/b' }, '/b:0', '127.0.0.1'],
+      [{ Port: 80 }, { LocalServiceSocketPath: '/b' }, '/b:0', '127.0.0.1'],
+      [{ SocketPath: '/a' }, { LocalServiceAddress: '10.0.0.6', LocalServicePort: 81 }, '10.0.0.6:81', '10.0.0.6'],
+    ]
+    for (const [fields, proxy, target, check] of cases) {
+      const definition = { service: { ...EMPTY, Proxy: { ...NO_PROXY, ...proxy } }, checks: [] }
+      const result = expandSidecar({ ...EMPTY, ID: 'a', Service: 'a', ...fields }, definition, [], PORTS)
+      assert.ok(typeof result !== 'string')
+      const { LocalServiceSocketPath = '', LocalServiceAddress, LocalServicePort } = result.service.Proxy
+      assert.deepEqual(
+        [`${LocalServiceSocketPath}${LocalServiceAddress}:${LocalServicePort}`, result.checks[0]!.run.TCP],
+        [target, `${check}:21000`],
+      )
+    }
   })
 
   test('assigns the lowest free port, keeps an existing one, and fails when none is left', () => {

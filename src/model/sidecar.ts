@@ -6,10 +6,12 @@
  */
 import { joinHostPort } from '../base/host-port.ts'
 import { NANOS_PER_SECOND } from '../base/units.ts'
-import type { NodeService } from './catalog.ts'
+import type { ConnectProxyConfig, NodeService } from './catalog.ts'
 import { type CheckSettings, NO_CHECK_SETTINGS } from './check-settings.ts'
 import { type HealthCheck, NO_CHECK } from './health.ts'
 import { withDefaultPort } from './service-ports.ts'
+
+const LOOPBACK = '127.0.0.1'
 
 export interface SidecarCheck {
   check: HealthCheck
@@ -67,14 +69,22 @@ export function expandSidecar(
       ...own,
       DestinationServiceName: own.DestinationServiceName || service.Service,
       DestinationServiceID: own.DestinationServiceID || service.ID,
-      LocalServiceAddress: own.LocalServiceAddress || '127.0.0.1',
-      LocalServicePort: own.LocalServicePort >= 1 ? own.LocalServicePort : withDefaultPort(service).Port,
+      ...applicationAddress(service, own),
     },
   }
   return {
     service: sidecar,
     checks: definition.checks.length > 0 ? definition.checks : defaultChecks(service, sidecar),
   }
+}
+
+/** Completes the address to which the sidecar forwards, unless its definition has a socket, or a host and a port. */
+function applicationAddress(service: NodeService, own: ConnectProxyConfig): Partial<ConnectProxyConfig> {
+  const hasPort = own.LocalServicePort >= 1
+  if (own.LocalServiceSocketPath || (own.LocalServiceAddress !== '' && hasPort)) return {}
+  if (service.SocketPath) return { LocalServiceSocketPath: service.SocketPath }
+  const LocalServicePort = hasPort ? own.LocalServicePort : withDefaultPort(service).Port
+  return { LocalServiceAddress: own.LocalServiceAddress || LOOPBACK, LocalServicePort }
 }
 
 /** Returns the sidecar's current port if it is in the range, otherwise the lowest unused one. */
@@ -96,9 +106,9 @@ function noPortError({ min, max }: PortRange): string {
   return `no port provided for sidecar_service and none left in the configured range [${min}, ${max}]`
 }
 
-function defaultChecks(service: NodeService, { ID, Port, Proxy: proxy }: NodeService): SidecarCheck[] {
-  const host = proxy.LocalServiceAddress
-  const target = joinHostPort(host, Port)
+function defaultChecks(service: NodeService, { ID, Address, Port, Proxy: proxy }: NodeService): SidecarCheck[] {
+  // A proxy listens on its registered address. Without one it listens on all, including that of the application.
+  const target = joinHostPort(Address || proxy.LocalServiceAddress || LOOPBACK, Port)
   const named = (Name: string, run: Partial<CheckSettings>) => ({
     check: { ...NO_CHECK, Name, Status: 'critical', ServiceID: ID },
     run: { ...NO_CHECK_SETTINGS, ...run },

@@ -15,7 +15,7 @@ import { bootstrapEntries } from './bootstrap-entries.ts'
 import { clusterAddresses } from './cluster-addresses.ts'
 import { buildConnect } from './connect.ts'
 import { SYNC_INTERVAL_MS } from './defaults.ts'
-import { buildDefinitions, toleratedErrors } from './definitions.ts'
+import { buildDefinitions, sidecarWarnings, toleratedErrors } from './definitions.ts'
 import { buildDns } from './dns.ts'
 import { ConfigError } from './error.ts'
 import { type ConfigDisk, nodeConfigDisk } from './files.ts'
@@ -66,6 +66,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const certificateProblems: string[] = []
   const config = buildConfig(settings, dev, { ...sources, disk }, { problems, certificateProblems, warnings })
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
+  warnings.push(...sidecarWarnings(config.services))
   const tolerated = toleratedErrors(settings)
   return { config, warnings: [...warnings, ...tolerated], tolerated, paths: [...paths, ...config.tls.paths] }
 }

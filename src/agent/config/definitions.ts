@@ -10,6 +10,8 @@ import { checkSettings } from '../../model/check-settings.ts'
 import { connectProxyConfig, upstream } from '../../model/proxy.ts'
 import { serviceMetaError, weightsError } from '../../model/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../model/service.ts'
+import { serviceError } from '../../model/service-rules.ts'
+import { expandSidecar } from '../../model/sidecar.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../serve/http/decode/definitions.ts'
 import { fromSettings } from './definition-fields.ts'
 import type { Setting, Settings } from './settings.ts'
@@ -42,6 +44,17 @@ export function toleratedErrors(settings: Settings): string[] {
     .map(
       ({ name, socket_path }) => `service ${text(name)} cannot have both socket path ${socket_path} and address/port`,
     )
+}
+
+/** Consul starts with an invalid sidecar in a file, and its service works, so this is no error. */
+export function sidecarWarnings(services: readonly ServiceDefinition[]): string[] {
+  return services.flatMap(({ service, sidecar }) => {
+    const anyPort = { min: 1, max: 1 }
+    const expanded = sidecar && expandSidecar(service, { service: sidecar.service, checks: [] }, [], anyPort)
+    const error = typeof expanded === 'object' ? serviceError(expanded.service) : undefined
+    if (error === undefined) return []
+    return [`the catalog will refuse the sidecar of service ${quoteGo(service.Service)}: ${error.trim()}`]
+  })
 }
 
 /** Default maximum size of a check's output. Source: agent/checks/check.go (DefaultBufSize). */

@@ -234,6 +234,8 @@ export function serviceRegistrations(
   if (sidecarError !== undefined) throw new HttpError(400, sidecarError)
   const sidecarResult = sidecarRegistration(definition, token, options.services, options.sidecarPorts)
   if (typeof sidecarResult === 'string') throw new HttpError(400, `Invalid SidecarService: ${sidecarResult}`)
+  const invalidSidecar = sidecarResult && prefixed('Failed Validation: ', serviceError(sidecarResult.service))
+  if (invalidSidecar !== undefined) throw new HttpError(400, invalidSidecar)
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
     const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)

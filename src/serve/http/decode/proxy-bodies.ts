@@ -8,7 +8,7 @@ import { decoderOf, orZero } from '../../../wire/json/decode-fields.ts'
 
 const exposePath = decoderOf(tables.exposePath, {
   customUnmarshaler: true,
-  snakeCase: ['LocalPathPort', 'ListenerPort'],
+  snakeCase: ['LocalPathPort', 'ListenerPort', 'ParsedFromCheck'],
 })
 
 const expose = decoderOf(tables.exposeConfig, {
@@ -28,6 +28,7 @@ const upstream = decoderOf(tables.upstream, {
     'LocalBindPort',
     'LocalBindSocketPath',
     'LocalBindSocketMode',
+    'MeshGateway',
   ],
 })
 
