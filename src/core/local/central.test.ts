@@ -63,6 +63,26 @@ function setUp(files?: PersistedFiles) {
 }
 
 suite('central configuration', () => {
+  test("an upstream's settings take precedence in any spelling, and central ones fill the rest", () => {
+    const Config = {
+      connect_timeout_ms: 9n,
+      limits: { MaxConnections: 100n, MaxPendingRequests: 50n, MaxConcurrentRequests: null },
+      passive_health_check: { Interval: 0n, MaxFailures: 9n, EnforcingConsecutive5xx: 50n },
+    }
+    const own = {
+      ConnectTimeoutMs: 1,
+      limits: { max_connections: 7, max_concurrent_requests: 8 },
+      passive_health_check: { interval: '3s', enforcing_consecutive_5xx: 0 },
+    }
+    const UpstreamConfigs = [{ Upstream: { ServiceName: { Name: 'a' }, Peer: '' }, Config }]
+    const service = sidecar({ Upstreams: [upstream('a', { Config: own })] })
+    assert.deepEqual(mergedService(service, { ...NO_DEFAULTS, UpstreamConfigs }).Proxy.Upstreams![0]!.Config, {
+      ConnectTimeoutMs: 1,
+      limits: { ...own.limits, MaxPendingRequests: 50n },
+      passive_health_check: { ...own.passive_health_check, MaxFailures: 9n },
+    })
+  })
+
   test('a sidecar requests defaults for its destination service and upstreams, a gateway for itself', () => {
     const Upstreams = [upstream('a'), upstream('q', { DestinationType: 'prepared_query' })]
     assert.deepEqual(centralConfigRequest(sidecar({ Upstreams }), 't', 'dc1'), {

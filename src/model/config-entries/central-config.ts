@@ -178,12 +178,40 @@ function mergedUpstreams(
 /** The protocol of a peered service is determined by its own cluster, so the central one is not applied. */
 function mergedUpstreamConfig(upstream: Upstream, defaults: UntypedMap | null | undefined): UntypedMap | null {
   if (defaults === undefined || defaults === null) return upstream.Config
-  const { mesh_gateway: _movedToMeshGateway, ...merged } = mergedMap(upstream.Config, defaults) ?? {}
+  const { mesh_gateway: _movedToMeshGateway, ...merged } = mergedSettings(upstream.Config ?? {}, defaults)
   if (upstream.DestinationPeer) {
     delete merged.protocol
     if (upstream.Config?.protocol !== undefined) merged.protocol = upstream.Config.protocol
   }
   return isEmpty(merged) ? null : merged
+}
+
+/**
+ * Merges the settings of an upstream, which have several spellings: `max_connections` in a registration is
+ * `MaxConnections` in a config entry. The result has each setting once, in the registration's spelling.
+ * @param isBlock in `limits` and `passive_health_check`, a zero is a value like any other
+ */
+function mergedSettings(own: UntypedMap, defaults: UntypedMap, isBlock = false): UntypedMap {
+  const merged = { ...own }
+  const spellings = new Map(Object.keys(own).map((key) => [settingName(key), key]))
+  for (const [centralKey, value] of Object.entries(defaults)) {
+    const key = spellings.get(settingName(centralKey)) ?? centralKey
+    const before = merged[key]
+    if (isBlock ? before === undefined || before === null : isEmpty(before)) merged[key] = value
+    else if (isMap(value)) merged[key] = mergedBlock(before, value)
+  }
+  return merged
+}
+
+/** HCL writes a block as a list of one map. */
+function mergedBlock(own: unknown, defaults: UntypedMap): unknown {
+  if (Array.isArray(own) && own.length === 1) return [mergedBlock(own[0], defaults)]
+  return isMap(own) ? mergedSettings(own, defaults, true) : own
+}
+
+/** The form in which the keys of a `Config` map are compared. */
+export function settingName(key: string): string {
+  return key.toLowerCase().replaceAll('_', '')
 }
 
 function centralUpstream({ Upstream, Config }: UpstreamServiceConfig): Upstream {

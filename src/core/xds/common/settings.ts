@@ -5,11 +5,11 @@
  */
 import { parseGoDuration } from '../../../base/go-duration.ts'
 import type { Nanos } from '../../../base/units.ts'
+import { settingName } from '../../../model/config-entries/central-config.ts'
 import { UINT32_MAX } from './values.ts'
 
 export type Warn = (message: string) => void
 
-const normalizeKey = (key: string) => key.toLowerCase().replaceAll('_', '')
 const isMap = (value: unknown): value is object => typeof value === 'object' && value !== null && !Array.isArray(value)
 const unwrap = (value: unknown): unknown => (Array.isArray(value) && value.length === 1 ? value[0] : value)
 
@@ -22,7 +22,10 @@ export class Settings {
   /** @param path names the map in warnings */
   constructor(map: object | null | undefined, path: string, warn: Warn) {
     this.#entries = Object.entries(map ?? {})
-    this.#values = new Map(this.#entries.map(([key, value]) => [normalizeKey(key), value]))
+    // Consul's agents register unset central settings as null, beside the proxy's own in another spelling.
+    this.#values = new Map(
+      this.#entries.filter(([, value]) => value !== null).map(([key, value]) => [settingName(key), value]),
+    )
     this.#path = path
     this.#warn = warn
   }
@@ -69,7 +72,7 @@ export class Settings {
   }
 
   #read<T>(key: string, expected: string, convert: (value: unknown) => T | undefined): T | undefined {
-    const value = unwrap(this.#values.get(normalizeKey(key)))
+    const value = unwrap(this.#values.get(settingName(key)))
     if (value === undefined || value === null) return undefined
     const converted = convert(value)
     if (converted === undefined) this.#warn(`ignoring ${this.#path}.${key}: it must be ${expected}`)
