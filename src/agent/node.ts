@@ -233,7 +233,8 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
     xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
   })
   const updatesPerSecond = () => xdsUpdatesPerSecond
-  const defaultAllow = !config.acl.enabled || config.acl.defaultPolicy === 'allow'
+  // As in Consul, Envoy enforces the default policy even while ACLs are disabled.
+  const defaultAllow = config.acl.defaultPolicy === 'allow'
   deps.grpc.add(
     xdsMethods({ host, backend, resolveToken, defaultAllow, updatesPerSecond, clusterSize: deps.clusterSize }),
   )

@@ -31,8 +31,15 @@ export interface App {
   stop(): Promise<void>
 }
 
-/** An HTTP application responds with an `Echo`. A TCP application answers each line with `NAME:LINE`. */
-export async function startApp(name: string, protocol: 'http' | 'http2' | 'tcp' = 'http', port = 0): Promise<App> {
+/**
+ * An HTTP application responds with an `Echo`. A TCP application answers each line with `NAME:LINE`.
+ * @param port of 127.0.0.1, or the path of a Unix socket
+ */
+export async function startApp(
+  name: string,
+  protocol: 'http' | 'http2' | 'tcp' = 'http',
+  port: number | string = 0,
+): Promise<App> {
   async function respond(
     incoming: Readable & { method?: string; url?: string; headers: IncomingHttpHeaders },
     response: { writeHead(status: number, headers: Record<string, string>): { end(body: string): unknown } },
@@ -64,7 +71,7 @@ export async function startApp(name: string, protocol: 'http' | 'http2' | 'tcp' 
     sockets.add(socket)
     socket.on('error', () => {}).on('close', () => sockets.delete(socket))
   })
-  await once(server.listen(port, '127.0.0.1'), 'listening')
+  await once(server.listen(typeof port === 'string' ? { path: port } : { port, host: '127.0.0.1' }), 'listening')
   const app: App = {
     name,
     port: (server.address() as AddressInfo).port,
