@@ -24,7 +24,7 @@ export interface PeeredKinds {
 }
 
 const XFCC = 'x-forwarded-client-cert'
-const EXPORTS = ['api', 'db', 'alias', 'legacy', 'rpc']
+const EXPORTS = ['api', 'db', 'alias', 'legacy', 'rpc', 'inline']
 const PEERING_READ = 'peering = "read"'
 
 /** The failures while a test waits for a route would otherwise eject the peer's gateway for 30 s. */
@@ -112,6 +112,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
       imported('alias', 'remote'),
       imported('legacy', 'remote'),
       imported('rpc', 'local'),
+      imported('inline', 'remote'),
     ]
     ;[eastGateway, westGateway, api, db, web, batch] = await Promise.all([
       east.gateway('mesh', { rules: PEERING_READ }),
@@ -342,6 +343,23 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
         `exported~api.default.dc1.internal.${eastDomain}`,
       ])
         assert.equal(await send(port, sni, genuine, request), '', sni)
+    })
+
+    test('a service that speaks HTTP only by its registration is reached, under its intentions', async () => {
+      const [eastDomain, westDomain] = await Promise.all([trustDomainOf(east), trustDomainOf(west)])
+      const id = (domain: string, service: string) => `spiffe://${domain}/ns/default/dc/dc1/svc/${service}`
+      await east.config(intentions('inline', fromWest('web'), { Name: 'batch', Action: 'allow' }))
+      await east.service('inline', { proxy: { Config: { protocol: 'http' } } })
+      const claim = { [XFCC]: `URI=${id(eastDomain, 'batch')}` }
+      const { headers } = await west.reaches(web.upstream('inline'), 'inline', { headers: claim })
+      assert.deepEqual(String(headers[XFCC]).match(/URI=[^,;]+/g), [`URI=${id(westDomain, 'web')}`])
+      const sni = `inline.default.default.west.external.${eastDomain}`
+      const reply = async (...uris: string[]) =>
+        send(eastGateway.port, sni, await westCa.issue({ uris }), 'GET / HTTP/1.1\r\nHost: inline\r\n\r\n')
+      assert.equal(await reply(id(westDomain, 'web')), 'HTTP/1.1 200 OK')
+      assert.equal(await reply(id(westDomain, 'batch')), 'HTTP/1.1 403 Forbidden')
+      assert.notEqual(await reply(id(westDomain, 'web'), id(eastDomain, 'batch')), 'HTTP/1.1 200 OK')
+      assert.equal(await reply(id(eastDomain, 'batch')), '')
     })
 
     test('the authorize endpoint tells a peer from the local service', async () => {

@@ -73,3 +73,13 @@ export function byGateway(issuer: Issuer, localTrustDomain: string): Required<Ca
     anyone: identity('[^/,]+', '[^/]+'),
   }
 }
+
+/** For a header that describes only the caller's own certificate. Applications could take any of its URIs for the caller. */
+export const SEVERAL_URIS = forwarded('^.*;URI=.*;URI=.*$')
+
+/** A peer's HTTP callers whose connections the gateway passes through encrypted. */
+export function byPeerCertificate(issuer: Issuer): Callers {
+  const { service, anyService } = byCertificate(issuer)
+  const alone = (identity: Principal): Principal => ({ and_ids: { ids: [identity, { not_id: SEVERAL_URIS }] } })
+  return { service: (name) => alone(service(name)), anyService: alone(anyService) }
+}

@@ -13,7 +13,15 @@ import { adsSource } from '../common/values.ts'
 import { isAtLeast } from '../common/versions.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'
 import type { PeerBundle, ProxyReader } from '../reader.ts'
-import { byCertificate, byGateway, meshGateway, XFCC } from './callers.ts'
+import {
+  byCertificate,
+  byGateway,
+  byPeerCertificate,
+  type Callers,
+  meshGateway,
+  SEVERAL_URIS,
+  XFCC,
+} from './callers.ts'
 import { ALWAYS, NEVER, withSourcedMetadata } from './conditions.ts'
 import { headerCopier } from './headers.ts'
 import { JWT_FILTER, jwtVerification } from './jwt.ts'
@@ -80,27 +88,55 @@ export function httpAuthorization(
     },
     own: decidingIntentions(all),
   }
-  const intentions = [...new Set([local, ...remote].flatMap(({ own }) => own))]
+  // Even under default allow, a gateway passes only with the identity of a peer that the service is exported to.
+  const unknown = remote.map(({ callers }): Principal => ({ not_id: callers.anyone }))
+  return httpFilters(reader, proxy, config, {
+    clusters: [local, ...remote],
+    denied: unknown.length === 0 ? gateway : { and_ids: { ids: [gateway, ...unknown] } },
+    suffix: proxy.service.Kind === 'connect-proxy' ? '' : `:${service}`,
+  })
+}
+
+/** Like `httpAuthorization`, for a sidecar's chain that accepts this peer's certificates instead of the local ones. */
+export function peerHttpAuthorization(
+  reader: ProxyReader,
+  proxy: ProxyInput,
+  config: ProxyConfig,
+  peer: PeerBundle,
+): HttpFilter[] {
+  const all = reader.read('intentions', { destination: proxy.service.Proxy.DestinationServiceName })
+  const cluster = { callers: byPeerCertificate(peer), own: peerIntentions(all, peer.peer, proxy.defaultAllow) }
+  return httpFilters(reader, proxy, config, { clusters: [cluster], denied: SEVERAL_URIS, suffix: `:peer:${peer.peer}` })
+}
+
+interface HttpCallers {
+  /** The callers of each cluster, and the intentions that decide for them. */
+  clusters: readonly { callers: Callers; own: readonly Intention[] }[]
+  /** Refused even under default allow. */
+  denied: Principal
+  /** A filter's name is also the name of its ECDS resource, so chains with different rules need different suffixes. */
+  suffix: string
+}
+
+function httpFilters(
+  reader: ProxyReader,
+  proxy: ProxyInput,
+  config: ProxyConfig,
+  { clusters, denied, suffix }: HttpCallers,
+): HttpFilter[] {
+  const { defaultAllow } = proxy
+  const intentions = [...new Set(clusters.flatMap(({ own }) => own))]
   const permissions = intentions.flatMap(({ Permissions }) => Permissions ?? [])
   const requirements: (JwtRequirement | null)[] = [...intentions, ...permissions].map(({ JWT }) => JWT)
   const jwt = jwtVerification(reader, proxy, requirements)
   const context = { ...jwt, defaultAllow, warn: (message: string) => reader.warn(message) }
   const forEnvoy = (each: Permission) => (isAtLeast(proxy.envoyVersion, '1.33') ? withSourcedMetadata(each) : each)
-  const clusters = [local, ...remote].map(({ callers, own }) => ({
+  const sources = clusters.map(({ callers, own }) => ({
     callers,
     exceptions: new Map(own.map((each) => [each.SourceName, forEnvoy(exceptions(each, context))])),
   }))
-  // Even under default allow, a gateway passes only with the identity of a peer that the service is exported to.
-  const unknown = remote.map(({ callers }): Principal => ({ not_id: callers.anyone }))
-  const rules = rbacRules(
-    clusters,
-    defaultAllow,
-    unknown.length === 0 ? gateway : { and_ids: { ids: [gateway, ...unknown] } },
-  )
-
+  const rules = rbacRules(sources, defaultAllow, denied)
   config.clusters.push(...jwt.clusters.filter(({ name }) => !config.clusters.some((other) => other.name === name)))
-  // A filter's name is also the name of its ECDS resource, and a gateway has filters for each of its services.
-  const suffix = proxy.service.Kind === 'connect-proxy' ? '' : `:${service}`
   return [
     discovered(config, `consul.intentions.headers${suffix}`, headerCopier(permissions.flatMap(headersOf))),
     discovered(config, JWT_FILTER + suffix, jwt.filter),

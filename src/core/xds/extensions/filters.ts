@@ -89,7 +89,8 @@ function inserted<T extends { name?: string }>(
 ): T[] {
   const last = Math.max(filters.length - 1, 0)
   if (location === 'First' || location === 'Last') return filters.toSpliced(location === 'First' ? 0 : last, 0, filter)
-  const names = filters.map(({ name }) => name)
+  // The filters of intentions have a suffix in the chain of a peer, or of a gateway's service.
+  const names = filters.map(({ name }) => (name?.startsWith(`${filterName}:`) ? filterName : name))
   const match = location.endsWith('FirstMatch') ? names.indexOf(filterName) : names.lastIndexOf(filterName)
   const index = location.startsWith('After') ? match + 1 : match
   check(match >= 0 && index <= last, `failed to find insert location "${location}" for "${filterName}"`)

@@ -2,7 +2,12 @@
 import { pack, unpack } from '../../../model/envoy/any.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener } from '../../../model/envoy/types.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
-import { forwardedIdentity, httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
+import {
+  forwardedIdentity,
+  httpAuthorization,
+  networkAuthorization,
+  peerHttpAuthorization,
+} from '../authorization/inbound.ts'
 import { circuitBreakers, protocolOptions } from '../common/clusters.ts'
 import { staticAssignment } from '../common/endpoints.ts'
 import {
@@ -17,7 +22,7 @@ import { parseCluster, parseListener } from '../common/overrides.ts'
 import { downstreamTls, LEAF_SECRET } from '../common/tls.ts'
 import { durationMs, isIp, socketAddress } from '../common/values.ts'
 import { addPeerCallersSecret, callingPeers, peerCallersSecret } from '../peering/trust.ts'
-import type { PeerBundle } from '../reader.ts'
+import type { CatalogReader, PeerBundle } from '../reader.ts'
 import type { Sidecar } from './context.ts'
 
 const CONNECTION_MANAGER = 'envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager'
@@ -82,16 +87,22 @@ export function inboundAddress({ settings, proxy, reader }: Sidecar): string {
 }
 
 function publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerBundle[]): Listener {
-  const { reader, proxy, settings } = sidecar
+  const { reader, proxy, settings, config } = sidecar
   const { Port, Proxy: own } = proxy.service
   const { accessLogs } = sidecar.shared
   const limit = settings.maxInboundConnections > 0 ? [connectionLimit(settings.maxInboundConnections)] : []
   const isHttp = isHttpLike(settings.protocol)
-  const toApplication = [...limit, tcpProxy({ statPrefix: PUBLIC_LISTENER, cluster, accessLogs })]
+  const service = own.DestinationServiceName
+  const toApplication = [
+    ...limit,
+    isHttp ? inboundHttp(sidecar, cluster, [], []) : tcpProxy({ statPrefix: PUBLIC_LISTENER, cluster, accessLogs }),
+  ]
   const filters = isHttp
-    ? [...limit, inboundHttp(sidecar, cluster, peers)]
-    : [networkAuthorization(reader, proxy, own.DestinationServiceName), ...toApplication]
-  const peerChains = isHttp ? [] : peers.map((peer) => peerChain(sidecar, { filters: toApplication }, peer))
+    ? [...limit, inboundHttp(sidecar, cluster, peers, httpAuthorization(reader, proxy, config, service, peers))]
+    : [networkAuthorization(reader, proxy, service), ...toApplication]
+  const peerChains = directPeers(sidecar, isHttp, peers).map((peer) =>
+    peerChain(sidecar, { filters: toApplication }, peer),
+  )
   const listener = baseListener({
     name: PUBLIC_LISTENER,
     bind: { address: inboundAddress(sidecar), port: settings.bindPort || Port },
@@ -122,22 +133,52 @@ function publicListener(sidecar: Sidecar, cluster: string, peers: readonly PeerB
 }
 
 /**
+ * The peers that reach a filter chain with their own certificates. Mesh gateways go by the protocol in config entries, so
+ * they also pass on the connections to a sidecar that speaks HTTP only by its registration.
+ */
+function directPeers({ reader, proxy }: Sidecar, isHttp: boolean, peers: readonly PeerBundle[]): readonly PeerBundle[] {
+  if (!isHttp || peers.length === 0) return peers
+  const request = { service: proxy.service.Proxy.DestinationServiceName, datacenter: proxy.datacenter }
+  return reader.derive(isExportedAsHttp, request) ? [] : peers
+}
+
+function isExportedAsHttp(reader: CatalogReader, request: { service: string; datacenter: string }): boolean {
+  return isHttpLike(reader.read('chain', request)?.Protocol ?? '')
+}
+
+/**
  * A peer's TCP connections pass the mesh gateway encrypted. Their SNI selects a chain with only that peer's roots and
  * intentions, since Envoy's RBAC filter would accept any name that a peer's CA adds to a certificate.
  */
-function peerChain({ reader, proxy, settings, config }: Sidecar, chain: FilterChain, peer: PeerBundle): FilterChain {
+function peerChain(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): FilterChain {
+  const { reader, settings, config } = sidecar
   const sni = exportedSni('*', peer.peer, reader.read('trustDomain', {})).toLowerCase()
   addPeerCallersSecret(config, peer)
   return {
     ...chain,
     ...(chain.name && { name: `${chain.name}:${peer.peer}` }),
     filter_chain_match: { ...chain.filter_chain_match, server_names: [sni] },
-    filters: [
-      networkAuthorization(reader, proxy, proxy.service.Proxy.DestinationServiceName, peer),
-      ...(chain.filters ?? []),
-    ],
+    filters: peerFilters(sidecar, chain, peer),
     transport_socket: downstreamTls(reader, settings.protocol, LEAF_SECRET, peerCallersSecret(peer.peer)),
   }
+}
+
+function peerFilters(sidecar: Sidecar, chain: FilterChain, peer: PeerBundle): Filter[] {
+  const { reader, proxy, config } = sidecar
+  const filters = chain.filters ?? []
+  const manager = managerOf(sidecar, chain)
+  if (manager === undefined)
+    return [networkAuthorization(reader, proxy, proxy.service.Proxy.DestinationServiceName, peer), ...filters]
+  const typed_config = pack(CONNECTION_MANAGER, {
+    ...manager,
+    http_filters: [...peerHttpAuthorization(reader, proxy, config, peer), ...(manager.http_filters ?? [])],
+    // The peer's own header, and the subject and DNS names of its certificates, could look like another identity.
+    ...((manager.forward_client_cert_details ?? 'SANITIZE') !== 'SANITIZE' && {
+      forward_client_cert_details: 'SANITIZE_SET',
+      set_current_client_cert_details: { cert: true, chain: true, uri: true },
+    }),
+  })
+  return filters.with(-1, { ...filters.at(-1), typed_config })
 }
 
 function connectionLimit(max_connections: number): Filter {
@@ -151,9 +192,10 @@ function connectionLimit(max_connections: number): Filter {
 }
 
 function inboundHttp(
-  { reader, proxy, settings, shared, config }: Sidecar,
+  { reader, settings, shared }: Sidecar,
   cluster: string,
   peers: readonly PeerBundle[],
+  authorization: readonly HttpFilter[],
 ): Filter {
   const { protocol, localRequestTimeoutMs, localIdleTimeoutMs } = settings
   const forwardsCaller = protocol !== 'grpc' && !reader.read('meshConfig', {})?.HTTP?.SanitizeXForwardedClientCert
@@ -171,11 +213,7 @@ function inboundHttp(
       name: PUBLIC_LISTENER,
       virtual_hosts: [{ name: PUBLIC_LISTENER, domains: ['*'], routes: [{ match: { prefix: '/' }, route }] }],
     },
-    filters: [
-      ...httpAuthorization(reader, proxy, config, proxy.service.Proxy.DestinationServiceName, peers),
-      ...filters,
-      ...(forwardsCaller ? [CALLER_METADATA] : []),
-    ],
+    filters: [...authorization, ...filters, ...(forwardsCaller ? [CALLER_METADATA] : [])],
     forwardClientCert,
   })
 }
@@ -185,10 +223,14 @@ function customPublicListener(sidecar: Sidecar, peers: readonly PeerBundle[]): L
   const listener = parseListener(sidecar.settings.publicListenerJson, 'envoy_public_listener_json')
   const { filter_chains, default_filter_chain, listener_filters = [] } = listener
   const own = filter_chains?.map((chain) => secured(sidecar, chain, peers))
-  // Peers get a copy of each TCP chain that does not select by SNI itself.
+  // Peers get a copy of each chain that does not select by SNI itself.
   const peerChains = (filter_chains ?? [])
-    .filter((chain) => managerOf(sidecar, chain) === undefined && !chain.filter_chain_match?.server_names?.length)
-    .flatMap((chain) => peers.map((peer) => peerChain(sidecar, chain, peer)))
+    .filter((chain) => !chain.filter_chain_match?.server_names?.length)
+    .flatMap((chain) =>
+      directPeers(sidecar, managerOf(sidecar, chain) !== undefined, peers).map((peer) =>
+        peerChain(sidecar, chain, peer),
+      ),
+    )
   const inspects = listener_filters.some(
     ({ typed_config }) => typed_config?.['@type'] === TLS_INSPECTOR.typed_config?.['@type'],
   )
