@@ -32,6 +32,16 @@ suite('configuration check', () => {
     assert.match(later.text, /missing: an agent would not start: .*added in Consul 2\.1.*speling/s)
   })
 
+  test('Envoy overrides in a service definition need mesh:write', () => {
+    const service =
+      'service { name = "web", connect { sidecar_service { proxy { config { envoy_tracing_json = "{}" } } } } }'
+    const { safe, text } = read('tracing.hcl', service)
+    assert.equal(safe, true)
+    assert.match(text, /^differs: web \(Proxy.Config.envoy_tracing_json\): .*mesh:write/)
+    const optOut = read('opt-out.hcl', `${service}\nproconsul { envoy_overrides_need_mesh_write = false }`)
+    assert.doesNotMatch(optOut.text, /mesh:write/)
+  })
+
   test('the Raft log backend is a difference, not a loss', () => {
     const { safe, text } = read(
       'open.hcl',

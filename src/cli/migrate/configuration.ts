@@ -3,10 +3,12 @@ import { statSync } from 'node:fs'
 import { loadConfig } from '../../agent/config/build.ts'
 import { ConfigError } from '../../agent/config/error.ts'
 import { nodeConfigDisk } from '../../agent/config/files.ts'
+import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { gatherSettings } from '../../agent/config/sources.ts'
 import { inactiveKeys } from '../../agent/config/support.ts'
 import { interfaces } from '../../host/net/interfaces.ts'
-import type { Finding } from './finding.ts'
+import { proxyOverrides } from '../../model/envoy-overrides.ts'
+import { type Finding, NEEDS_MESH_WRITE } from './finding.ts'
 
 /** Placeholders for required settings that often come from flags or the environment. */
 const PLACEHOLDERS = { data_dir: '/proconsul-migrate-check', bind_addr: '127.0.0.1' }
@@ -40,14 +42,25 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     for (const [key, says] of Object.entries(DIFFERENCES))
       if (given.some((each) => each === key || each.startsWith(`${key}.`)))
         findings.push({ standing: 'differs', subject, says })
-    const { warnings } = loadConfig({ args, hostname: 'here', interfaces: interfaces(), given: PLACEHOLDERS })
+    const { config, warnings } = loadConfig({ args, hostname: 'here', interfaces: interfaces(), given: PLACEHOLDERS })
     // Report only Proconsul's own warnings; Consul prints the others too.
     const ours = warnings.filter((warning) => /^Proconsul does not/.test(warning))
     findings.push(...ours.map((says): Finding => ({ standing: 'missing', subject, says })))
+    findings.push(...overrides(config).map((says): Finding => ({ standing: 'differs', subject, says })))
     if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })
   } catch (error) {
     if (!(error instanceof ConfigError)) return [{ standing: 'unseen', subject, says: (error as Error).message }]
     findings.push({ standing: 'missing', subject, says: `an agent would not start: ${error.message.trim()}` })
   }
   return findings
+}
+
+/** A file without `acl` may be one of several, so only an explicit opt-out silences this. */
+function overrides({ services, acl }: RuntimeConfig): string[] {
+  if (acl.envoyOverridesUnrestricted) return []
+  return services.flatMap(({ service, sidecar }) =>
+    [...proxyOverrides(service.Proxy), ...proxyOverrides(sidecar?.service.Proxy)].map(
+      ({ path }) => `${service.Service} (${path}): with ACLs, ${NEEDS_MESH_WRITE}`,
+    ),
+  )
 }

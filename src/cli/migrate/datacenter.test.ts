@@ -18,6 +18,9 @@ const PLAIN: Responses = {
   '/v1/internal/ui/services': [SERVERS, { Name: 'web', Nodes: ['a'] }],
   '/v1/connect/ca/configuration': { Provider: 'consul', Config: {} },
   '/v1/acl/auth-methods': ACL_OFF,
+  '/v1/connect/intentions': [],
+  '/v1/config/proxy-defaults': [],
+  '/v1/config/service-defaults': [],
 }
 
 async function check(responses: Responses) {
@@ -94,6 +97,8 @@ suite('datacenter check', () => {
 
   test('proxies and gateways are supported, but Consul before 1.16 may run an Envoy that is too old', async () => {
     const services = {
+      '/v1/catalog/service/edge': [],
+      '/v1/catalog/service/web-sidecar-proxy': [],
       '/v1/internal/ui/services': [
         SERVERS,
         { Name: 'edge', Kind: 'ingress-gateway', Nodes: ['a'] },
@@ -105,6 +110,53 @@ suite('datacenter check', () => {
     const old = await check(services)
     assert.match(old.text, /1 gateway: an Envoy older than 1\.23 must be upgraded/)
     assert.deepEqual([current.safe, old.safe], [true, true])
+  })
+
+  test('wildcard intentions that cross are reported, unless they agree or an exact one decides', async () => {
+    const intention = (SourceName: string, DestinationName: string, Action?: string, SourcePeer?: string) => ({
+      SourceName,
+      DestinationName,
+      Action,
+      SourcePeer,
+    })
+    const { safe, findings } = await check({
+      '/v1/connect/intentions': [
+        intention('web', '*', 'deny'),
+        intention('admin', '*', 'allow'),
+        intention('remote', '*', 'deny', 'east'),
+        intention('*', '*', 'deny'),
+        intention('*', 'api', 'allow'),
+        intention('*', 'cache', 'allow'),
+        intention('web', 'cache', 'deny'),
+        intention('*', 'db', 'deny'),
+        intention('*', 'with-permissions'),
+      ],
+    })
+    const reported = findings.filter(({ subject }) => subject === 'intentions')
+    assert.equal(safe, true)
+    assert.deepEqual(
+      reported.map(({ says }) => /^(.*?): .*(default \w+)/.exec(says)!.slice(1)),
+      [
+        ['web => api, web => with-permissions', 'default allow'],
+        ['admin => db, admin => with-permissions', 'default deny'],
+      ],
+    )
+  })
+
+  test("with ACLs, a proxy's own Envoy overrides are reported, but not those from config entries", async () => {
+    const central = { envoy_stats_config_json: '{"a":1}' }
+    const proxy = (DestinationServiceName: string, Config: object) => [
+      { ServiceProxy: { DestinationServiceName, Config } },
+    ]
+    const mesh = {
+      '/v1/internal/ui/services': [SERVERS, ...['a', 'b'].map((Name) => ({ Name, Kind: 'connect-proxy' }))],
+      '/v1/config/proxy-defaults': [{ Kind: 'proxy-defaults', Name: 'global', Config: central }],
+      '/v1/catalog/service/a': proxy('web', { ...central, envoy_tracing_json: '{}' }),
+      '/v1/catalog/service/b': proxy('api', { ...central, protocol: 'http' }),
+    }
+    assert.doesNotMatch((await check(mesh)).text, /mesh:write/)
+    const { text } = await check({ ...mesh, '/v1/acl/auth-methods': [], '/v1/acl/tokens': [], '/v1/acl/roles': [] })
+    assert.match(text, /Envoy overrides +a \(Proxy.Config.envoy_tracing_json\): .*mesh:write/)
   })
 
   test('a permission error is reported as unseen, not as unused', async () => {

@@ -3,7 +3,8 @@
 import { type AgentMember, ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { templatedLabel, templatedPolicy } from '../../model/acl-templates.ts'
-import type { Finding, Standing } from './finding.ts'
+import { type Finding, NEEDS_MESH_WRITE, type Standing } from './finding.ts'
+import { crossedIntentions, registeredOverrides } from './mesh.ts'
 
 /** Range of Consul versions tested in a mixed datacenter with Proconsul. */
 const TESTED_VERSIONS = { from: [1, 8], to: [1, 16] } as const
@@ -74,6 +75,27 @@ const CHECKS: Readonly<Record<string, Check>> = {
       : finding('same', inUse)
   },
 
+  async intentions(consul) {
+    const { value } = await consul.intention.list({ stale: true })
+    return [...Map.groupBy(crossedIntentions(value), ({ action }) => action)].flatMap(([action, crossed]) => {
+      const pairs = crossed.map(({ source, destination }) => `${source} => ${destination}`).join(', ')
+      const [policy, consuls] = action === 'deny' ? ['allow', 'refuse'] : ['deny', 'admit']
+      return finding(
+        'differs',
+        `${pairs}: the intention "* => destination" decides, whereas under default ${policy} Consul's Envoys ` +
+          `${consuls} these callers by "source => *"; add an exact intention for each pair`,
+      )
+    })
+  },
+
+  async 'Envoy overrides'(consul) {
+    const { value: services } = await consul.ui.services({ stale: true })
+    const proxies = services.filter(({ Kind }) => Kind).map(({ Name }) => Name)
+    const overrides = await registeredOverrides(consul, proxies)
+    if (overrides.length === 0 || (await authMethods(consul)) === undefined) return []
+    return finding('differs', `${overrides.join(', ')}: ${NEEDS_MESH_WRITE}`)
+  },
+
   async 'certificate authority'(consul) {
     const { Provider } = await consul.connect.configuration({ stale: true })
     return Provider === 'aws-pca'
@@ -82,10 +104,7 @@ const CHECKS: Readonly<Record<string, Check>> = {
   },
 
   async 'access control'(consul) {
-    const methods = await consul.acl.authMethods.list().catch((error: unknown) => {
-      if (error instanceof ApiError && /ACL support disabled/.test(error.body)) return undefined
-      throw error
-    })
+    const methods = await authMethods(consul)
     if (methods === undefined) return finding('same', 'off')
     const unknown = methods.value.filter(({ Type }) => !['aws-iam', 'jwt', 'kubernetes', 'oidc'].includes(Type))
     const { value: tokens } = await consul.acl.tokens.list({ stale: true })
@@ -130,6 +149,14 @@ async function allMembers(consul: Consul): Promise<AgentMember[]> {
   const members = await consul.agent.members()
   if (members.length === 0) throw new Error(lacks('node:read'))
   return members
+}
+
+/** Undefined if ACLs are disabled. */
+function authMethods(consul: Consul) {
+  return consul.acl.authMethods.list().catch((error: unknown) => {
+    if (error instanceof ApiError && /ACL support disabled/.test(error.body)) return undefined
+    throw error
+  })
 }
 
 const lacks = (permission: string) => `the token lacks ${permission}: use a management token`

@@ -14,6 +14,9 @@ export interface Finding {
   says: string
 }
 
+export const NEEDS_MESH_WRITE =
+  'registering this setting needs mesh:write: grant it, move the setting to a config entry, or set proconsul.envoy_overrides_need_mesh_write = false'
+
 const HEADINGS: Record<Standing, string> = {
   missing: 'In use, but missing in Proconsul',
   unseen: 'Could not be checked',
