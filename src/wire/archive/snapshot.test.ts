@@ -55,6 +55,23 @@ suite('an encoded state', () => {
     }
   })
 
+  test('of Consul 1.11 or 1.12, whose virtual IPs name no peer, keeps each with its service', () => {
+    const stored = ['db', 'web'].map((Name, i) => ({
+      type: 32,
+      value: { Service: { Name }, IP: String.fromCharCode(0, 0, 0, i + 1) },
+    }))
+    const { rows, summary } = load([stateOf(stored)])
+    assert.deepEqual(summary.unknown, [])
+    const found = rows.read((txn) => [...txn.prefix('service-virtual-ips', '')])
+    assert.deepEqual(
+      found.map(({ Service, IP }) => [Service, IP?.at(-1)]),
+      [
+        [{ ServiceName: { Name: 'db' }, Peer: '' }, 1],
+        [{ ServiceName: { Name: 'web' }, Peer: '' }, 2],
+      ],
+    )
+  })
+
   test('round-trips every table, the table indexes and pending chunks', () => {
     const rows = sampleRows()
     const pending: PendingChunk[] = [

@@ -7,20 +7,31 @@ import type {
   ServiceVirtualIp,
   VirtualIpRequest,
 } from '../../model/virtual-ip.ts'
-import { bool, bytes, list, openStruct, RAFT_INDEX, sparse, struct, text } from '../schema.ts'
+import { bool, bytes, type Codec, list, openStruct, RAFT_INDEX, sparse, struct, text } from '../schema.ts'
 import { QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 
-export const peeredServiceName = openStruct<PeeredServiceName>({
-  ServiceName: openStruct<{ Name: string }>({ Name: text }),
-  Peer: text,
-})
+const PEERED_NAME = { ServiceName: openStruct<{ Name: string }>({ Name: text }), Peer: text }
 
-export const serviceVirtualIp = openStruct<ServiceVirtualIp>({
+export const peeredServiceName = openStruct<PeeredServiceName>(PEERED_NAME)
+
+/** Consul 1.11 and 1.12 had no peers, and stored the service's name in `Service.Name`. */
+type StoredVirtualIp = ServiceVirtualIp & { Service: { Name?: string } }
+
+const storedVirtualIp = openStruct<StoredVirtualIp>({
   ...RAFT_INDEX,
-  Service: peeredServiceName,
+  Service: openStruct<StoredVirtualIp['Service']>({ ...PEERED_NAME, Name: sparse(text) }),
   IP: bytes,
   ManualIPs: list(text),
 })
+
+export const serviceVirtualIp: Codec<ServiceVirtualIp> = {
+  ...storedVirtualIp,
+  read(from) {
+    const row = storedVirtualIp.read(from)
+    const { Name } = row.Service
+    return Name === undefined ? row : { ...row, Service: { ServiceName: { Name }, Peer: '' } }
+  },
+}
 
 export const freeVirtualIp = openStruct<FreeVirtualIp>({ IP: bytes, IsCounter: bool })
 
