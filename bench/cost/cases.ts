@@ -23,11 +23,14 @@ export interface Case extends Omit<Growth, 'make'> {
   operation: Operation
   path: Path
   token: TokenName
+  /** Whether an agent that accepts the request may store the part that grows. */
+  stores: boolean
   request(size: number): Value
 }
 
 /** A key of every map. */
 const KEY = 'k'
+const NEVER_STORED = /^(headers|query$|query\.(token|pretty|dc)|Token$|Datacenter$)/
 let salts = 0
 
 /** Hands out the repetitive contents in turn to the fields with one name, so that together they get all of them. */
@@ -61,6 +64,7 @@ export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
           operation,
           path,
           token,
+          stores: operation.writes && !NEVER_STORED.test(path.join('.')),
           request: (size: number) => withValueAt(example, path, make(size, valueAt(example, path), `s${salts++}`)),
         })),
       )

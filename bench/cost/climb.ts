@@ -73,7 +73,7 @@ export class Climb {
     const request = operation.encode(this.#case.request(size), TOKENS[token])
     const [outcome, cost] = await this.#session.measure(() => this.#session.send(request))
     let whenRead = false
-    if (operation.writes && outcome.verdict === 'accepted') {
+    if (this.#case.stores && outcome.verdict === 'accepted') {
       this.wrote = true
       const [, { pauseMs, agent }] = await this.#session.measure(() => this.#readBack.after(operation))
       whenRead = pauseMs > cost.pauseMs
@@ -99,7 +99,16 @@ export class Climb {
     const growth =
       growthOf(least) > GROWTH_MAX ? `, ${Math.round(growthOf(least))} times the work of size ${previous?.size}` : ''
     const detail = `${pause} at size ${size} (${formatBytes(bytes)})${growth}: ${JSON.stringify(outcome.status.slice(0, 70))}`
-    this.#session.report({ kind: growth === '' ? 'pause' : 'growth', id: this.#case.id, detail })
+    const lines = [detail, ...(await this.#profile(least))]
+    this.#session.report({ kind: growth === '' ? 'pause' : 'growth', id: this.#case.id, detail: lines.join('\n') })
     return true
+  }
+
+  /** Repeats the step to show where its time goes. */
+  async #profile({ size, cost }: Step): Promise<string[]> {
+    const agent = this.#session.cluster.agents.find(({ name }) => name === cost.agent)!
+    await agent.ask('startProfile')
+    await this.#step(size)
+    return agent.ask('stopProfile')
   }
 }

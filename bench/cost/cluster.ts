@@ -24,7 +24,9 @@ export interface ClientTls {
   servername: string
 }
 
-const START_TIMEOUT_MS = 120_000
+const START_TIMEOUT_MS = 60_000
+/** The client agent may hold a request for a server that is gone. */
+const ATTEMPT_MS = 2000
 const POLL_MS = 25
 
 export class Cluster {
@@ -33,12 +35,14 @@ export class Cluster {
   readonly tls: ClientTls
   readonly #options: ClusterOptions
   readonly #folder = mkdtempSync(join(tmpdir(), 'proconsul-cost-'))
+  readonly #removeFolder = () => rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 })
   readonly #agents = new Map<Role, ProbedAgent>()
 
   private constructor(options: ClusterOptions, ports: Cluster['ports'], tls: ClientTls) {
     this.#options = options
     this.ports = ports
     this.tls = tls
+    process.once('exit', this.#removeFolder)
   }
 
   static async start(options: ClusterOptions): Promise<Cluster> {
@@ -91,7 +95,8 @@ export class Cluster {
 
   async stop(): Promise<void> {
     await Promise.all(this.agents.map((agent) => agent.kill()))
-    rmSync(this.#folder, { recursive: true, force: true })
+    process.off('exit', this.#removeFolder)
+    this.#removeFolder()
   }
 
   #launch(role: Role, configFile: string): void {
@@ -105,7 +110,13 @@ export class Cluster {
       await this.must('client', 'GET', '/v1/acl/token/self?consistent')
       return Roots.length > 0
     }
-    while (!(await Promise.race([isReady().catch(() => false), ...this.agents.map(({ lost }) => lost)]))) {
+    while (
+      !(await Promise.race([
+        isReady().catch(() => false),
+        delay(ATTEMPT_MS, false, { ref: false }),
+        ...this.agents.map(({ lost }) => lost),
+      ]))
+    ) {
       if (Date.now() > deadline) throw new Error('the agents did not start')
       await delay(POLL_MS)
     }

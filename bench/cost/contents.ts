@@ -20,6 +20,8 @@ export const LETTERS: Content = { name: 'letters', make: (length, sample, salt) 
 
 const UNITS = [
   ...' \t\n:/.,;-_=*%"\\([{<&@0Aé\0İ😀',
+  // A byte that is not UTF-8.
+  '\udcff',
   'a.',
   'a/',
   'a-',

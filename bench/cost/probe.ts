@@ -18,6 +18,9 @@ export interface ProbeReplies {
   /** The heap and buffers, after garbage collection. */
   liveBytes: number
   ping: true
+  startProfile: true
+  /** The call stacks that took longest. */
+  stopProfile: string[]
 }
 
 export interface ProbeRequest {
@@ -58,6 +61,7 @@ function collect(): void {
 async function reply(what: keyof ProbeReplies): Promise<ProbeReplies[typeof what]> {
   tick()
   if (what === 'ping') return true
+  if (what === 'startProfile' || what === 'stopProfile') return (await import('./profile.ts'))[what]()
   if (what === 'pauses') return pauses.splice(0)
   collect()
   await delay(SWEEP_MS)

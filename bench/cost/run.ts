@@ -57,6 +57,9 @@ const options: SuiteOptions = {
   progress: values.verbose ? (id) => console.log(`${seconds()}: ${id}`) : undefined,
 }
 
+// Exiting removes the agents and their data directories.
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+
 if (values.help) console.log(HELP)
 else if (values.list) console.log(listIds(options).join('\n'))
 else {

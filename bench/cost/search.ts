@@ -15,7 +15,7 @@ const SCREENING_SIZES = { length: 20_000, count: 2000, depth: 990 }
 const BELOW_LIMIT_DIVISOR = 20
 const BATCH_CASES = 100
 const SUSPECT_MS = 8
-const READS_PER_WRITE = 2
+const READS_PER_WRITE = 1
 
 export interface SearchOptions {
   /** Whether to grow cases beyond their screening, which measures time. */
@@ -63,7 +63,8 @@ export class Search {
     this.#totals.cases += cases.length
     this.#totals.accepted += accepted.length
     const { operation } = cases[0]!
-    if (operation.writes && accepted.length > 0) await this.#persist(operation.id, this.#options.replays)
+    if (operation.writes && accepted.length > 0)
+      await this.#persist(operation.id, this.#options.replays && hasBody(accepted))
     if (this.#options.climbs) await this.#climb(suspectsOf(await this.#screenAgain(screened)))
   }
 
@@ -87,14 +88,14 @@ export class Search {
     return [...(await this.#screen(before)), ...(await this.#screen(batch.slice(before.length + 1)))]
   }
 
-  async #try({ operation, dimension, content, token, request }: Case): Promise<Outcome> {
+  async #try({ operation, stores, dimension, content, token, request }: Case): Promise<Outcome> {
     const send = (size: number) => this.#session.send(operation.encode(request(size), TOKENS[token]))
     const size = SCREENING_SIZES[dimension]
     let outcome = await send(size)
     if (outcome.verdict !== 'accepted' && (dimension === 'count' || content === 'syntax')) {
       outcome = await send(size / BELOW_LIMIT_DIVISOR)
     }
-    if (operation.writes && outcome.verdict === 'accepted') {
+    if (stores && outcome.verdict === 'accepted') {
       await this.#readBack.after(operation, dimension === 'depth' ? undefined : READS_PER_WRITE)
     }
     return outcome
@@ -129,8 +130,9 @@ export class Search {
       )
       if (found !== false) findings += 1
       if (found === undefined || !climb.wrote) continue
-      await this.#persist(grown.id, replay)
-      replay = false
+      const replays = replay && hasBody([{ grown }])
+      await this.#persist(grown.id, replays)
+      replay &&= !replays
     }
   }
 
@@ -144,6 +146,11 @@ export class Search {
       },
     )
   }
+}
+
+/** A restart takes seconds, which a write of nothing but names and parameters is not worth. */
+function hasBody(accepted: readonly { grown: Case }[]): boolean {
+  return accepted.some(({ grown }) => grown.stores && grown.path[0] !== 'query' && grown.path[0] !== 'path')
 }
 
 /** The costliest first. */

@@ -30,6 +30,7 @@ export interface Cost {
 const POLL_MS = 200
 /** Polls in which the agents were idle, after which a request is taken to block. */
 const IDLE_POLLS_MAX = 5
+const OPERATOR_IDLE_POLLS_MAX = 75
 const IDLE_CPU_MS_MAX = 20
 
 export const clockMs = () => Number(process.hrtime.bigint()) / 1e6
@@ -77,9 +78,13 @@ export class Session implements Target {
     return outcome ?? { verdict: 'unanswered', status: 'no response' }
   }
 
-  /** Waits for other work than a request, and notices a freeze meanwhile. */
-  async await<T>(work: Promise<T>): Promise<T> {
-    return (await this.#watched(work, Number.POSITIVE_INFINITY))!
+  /** Waits for the operator's work, and notices a freeze meanwhile. */
+  async #finish(what: string, work: Promise<unknown>): Promise<void> {
+    const done = await this.#watched(
+      work.then(() => true),
+      OPERATOR_IDLE_POLLS_MAX,
+    )
+    if (!done) throw new Error(`the agents are idle, but have not finished ${what}`)
   }
 
   /** The cost of each span since the previous call. A pause counts for every span that it overlaps. */
@@ -140,13 +145,17 @@ export class Session implements Target {
   /** Takes a snapshot of what was written, replays the log if asked to, and loads the snapshot. */
   async persist(replay: boolean): Promise<void> {
     if (replay) await this.#cluster.restartServer()
-    await this.await(restoreSnapshot(this.#cluster, await this.await(saveSnapshot(this.#cluster))))
+    const cluster = this.#cluster
+    await this.#finish(
+      'saving and loading a snapshot',
+      saveSnapshot(cluster).then((saved) => restoreSnapshot(cluster, saved)),
+    )
   }
 
   /** Returns to the seeded rows. */
   async reset(): Promise<void> {
-    await this.await(resetLocalState(this.#cluster))
-    await this.await(restoreSnapshot(this.#cluster, this.#baseline))
+    await this.#finish('deregistering', resetLocalState(this.#cluster))
+    await this.#finish('restoring the seeded rows', restoreSnapshot(this.#cluster, this.#baseline))
   }
 
   async replaceCluster(): Promise<void> {

@@ -137,6 +137,8 @@ async function send(
     for (const event of ['error', 'close']) stream.on(event, () => resolve(CLOSED))
     stream.write(message)
   })
-  stream.destroy()
+  // A refused message may still be queued, and would delay the next call.
+  if (outcome.verdict === 'too-large') session.destroy()
+  else stream.destroy()
   return outcome
 }

@@ -2,6 +2,7 @@
 import { globSync, readFileSync } from 'node:fs'
 import { Agent, type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
+import { bytesFromText } from '../../../src/base/text.ts'
 import { bodyLimit } from '../../../src/serve/http/framework/body-limits.ts'
 import { operationsOf, type Route, type RouteOperation } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
@@ -110,7 +111,10 @@ function operationOf(
 }
 
 /** Escapes as little as possible, so that the most content fits into the limit. */
-const escaped = (text: Value | undefined) => String(text ?? '').replace(/[^!"$'-*,-~]+|\?/gu, encodeURIComponent)
+const escaped = (text: Value | undefined) =>
+  String(text ?? '').replace(/[^!"$'-*,-:<->@-~]+/gu, (run) =>
+    Buffer.from(bytesFromText(run)).toString('hex').replace(/../g, '%$&'),
+  )
 
 function encodeRequest({ method, pattern, subpath, operation }: RouteOperation, value: Value, token: string): Encoded {
   const query = Array.from(entriesOf(valueAt(value, ['query'])), ([name, values]) =>
