@@ -38,6 +38,10 @@ export interface Log {
   readonly secrets: Secrets
 }
 
+/** Of a message or a field, which may quote a whole request. */
+const TEXT_CHARS_MAX = 32 << 10
+const CUT_MARGIN_CHARS = 8 << 10
+
 interface Tap {
   level: number
   sink: Sink
@@ -55,7 +59,7 @@ function makeLogger(name: string, sink: Sink, threshold: () => Level, taps: Set<
     (message: string, fields: Fields = {}) => {
       const enabled = isEnabled(level)
       if (!enabled && taps.size === 0) return
-      const record = { level, name, message: secrets.redact(message), fields: redactFields(fields, secrets) }
+      const record = { level, name, message: loggable(message, secrets), fields: redactFields(fields, secrets) }
       if (enabled) sink(record)
       for (const tap of taps) if (LEVELS.indexOf(level) >= tap.level) tap.sink(record)
     }
@@ -80,9 +84,17 @@ function redactFields(fields: Fields, secrets: Secrets): Fields {
   const redacted: Fields = {}
   for (const name in fields) {
     const value = fields[name]
-    redacted[name] = typeof value === 'string' ? secrets.redact(value) : value
+    redacted[name] = typeof value === 'string' ? loggable(value, secrets) : value
   }
   return redacted
+}
+
+/** Redacts a text, and shortens it first if it is long, since redacting and escaping take time by the character. */
+function loggable(text: string, secrets: Secrets): string {
+  if (text.length <= TEXT_CHARS_MAX) return secrets.redact(text)
+  // The cut may fall inside a secret, which is then not recognized, so the end is dropped too.
+  const start = secrets.redact(text.slice(0, TEXT_CHARS_MAX)).slice(0, -CUT_MARGIN_CHARS)
+  return `${start}... (${text.length} characters)`
 }
 
 export const silentLog: Log = makeLog(
