@@ -28,13 +28,22 @@ export function textFromBytes(bytes: Uint8Array): string {
 /** Inverse of `textFromBytes`. */
 export function bytesFromText(text: string): Uint8Array {
   if (!LONE_SURROGATE.test(text)) return encoder.encode(text)
-  const out: number[] = []
-  for (const char of text) {
-    const code = char.codePointAt(0)!
-    if (code >= ESCAPE_BASE + 0x80 && code <= ESCAPE_BASE + 0xff) out.push(code - ESCAPE_BASE)
-    else for (const byte of encoder.encode(char)) out.push(byte)
+  // The encoder writes U+FFFD for each lone surrogate. Those that stand for a byte are replaced by it, in place.
+  const bytes = encoder.encode(text)
+  let from = 0
+  let to = 0
+  for (let i = 0; i < text.length; i++) {
+    const code = text.codePointAt(i)!
+    if (code >= ESCAPE_BASE + 0x80 && code <= ESCAPE_BASE + 0xff) {
+      bytes[to++] = code - ESCAPE_BASE
+      from += 3
+      continue
+    }
+    if (code > 0xffff) i += 1
+    const end = from + (code < 0x80 ? 1 : code < 0x800 ? 2 : code <= 0xffff ? 3 : 4)
+    while (from < end) bytes[to++] = bytes[from++]!
   }
-  return Uint8Array.from(out)
+  return bytes.slice(0, to)
 }
 
 /** Replaces invalid UTF-8 bytes with U+FFFD for display, as Go's JSON encoder does. */
@@ -47,18 +56,21 @@ export function printable(text: string): string {
  * needed because JavaScript compares UTF-16 code units, whose order differs from UTF-8's above U+FFFF.
  */
 export function byteKey(text: string): string {
-  return isAscii(text) ? text : latin1(bytesFromText(text))
+  return isAscii(text) ? text : fromCodeUnits(bytesFromText(text))
 }
 
 /** Inverse of `byteKey`. */
 export function textFromByteKey(key: string): string {
-  return isAscii(key) ? key : textFromBytes(Uint8Array.from(key, (char) => char.charCodeAt(0)))
+  if (isAscii(key)) return key
+  const bytes = new Uint8Array(key.length)
+  for (let i = 0; i < key.length; i++) bytes[i] = key.charCodeAt(i)
+  return textFromBytes(bytes)
 }
 
-function latin1(bytes: Uint8Array): string {
+function fromCodeUnits(units: Uint8Array | Uint16Array): string {
   let out = ''
-  for (let at = 0; at < bytes.length; at += ARGUMENTS_MAX) {
-    out += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + ARGUMENTS_MAX))
+  for (let at = 0; at < units.length; at += ARGUMENTS_MAX) {
+    out += Reflect.apply(String.fromCharCode, undefined, units.subarray(at, at + ARGUMENTS_MAX))
   }
   return out
 }
@@ -79,20 +91,20 @@ function sequenceLength(bytes: Uint8Array, at: number): number {
 }
 
 function escapeInvalid(bytes: Uint8Array): string {
-  let out = ''
-  let start = 0
-  let at = 0
-  while (at < bytes.length) {
+  const units = new Uint16Array(bytes.length)
+  let count = 0
+  for (let at = 0; at < bytes.length; ) {
     const length = sequenceLength(bytes, at)
-    if (length > 0) {
-      at += length
-      continue
+    const lead = bytes[at++]!
+    let code = length === 0 ? ESCAPE_BASE + lead : length === 1 ? lead : lead & (0x7f >> length)
+    for (let i = 1; i < length; i++) code = (code << 6) | (bytes[at++]! & 0x3f)
+    if (code > 0xffff) {
+      units[count++] = 0xd7c0 + (code >> 10)
+      code = 0xdc00 + (code & 0x3ff)
     }
-    out += decoder.decode(bytes.subarray(start, at)) + String.fromCharCode(ESCAPE_BASE + bytes[at]!)
-    at += 1
-    start = at
+    units[count++] = code
   }
-  return out + decoder.decode(bytes.subarray(start))
+  return fromCodeUnits(units.subarray(0, count))
 }
 
 /**
