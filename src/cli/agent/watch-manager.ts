@@ -1,8 +1,7 @@
 /** Starts, reloads and stops the watches in the agent's configuration. Their code is loaded only if there are any. */
 
-import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import type { Log } from '../../base/log.ts'
-import type { OwnApi } from './own-api.ts'
+import type { ListenerConfig, OwnApi } from './own-api.ts'
 import type { ConfiguredWatch, RunningWatches } from './watches.ts'
 
 export interface WatchManager {
@@ -10,15 +9,15 @@ export interface WatchManager {
    * Compiles the watches that the next `start` or `reload` activates.
    * @throws Error for the first invalid watch
    */
-  compile(config: RuntimeConfig): Promise<void>
+  compile(config: { watches: readonly Record<string, unknown>[] }): Promise<void>
   /** @param address of the agent's HTTP API */
   start(address: string): void
-  reload(config: RuntimeConfig): void
+  reload(config: ListenerConfig): void
   stop(): void
 }
 
 export function makeWatchManager(
-  initial: RuntimeConfig,
+  initial: ListenerConfig,
   env: Readonly<Record<string, string | undefined>>,
   log: Log,
 ): WatchManager {
