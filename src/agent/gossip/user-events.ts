@@ -4,6 +4,7 @@
  */
 
 import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
+import { compileBudgetError, MatchBudget } from '../../base/go-regexp-budget.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
 import type { Host } from '../../host/host.ts'
@@ -123,6 +124,8 @@ function validate(request: EventRequest): void {
   if (request.TagFilter !== '' && request.ServiceFilter === '') {
     throw new ConsulError('refused', 'Cannot provide tag filter without service filter')
   }
+  const problem = budgetError(request)
+  if (problem !== undefined) throw new ConsulError('refused', `Invalid filters: ${problem}`)
   for (const [kind, text] of [
     ['node', request.NodeFilter],
     ['service', request.ServiceFilter],
@@ -136,23 +139,29 @@ function validate(request: EventRequest): void {
   }
 }
 
-function matchesFilters(event: UserEvent, node: string, services: readonly LocalService[]): boolean {
-  if (!(compileFilter(event.NodeFilter)?.test(node) ?? false)) return false
-  if (event.ServiceFilter === '') return true
-  const name = compileFilter(event.ServiceFilter)
-  const tag = compileFilter(event.TagFilter)
-  if (name === undefined || tag === undefined) return false
-  return services.some(
-    ({ service }) =>
-      name.test(service.Service) && (event.TagFilter === '' || (service.Tags ?? []).some((text) => tag.test(text))),
-  )
+function budgetError(event: Pick<UserEvent, 'NodeFilter' | 'ServiceFilter' | 'TagFilter'>): string | undefined {
+  return compileBudgetError([event.NodeFilter, event.ServiceFilter, event.TagFilter])
 }
 
-/** Compiles an untrusted filter for linear-time matching; undefined if it is invalid. "" matches everything. */
-function compileFilter(text: string): GoRegexp | undefined {
+/** Filters that are invalid or exceed a budget match nothing. */
+function matchesFilters(event: UserEvent, node: string, services: readonly LocalService[]): boolean {
+  if (budgetError(event) !== undefined) return false
   try {
-    return compileGoRegexp(text)
+    const ofNode = compileGoRegexp(event.NodeFilter)
+    const ofService = compileGoRegexp(event.ServiceFilter)
+    const ofTag = compileGoRegexp(event.ServiceFilter === '' ? '' : event.TagFilter)
+    const budget = new MatchBudget([ofNode.cost, ofService.cost, ofTag.cost])
+    const test = (regexp: GoRegexp, text: string) => {
+      budget.charge(regexp.cost, text)
+      return regexp.test(text)
+    }
+    if (!test(ofNode, node)) return false
+    if (event.ServiceFilter === '') return true
+    return services.some(({ service: { Service, Tags } }) => {
+      budget.nextRow()
+      return test(ofService, Service) && (event.TagFilter === '' || (Tags ?? []).some((tag) => test(ofTag, tag)))
+    })
   } catch {
-    return undefined
+    return false
   }
 }

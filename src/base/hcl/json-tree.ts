@@ -34,10 +34,11 @@ class Reader {
     SPACE.lastIndex = this.#end
     SPACE.test(this.#text)
     const start = SPACE.lastIndex
-    for (let at = this.#text.indexOf('\n', this.#lineStart); at !== -1 && at < start; ) {
+    // No token contains a newline.
+    for (let at = this.#end; at < start; at++) {
+      if (this.#text[at] !== '\n') continue
       this.#line += 1
       this.#lineStart = at + 1
-      at = this.#text.indexOf('\n', this.#lineStart)
     }
     this.#position = { line: this.#line, column: start - this.#lineStart + 1 }
     TOKEN.lastIndex = start

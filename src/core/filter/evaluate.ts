@@ -3,11 +3,12 @@
  * against the field types, coerces literal values, and defines the result for missing values. Rules and error messages
  * are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
-import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Field, Fields } from './fields.ts'
 import type { Expression, Match, Operator } from './parse.ts'
+import type { FilterPatterns } from './patterns.ts'
 
 export class FilterError extends Error {
   override name = 'FilterError'
@@ -16,33 +17,33 @@ export class FilterError extends Error {
 export type Predicate = (row: unknown) => boolean
 
 /** @throws FilterError if a selector, operator or value does not fit the fields */
-export function compile(expression: Expression, fields: Fields): Predicate {
+export function compile(expression: Expression, fields: Fields, patterns: FilterPatterns): Predicate {
   switch (expression.kind) {
     case 'not': {
-      const operand = compile(expression.operand, fields)
+      const operand = compile(expression.operand, fields, patterns)
       return (row) => !operand(row)
     }
     case 'and': {
-      const operands = expression.operands.map((operand) => compile(operand, fields))
+      const operands = expression.operands.map((operand) => compile(operand, fields, patterns))
       return (row) => operands.every((operand) => operand(row))
     }
     case 'or': {
-      const operands = expression.operands.map((operand) => compile(operand, fields))
+      const operands = expression.operands.map((operand) => compile(operand, fields, patterns))
       return (row) => operands.some((operand) => operand(row))
     }
     case 'match':
-      return compileMatch(expression, fields)
+      return compileMatch(expression, fields, patterns)
   }
 }
 
-function compileMatch(match: Match, fields: Fields): Predicate {
+function compileMatch(match: Match, fields: Fields, patterns: FilterPatterns): Predicate {
   const { selector, operator } = match
   const path = resolveSelector(selector, fields)
   const field = path.at(-1)!
   if (!operatorsOf(field).has(operator)) {
     throw new FilterError(`Invalid match operator ${quoteGo(operator)} for selector ${quoteGo(selector.join('.'))}`)
   }
-  const leaf = leafTest(match, field)
+  const leaf = leafTest(match, field, patterns)
   const parent = path.at(-2)
   const isPattern = operator === 'Matches' || operator === 'Not Matches'
   const absent = isPattern && parent?.kind === 'map' && parent.strictPatterns ? leaf('') : resultIfMissing(operator)
@@ -148,7 +149,7 @@ function zeroOf(field: Field): unknown {
   return kind === 'text' ? '' : kind === 'int' ? 0 : kind === 'bool' ? false : undefined
 }
 
-function leafTest(match: Match, field: Field): Predicate {
+function leafTest(match: Match, field: Field, patterns: FilterPatterns): Predicate {
   switch (match.operator) {
     case 'Equal':
       return equals(match, field)
@@ -163,9 +164,9 @@ function leafTest(match: Match, field: Field): Predicate {
     case 'Is Not Empty':
       return negated(isEmpty)
     case 'Matches':
-      return matches(match)
+      return matches(match, patterns)
     case 'Not Matches':
-      return negated(matches(match))
+      return negated(matches(match, patterns))
   }
 }
 
@@ -203,10 +204,10 @@ function contains(match: Match, field: Field): Predicate {
   }
 }
 
-function matches({ value }: Match): Predicate {
+function matches({ value }: Match, patterns: FilterPatterns): Predicate {
   try {
-    const pattern = compileGoRegexp(value!)
-    return (text) => pattern.test(text as string)
+    const test = patterns.add(value!)
+    return (text) => test(text as string)
   } catch (error) {
     throw new FilterError(`Failed to compile regular expression ${quoteGo(value!)}: ${messageOf(error)}`)
   }

@@ -2,10 +2,14 @@
  * Compiles the filters of `?filter=` and of the RPC argument `Filter`. They are cached, since a blocking query reruns
  * its filter on each change. The grammar is in parse.ts and the selectable fields are in fields.ts.
  */
+
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { compileBudgetError, MatchBudget, MatchBudgetError } from '../../base/go-regexp-budget.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { compile, FilterError, type Predicate } from './evaluate.ts'
 import type { Fields } from './fields.ts'
 import { FilterSyntaxError, parseFilter } from './parse.ts'
+import { FilterPatterns, patternsOf } from './patterns.ts'
 
 export {
   AGENT_SERVICE_FIELDS,
@@ -23,39 +27,87 @@ export {
   SERVICE_NODE_FIELDS,
 } from './fields.ts'
 
-/** Maximum number of cached filters per row type, and maximum length of a cached filter. */
-const CACHE_MAX = 128
-const CACHED_CHARS_MAX = 4096
+interface Compiled {
+  test: Predicate
+  patterns: FilterPatterns
+}
 
-const caches = new WeakMap<Fields, Map<string, Predicate>>()
+/** Memory of a compiled filter per character, without its patterns. */
+const BYTES_PER_CHAR = 100
+const PREFIX = 'Failed to create boolean expression evaluator: '
+
+const cache = new BoundedCache<Compiled>({ bytesMax: 32 << 20 })
+/** Each row type has a prefix for its keys in the cache. */
+const keyPrefixes = new WeakMap<Fields, string>()
+let rowTypes = 0
 
 /**
+ * The predicate has the match budget of one request, and throws ConsulError refused when that is spent.
  * @returns undefined if the expression is empty
  * @throws ConsulError refused, with Consul's message
  */
-export function makeFilter(expression: string | undefined, fields: Fields): ((row: unknown) => boolean) | undefined {
-  if (expression === undefined || expression === '') return undefined
-  let cache = caches.get(fields)
-  if (cache === undefined) {
-    cache = new Map()
-    caches.set(fields, cache)
-  }
-  const test = cache.get(expression) ?? compiled(expression, fields)
-  cache.delete(expression)
-  if (expression.length > CACHED_CHARS_MAX) return test
-  if (cache.size >= CACHE_MAX) cache.delete(cache.keys().next().value!)
-  cache.set(expression, test)
-  return test
+export function makeFilter(expression: string | undefined, fields: Fields): Predicate | undefined {
+  return expression ? withBudget(cached(expression, fields)) : undefined
 }
 
-const PREFIX = 'Failed to create boolean expression evaluator: '
+/** Like `makeFilter`, for the events of a stream. Refuses a filter that could exceed its match budget later. */
+export function makeStreamFilter(expression: string | undefined, fields: Fields): Predicate | undefined {
+  if (!expression) return undefined
+  const { test, patterns } = cached(expression, fields)
+  if (new MatchBudget(patterns.costs).isUnlimited) return test
+  throw new ConsulError('refused', 'the filter is too expensive for a stream')
+}
 
-function compiled(expression: string, fields: Fields): Predicate {
+/** For a stored filter, which has no budgets. @returns undefined if it is invalid for these fields */
+export function makeStoredFilter(expression: string, fields: Fields): Predicate | undefined {
   try {
-    return compile(parseFilter(expression), fields)
+    return expression === '' ? () => true : compile(parseFilter(expression), fields, new FilterPatterns())
+  } catch (error) {
+    if (error instanceof FilterSyntaxError || error instanceof FilterError) return undefined
+    throw error
+  }
+}
+
+function cached(expression: string, fields: Fields): Compiled {
+  if (!keyPrefixes.has(fields)) keyPrefixes.set(fields, `${++rowTypes} `)
+  const key = keyPrefixes.get(fields) + expression
+  try {
+    const found = cache.get(key)
+    if (found !== undefined) return found
+    const compiled = compileWithinBudget(expression, fields)
+    const patternBytes = [...new Set(compiled.patterns.costs)].reduce((sum, { bytes }) => sum + bytes, 0)
+    cache.set(key, compiled, expression.length * BYTES_PER_CHAR + patternBytes)
+    return compiled
   } catch (error) {
     throw toConsulError(error, PREFIX)
   }
+}
+
+function compileWithinBudget(expression: string, fields: Fields): Compiled {
+  const parsed = parseFilter(expression)
+  const problem = compileBudgetError(patternsOf(parsed))
+  if (problem !== undefined) throw new FilterError(problem)
+  const patterns = new FilterPatterns()
+  return { test: compile(parsed, fields, patterns), patterns }
+}
+
+function withBudget({ test, patterns }: Compiled): Predicate {
+  const budget = new MatchBudget(patterns.costs)
+  if (budget.isUnlimited) return test
+  return (row) => {
+    budget.nextRow()
+    patterns.budget = budget
+    try {
+      return test(row)
+    } catch (error) {
+      throw error instanceof MatchBudgetError ? new ConsulError('refused', error.message, { cause: error }) : error
+    }
+  }
+}
+
+/** @throws FilterSyntaxError */
+export function filterPatterns(expression: string): string[] {
+  return expression === '' ? [] : patternsOf(parseFilter(expression))
 }
 
 /** Checks only the syntax, for filters that are stored and applied later. */
@@ -74,7 +126,7 @@ export function filterSyntaxError(expression: string): string | undefined {
 export function filterValidationError(expression: string, fields: Fields): string | undefined {
   if (expression === '') return undefined
   try {
-    compile(parseFilter(expression), fields)
+    compileWithinBudget(expression, fields)
     return undefined
   } catch (error) {
     if (error instanceof FilterSyntaxError || error instanceof FilterError) return error.message
@@ -96,8 +148,7 @@ export function filterLazily<Row>(expression: string, fields: Fields, rows: read
   if (expression === '') return rows
   if (rows.length > 0) {
     try {
-      const test = compile(parseFilter(expression), fields)
-      return rows.filter(test)
+      return rows.filter(withBudget(compileWithinBudget(expression, fields)))
     } catch (error) {
       throw toConsulError(error, error instanceof FilterSyntaxError ? PREFIX : '')
     }

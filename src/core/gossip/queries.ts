@@ -3,7 +3,9 @@
  * optionally through relays. Internal queries (name conflicts, keyring operations) are handled here, others by the
  * pool's owner. Source: docs/internals/serf.md.
  */
+
 import { compileGoRegexp } from '../../base/go-regexp.ts'
+import { MatchBudget } from '../../base/go-regexp-budget.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { SerfConfig } from './config.ts'
@@ -314,7 +316,9 @@ function conflictResponse(member: SerfMember): SerfMessage {
 function matches(expression: string, value: string): boolean {
   if (expression.length > EXPRESSION_MAX) return false
   try {
-    return compileGoRegexp(expression).test(value)
+    const regexp = compileGoRegexp(expression)
+    new MatchBudget([regexp.cost]).charge(regexp.cost, value)
+    return regexp.test(value)
   } catch {
     return false
   }

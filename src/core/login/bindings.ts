@@ -15,7 +15,7 @@ import type {
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
-import { filterValidationError, makeFilter } from '../filter/filter.ts'
+import { filterValidationError, makeStoredFilter } from '../filter/filter.ts'
 import type { Identity } from './identity.ts'
 import { interpolate, TemplateError } from './template.ts'
 
@@ -104,8 +104,7 @@ export function bindingsFor(
 }
 
 function matches({ Selector }: AclBindingRule, { row, selectable }: Identity): boolean {
-  if (filterValidationError(Selector, selectable) !== undefined) return false
-  return makeFilter(Selector, selectable)?.(row) ?? true
+  return makeStoredFilter(Selector, selectable)?.(row) ?? false
 }
 
 /**

@@ -1,4 +1,5 @@
 /** RPC methods for config entries. Source: Consul's agent/consul/config_endpoint.go. */
+
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import {
   type ConfigEntry,
@@ -31,6 +32,7 @@ import {
 } from '../store/mesh/config-entry.ts'
 import { checkGraph } from '../store/mesh/config-graph.ts'
 import { allServiceIntentions, intentionsTo, withPreservedIds } from '../store/mesh/service-intentions.ts'
+import { patternsError } from './entry-patterns.ts'
 import { denied, refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { serviceConfig } from './service-config.ts'
 import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
@@ -61,7 +63,11 @@ export const configEntryMethods = {
       // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
       demandWrite(txn, authorizer, args.Entry)
       const normalized = normalizedEntry(args.Entry)
-      const problem = configEntryError(normalized) ?? subsetsError(normalized) ?? certificateError(normalized, env)
+      const problem =
+        configEntryError(normalized) ??
+        subsetsError(normalized) ??
+        patternsError(normalized) ??
+        certificateError(normalized, env)
       if (problem !== undefined) throw refused(problem)
       for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
       const before = effectiveEntry(txn, normalized.Kind, normalized.Name)

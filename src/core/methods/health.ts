@@ -3,7 +3,7 @@ import type { ServiceSpecificRequest } from '../../model/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { CHECK_SERVICE_NODE_FIELDS, HEALTH_CHECK_FIELDS, makeFilter } from '../filter/filter.ts'
+import { CHECK_SERVICE_NODE_FIELDS, HEALTH_CHECK_FIELDS, makeFilter, makeStreamFilter } from '../filter/filter.ts'
 import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../store/catalog/health-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -84,11 +84,11 @@ function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<Indexed
 
 /**
  * The request's filters as a predicate, for callers that hold all instances of the service. Throws the same errors as
- * the method.
+ * the method, and also for a filter that needs a match budget.
  * @returns undefined if nothing is filtered
  */
 export function selectionOf(args: ServiceSpecificRequest): ((instance: CheckServiceNode) => boolean) | undefined {
-  const matches = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
+  const matches = makeStreamFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
   const meta = metaPairs(args.NodeMetaFilters)
   const tags = args.Connect ? [] : (wantedTags(args) ?? []).map(foldTag)
   if (matches === undefined && meta.length === 0 && tags.length === 0) return undefined

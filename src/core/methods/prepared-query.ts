@@ -22,6 +22,7 @@ import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catal
 import { checkServiceNodes } from '../store/catalog/health-reads.ts'
 import { metadataError } from '../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../store/catalog/prepared-query.ts'
+import { templateBudgetError } from '../store/catalog/query-template.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { connectInstances } from '../store/mesh/connect-reads.ts'
 import { catalogOf } from '../store/peering/imported.ts'
@@ -123,7 +124,7 @@ function validateRequest(
   switch (args.Op) {
     case 'create':
     case 'update': {
-      const problem = queryError(query)
+      const problem = queryError(query) ?? templateBudgetError(query)
       if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`)
       break
     }

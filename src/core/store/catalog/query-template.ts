@@ -3,7 +3,17 @@
  * against the requested name. A template is validated when it is stored, so all servers of a cluster must agree on the
  * result. Source: Consul's agent/consul/prepared_query.
  */
-import { compileGoRegexp, type GoRegexp, GoRegexpError } from '../../../base/go-regexp.ts'
+
+import { compileStoredGoRegexp, type GoRegexp, GoRegexpError } from '../../../base/go-regexp.ts'
+import {
+  COMPILE_COST_MAX,
+  compileBudgetError,
+  MatchBudget,
+  MatchBudgetError,
+  PATTERN_LENGTH_MAX,
+  withGroups,
+} from '../../../base/go-regexp-budget.ts'
+import { type PatternCost, patternCost } from '../../../base/go-regexp-cost.ts'
 import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/prepared-query.ts'
 import type { QuerySource } from '../../../model/query.ts'
 import { type Expression, evaluateHil, HilError, parseHil } from '../../hil/hil.ts'
@@ -16,7 +26,8 @@ interface Compiled {
   query: PreparedQuery
   /** Parsed expressions by field path, as it appears in error messages. */
   expressions: Map<string, Expression>
-  regexp: GoRegexp | undefined
+  /** Only a program that exceeds the budget, and may not fit the cache of programs, stays with its row. */
+  oversized: GoRegexp | undefined
 }
 
 /** Compiled templates, cached for the lifetime of the row. */
@@ -39,14 +50,35 @@ export function compileTemplate(query: PreparedQuery): Compiled | string {
       }
       return text
     })
-    const { Regexp } = query.Template
-    const regexp = Regexp === '' ? undefined : compileGoRegexp(Regexp)
-    const compiled: Compiled = { query, expressions, regexp }
+    const regexp = compileStoredGoRegexp(query.Template.Regexp)
+    const compiled: Compiled = {
+      query,
+      expressions,
+      oversized: regexp.cost.compile > COMPILE_COST_MAX ? regexp : undefined,
+    }
     const rendered = render(compiled, query.Name, {})
     return typeof rendered === 'string' ? rendered : compiled
   } catch (error) {
     if (error instanceof HilError) return error.message
     if (error instanceof GoRegexpError) return `Bad Regexp: ${error.message}`
+    throw error
+  }
+}
+
+/** Refuses a new template whose pattern is too expensive. Applying the log never does. */
+export function templateBudgetError(query: PreparedQuery): string | undefined {
+  const { Regexp } = query.Template
+  if (!isTemplate(query) || Regexp.length > PATTERN_LENGTH_MAX) return undefined
+  return compileBudgetError([Regexp]) ?? matchBudgetError(patternCost(Regexp), query.Name)
+}
+
+function matchBudgetError(pattern: PatternCost, name: string): string | undefined {
+  const cost = withGroups(pattern)
+  try {
+    new MatchBudget([cost]).charge(cost, name)
+    return undefined
+  } catch (error) {
+    if (error instanceof MatchBudgetError) return error.message
     throw error
   }
 }
@@ -60,11 +92,16 @@ export function renderTemplate(query: PreparedQuery, name: string, source: Query
     compiled = fresh
     compiledCache.set(query, compiled)
   }
-  return render(compiled, name, source)
+  return matchBudgetError(regexpOf(compiled).cost, name) ?? render(compiled, name, source)
 }
 
-function render({ query, expressions, regexp }: Compiled, name: string, source: QuerySource): PreparedQuery | string {
-  const groups = regexp?.groups(name) ?? []
+function regexpOf({ query, oversized }: Compiled): GoRegexp {
+  return oversized ?? compileStoredGoRegexp(query.Template.Regexp)
+}
+
+function render(compiled: Compiled, name: string, source: QuerySource): PreparedQuery | string {
+  const { query, expressions } = compiled
+  const groups = regexpOf(compiled).groups(name) ?? []
   const scope = {
     names: {
       'name.full': name,

@@ -1,5 +1,5 @@
 /** Builds the conditions of Envoy's RBAC rules. */
-import { compileGoRegexp, GoRegexpError } from '../../../base/go-regexp.ts'
+import { storedPatternError } from '../../../base/go-regexp.ts'
 import type { Permission, StringMatcher, ValueMatcher } from '../../../model/envoy/types.ts'
 
 /**
@@ -62,11 +62,5 @@ export function escapeRegex(text: string): string {
 
 /** Envoy rejects a whole update for one invalid pattern, and would go on enforcing the old intentions. */
 export function regexError(pattern: string): string | undefined {
-  try {
-    compileGoRegexp(pattern)
-    return undefined
-  } catch (error) {
-    if (error instanceof GoRegexpError) return error.message
-    throw error
-  }
+  return storedPatternError(pattern)
 }

@@ -1,6 +1,5 @@
 /** The HTTP routes of a discovery chain: its router's matches, its splits, timeouts, retries and hash policies. */
-import { compileGoRegexp } from '../../../base/go-regexp.ts'
-import { messageOf } from '../../../base/message-of.ts'
+import { storedPatternError } from '../../../base/go-regexp.ts'
 import type { HttpMatch, LoadBalancer, RouteDestination } from '../../../model/config-entries/routing.ts'
 import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/discovery-chain.ts'
 import type {
@@ -61,11 +60,9 @@ export function defaultAction(chain: CompiledDiscoveryChain, warn: Warn): RouteA
 /** Finds what config entries accept but Envoy rejects. */
 export function matchProblem({ PathRegex, Header, QueryParam }: HttpMatch): string | undefined {
   if (Header?.some(({ Name }) => !isHeaderText(Name))) return 'invalid header name'
-  try {
-    for (const regex of [PathRegex, ...[...(Header ?? []), ...(QueryParam ?? [])].map(({ Regex }) => Regex)])
-      if (regex !== '') compileGoRegexp(regex)
-  } catch (error) {
-    return messageOf(error)
+  for (const regex of [PathRegex, ...[...(Header ?? []), ...(QueryParam ?? [])].map(({ Regex }) => Regex)]) {
+    const problem = storedPatternError(regex)
+    if (problem !== undefined) return problem
   }
   return undefined
 }
