@@ -28,9 +28,10 @@ const JWT_BEARER = 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer'
 
 export function azureCloud(args: ProviderArgs, { env }: Pick<ProviderDeps, 'env'>): AzureCloud {
   const name = (env.AZURE_ENVIRONMENT || 'AzurePublicCloud').toUpperCase()
-  const cloud = CLOUDS.get(name) ?? CLOUDS.get(`${name}CLOUD`)
+  // `AzureCloud` is the name in the Azure CLI.
+  const cloud = CLOUDS.get(name === 'AZURECLOUD' ? 'AZUREPUBLICCLOUD' : name) ?? CLOUDS.get(`${name}CLOUD`)
   if (cloud === undefined) {
-    throw new Error('AZURE_ENVIRONMENT must be AzurePublicCloud, AzureUSGovernmentCloud or AzureChinaCloud')
+    throw new Error('AZURE_ENVIRONMENT must be AzureCloud, AzurePublicCloud, AzureUSGovernmentCloud or AzureChinaCloud')
   }
   return {
     api: withScheme(args.endpoint || cloud.api, 'https'),

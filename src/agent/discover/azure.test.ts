@@ -80,5 +80,6 @@ test('AZURE_ENVIRONMENT selects a national cloud', () => {
     authority: 'https://login.microsoftonline.us',
     resource: 'https://management.usgovcloudapi.net/',
   })
+  assert.deepEqual(azureCloud({}, { env: { AZURE_ENVIRONMENT: 'AzureCloud' } }), azureCloud({}, { env: {} }))
   assert.throws(() => azureCloud({}, { env: { AZURE_ENVIRONMENT: 'other' } }), /AZURE_ENVIRONMENT must be/)
 })
