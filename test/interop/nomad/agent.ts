@@ -16,7 +16,7 @@ const NOMAD = process.env.REAL_NOMAD || installed('vault-nomad', 'bin/nomad')
 export const NO_NOMAD = NOMAD === undefined && needs('vault-nomad')
 
 /** What Nomad's documentation asks for. */
-export const CLIENT_RULES = `
+const CLIENT_RULES = `
   agent_prefix "" { policy = "read" }
   node_prefix "" { policy = "write" }
   service_prefix "" { policy = "write" }`

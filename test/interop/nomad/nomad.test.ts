@@ -5,7 +5,7 @@ import { ENVOY_RELEASES } from '../../support/envoy/binaries.ts'
 import { type App, envoyBinary, freePort, http, type Mesh, NO_ENVOY } from '../../support/envoy.ts'
 import { type HttpsDatacenter, startHttpsDatacenter } from '../../support/https-datacenter.ts'
 import { makeUntil } from '../../support/until.ts'
-import { CLIENT_RULES, NO_NOMAD, type NomadAgent, type NomadOptions, SERVER_RULES, startNomad } from './agent.ts'
+import { NO_NOMAD, type NomadAgent, type NomadOptions, startNomad } from './agent.ts'
 
 /** The second server never votes, so the first keeps its leadership on a busy machine. */
 const FIRST_SERVER = `
@@ -95,6 +95,9 @@ job "edge" {
   }
 }`
 
+const CLIENT = { TemplatedPolicies: [{ TemplateName: 'builtin/nomad-client' }] }
+const SERVER = { TemplatedPolicies: [{ TemplateName: 'builtin/nomad-server' }] }
+
 interface Token {
   ServiceIdentities?: { ServiceName: string }[]
   Roles?: { Name: string }[]
@@ -115,8 +118,9 @@ suite('Nomad', { timeout: 600_000, skip: NO_NOMAD || NO_ENVOY }, () => {
   const consul = <T>(path: string) => mesh.client.must<T>('GET', `/v1/${path}`)
   const submit = (job: string) => nomad.run(['job', 'run', '-detach', '-'], { input: job })
 
-  async function start(name: string, rules: string, options: Partial<NomadOptions>): Promise<NomadAgent> {
-    const agent = await startNomad({ name, datacenter, token: await mesh.token({ rules }), ...options })
+  async function start(name: string, grants: object, options: Partial<NomadOptions>): Promise<NomadAgent> {
+    const { SecretID } = await mesh.client.must<{ SecretID: string }>('PUT', '/v1/acl/token', grants)
+    const agent = await startNomad({ name, datacenter, token: SecretID, ...options })
     agents.push(agent)
     return agent
   }
@@ -146,7 +150,9 @@ suite('Nomad', { timeout: 600_000, skip: NO_NOMAD || NO_ENVOY }, () => {
     datacenter = await startHttpsDatacenter()
     mesh = datacenter.mesh
     app = await mesh.app('web')
-    nomad = await start('first', SERVER_RULES, { dev: true, settings: FIRST_SERVER })
+    await mesh.client.must('PUT', '/v1/acl/policy', { Name: 'mesh', Rules: 'mesh = "write"' })
+    // It runs the jobs with a client's permissions. As a server, it also writes the gateway's config entry.
+    nomad = await start('first', { ...CLIENT, Policies: [{ Name: 'mesh' }] }, { dev: true, settings: FIRST_SERVER })
     await nomad.setUpConsul()
     await nodeReady('first')
   })
@@ -221,8 +227,8 @@ suite('Nomad', { timeout: 600_000, skip: NO_NOMAD || NO_ENVOY }, () => {
           .join() === 'http,rpc,serf'
       )
     })
-    await start('second', SERVER_RULES, { settings: 'server {\n enabled = true\n bootstrap_expect = 3\n}' })
-    await start('worker', CLIENT_RULES, { settings: 'client { enabled = true }' })
+    await start('second', SERVER, { settings: 'server {\n enabled = true\n bootstrap_expect = 3\n}' })
+    await start('worker', CLIENT, { settings: 'client { enabled = true }' })
     await until('the second server is a Raft peer', async () => (await nomad.json<[]>('/v1/status/peers')).length > 1)
     await nodeReady('worker')
   })
