@@ -39,10 +39,13 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
   'ui_config.metrics_proxy.add_headers': { name: 'Name of the header.', value: 'Its value.' },
   'proconsul.snapshot_agent.aws_storage': S3,
   'proconsul.snapshot_agent.backup_destinations': {
-    local: ['Directories.', { path: 'Directory in which the leader stores backups.' }],
-    aws_s3: ['S3 buckets.', AS_ABOVE],
-    azure_blob: 'Not supported.',
+    local_storage: ['Directories.', { path: 'Directory in which the leader stores backups.' }],
+    aws_storage: ['S3 buckets.', AS_ABOVE],
+    azure_blob_storage: 'Not supported.',
     google_storage: 'Not supported.',
+    local: ['Another name for `local_storage`.', { path: 'As `local_storage.path`.' }],
+    aws_s3: ['Another name for `aws_storage`.', AS_ABOVE],
+    azure_blob: 'Not supported.',
   },
 }
 

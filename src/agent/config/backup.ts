@@ -32,6 +32,7 @@ const DESTINATIONS_MAX = 10
 const UNSUPPORTED = {
   azure_blob_storage: 'Azure Blob Storage',
   google_storage: 'Google Cloud Storage',
+  'backup_destinations.azure_blob_storage': 'Azure Blob Storage',
   'backup_destinations.azure_blob': 'Azure Blob Storage',
   'backup_destinations.google_storage': 'Google Cloud Storage',
 }
@@ -41,6 +42,8 @@ const textAt = (block: Settings, key: string) => String(settingAt(block, key) ??
 /** Consul's documentation shows all blocks with empty values, so a block alone selects nothing. */
 const hasValue = (value: Setting | undefined): boolean =>
   typeof value === 'object' && value !== null ? Object.values(value).some(hasValue) : Boolean(value)
+
+const selectsBucket = ({ s3_key_prefix: _, ...aws }: Settings): boolean => hasValue(aws)
 
 /**
  * @param path the block's name, for messages
@@ -69,13 +72,17 @@ function buildDestinations(block: Settings, problem: (text: string) => void): Ba
   const listed = (kind: string) => (settingAt(block, `backup_destinations.${kind}`) ?? []) as Settings[]
   const folder = (path: string): FolderSettings => ({ kind: 'folder', path })
   const found: BackupSettings['destinations'] = [
-    ...listed('local').map((local) => folder(textAt(local, 'path') || '.')),
-    ...listed('aws_s3').map((aws, i) => buildS3(aws, (text) => problem(`backup_destinations.aws_s3[${i}].${text}`))),
+    ...['local_storage', 'local'].flatMap(listed).map((local) => folder(textAt(local, 'path') || '.')),
+    ...['aws_storage', 'aws_s3'].flatMap((kind) =>
+      listed(kind).flatMap((aws, i) =>
+        selectsBucket(aws) ? [buildS3(aws, (text) => problem(`backup_destinations.${kind}[${i}].${text}`))] : [],
+      ),
+    ),
   ]
-  const { s3_key_prefix: _, ...aws } = (block.aws_storage ?? {}) as Settings
+  const aws = (block.aws_storage ?? {}) as Settings
   const path = textAt(block, 'local_storage.path')
   // As in Consul Enterprise, a bucket takes the place of `local_storage`.
-  if (hasValue(aws)) found.push(buildS3(block.aws_storage as Settings, (text) => problem(`aws_storage.${text}`)))
+  if (selectsBucket(aws)) found.push(buildS3(aws, (text) => problem(`aws_storage.${text}`)))
   else if (path !== '') found.push(folder(path))
   const places = found.map((each) =>
     each.kind === 'folder' ? resolve(each.path) : [each.endpoint, each.bucket, each.staticName || each.prefix].join(),

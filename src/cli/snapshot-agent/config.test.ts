@@ -96,6 +96,24 @@ test('invalid and unsupported settings are refused by name', () => {
   assert.throws(() => ofBlock({ backup_destinations: { local: [{ path: '/a' }, { path: '/a/' }] } }), /twice/)
 })
 
+test("backup_destinations takes Consul Enterprise's keys, and ignores its sample's empty blocks", () => {
+  const bucket = (s3_bucket: string) => ({ s3_bucket, s3_region: 'r' })
+  const backup_destinations = {
+    local_storage: [{ path: '/a' }],
+    aws_storage: [bucket('b'), { s3_bucket: '', s3_key_prefix: 'consul-snapshot' }],
+    azure_blob_storage: [{ account_name: '' }],
+    local: [{ path: '/c' }],
+    aws_s3: [bucket('d')],
+  }
+  const { destinations } = ofBlock({ backup_destinations }).backup
+  assert.deepEqual(
+    destinations.map((each) => (each.kind === 'folder' ? each.path : each.bucket)),
+    ['/a', '/c', 'b', 'd'],
+  )
+  const azure_blob_storage = [{ account_name: 'a' }]
+  assert.throws(() => ofBlock({ backup_destinations: { azure_blob_storage } }), /Azure Blob Storage is not supported/)
+})
+
 test('a server takes the same block, and gets a service for its check', () => {
   const agent = (snapshot_agent: object, server = true) => ({
     args: ['-data-dir=/d', '-bind=10.1.2.3'],

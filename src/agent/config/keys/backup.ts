@@ -15,8 +15,14 @@ const listOf = (of: Shape): Shape => ({ kind: 'list', of })
 export const BACKUP_DESTINATIONS = struct(
   {},
   {
-    ...{ local: listOf(LOCAL_STORAGE), aws_s3: listOf(AWS_STORAGE) },
-    ...{ azure_blob: listOf('object'), google_storage: listOf('object') },
+    local_storage: listOf(LOCAL_STORAGE),
+    aws_storage: listOf(AWS_STORAGE),
+    azure_blob_storage: listOf('object'),
+    google_storage: listOf('object'),
+    // The names of earlier releases.
+    local: listOf(LOCAL_STORAGE),
+    aws_s3: listOf(AWS_STORAGE),
+    azure_blob: listOf('object'),
   },
 )
 
