@@ -7,7 +7,7 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import { createServer as createSecureServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
-import { type JWK, SignJWT } from 'jose'
+import { type JWK, jwtVerify, SignJWT } from 'jose'
 import { makeCertificate, newSerial } from '../../src/host/x509/certificate.ts'
 import { newKey as newPrivateKey, pemOfKey } from '../../src/host/x509/keys.ts'
 
@@ -60,7 +60,14 @@ export interface Provider {
   /** Also the issuer of its tokens. */
   url: string
   keysUrl: string
-  client: { id: string; secret: string }
+  client: {
+    id: string
+    secret: string
+    /** The only way in which the token endpoint accepts this client. */
+    authentication: 'client_secret_basic' | 'client_secret_post' | { key: SigningKey; audience: string }
+  }
+  /** It checks a challenge either way. */
+  advertisesPkce: boolean
   /** The published keys, of which the first signs. Tests may replace them. */
   keys: SigningKey[]
   /** Claims that are added to the ID token's defaults. */
@@ -76,7 +83,7 @@ export interface Provider {
 
 /** Starts an OIDC provider that logs every user in without interaction. */
 export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
-  const codes = new Map<string, { nonce: string; redirect: string; challenge: string }>()
+  const codes = new Map<string, { nonce: string; redirect: string; challenge: string | null }>()
   const server = createServer((request, response) => {
     handle(request, response).catch((error: unknown) => json(response, { error: String(error) }, 500))
   })
@@ -84,7 +91,8 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
   const provider: Provider = {
     url,
     keysUrl: `${url}/keys`,
-    client: { id: 'consul-1.apps_example', secret: 'between us-_.~' },
+    client: { id: 'consul-1.apps_example', secret: 'between us-_.~', authentication: 'client_secret_basic' },
+    advertisesPkce: true,
     keys: [newKey('one', 'RS256')],
     claims: {},
     info: {},
@@ -107,7 +115,7 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
           response_types_supported: ['code'],
           subject_types_supported: ['public'],
           id_token_signing_alg_values_supported: ['RS256', 'ES256'],
-          code_challenge_methods_supported: ['S256'],
+          ...(provider.advertisesPkce && { code_challenge_methods_supported: ['S256'] }),
         })
       case '/keys':
         return json(response, { keys: provider.keys.map(publicJwk) })
@@ -117,7 +125,7 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
           (name) => searchParams.get(name)!,
         )
         const callback = new URL(redirect!)
-        codes.set(code, { nonce: nonce!, redirect: redirect!, challenge: challenge! })
+        codes.set(code, { nonce: nonce!, redirect: redirect!, challenge: challenge ?? null })
         const result = provider.deniesLogin ? 'error=access_denied&error_description=not+today' : `code=${code}`
         callback.search = `${result}&state=${searchParams.get('state')}`
         response.writeHead(302, { Location: callback.href }).end()
@@ -125,22 +133,17 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
       }
       case '/token': {
         const body = new URLSearchParams(await text(request))
-        const code = codes.get(body.get('code') ?? '')
-        codes.delete(body.get('code') ?? '')
-        const { id, secret } = provider.client
-        const credentials = Buffer.from(
-          `${encodeURIComponent(id)}:${encodeURIComponent(secret)}`.replaceAll('%20', '+'),
-        )
-        if (request.headers.authorization !== `Basic ${credentials.toString('base64')}`) {
+        if (!(await isClient(provider, request.headers.authorization, body))) {
           return json(response, { error: 'invalid_client' }, 401)
         }
-        const challenge = createHash('sha256')
-          .update(body.get('code_verifier') ?? '')
-          .digest('base64url')
+        const code = codes.get(body.get('code') ?? '')
+        codes.delete(body.get('code') ?? '')
+        const verifier = body.get('code_verifier')
+        const challenge = verifier && createHash('sha256').update(verifier).digest('base64url')
         if (code?.redirect !== body.get('redirect_uri') || code?.challenge !== challenge) {
           return json(response, { error: 'invalid_grant', error_description: 'no such code' }, 400)
         }
-        const claims = { iss: url, aud: id, sub: 'someone', nonce: code!.nonce, ...provider.claims }
+        const claims = { iss: url, aud: provider.client.id, sub: 'someone', nonce: code!.nonce, ...provider.claims }
         const id_token = await sign(provider.keys[0]!, claims)
         return json(response, { access_token: 'for the rest', token_type: 'Bearer', id_token })
       }
@@ -152,6 +155,22 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
     }
   }
   return provider
+}
+
+async function isClient({ client }: Provider, header: string | undefined, body: URLSearchParams): Promise<boolean> {
+  const { id, secret, authentication } = client
+  if (authentication === 'client_secret_basic') {
+    const credentials = `${encodeURIComponent(id)}:${encodeURIComponent(secret)}`.replaceAll('%20', '+')
+    return header === `Basic ${btoa(credentials)}` && !body.has('client_secret')
+  }
+  if (header !== undefined || body.get('client_id') !== id) return false
+  if (authentication === 'client_secret_post') return body.get('client_secret') === secret
+  if (body.get('client_assertion_type') !== 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer') return false
+  const expected = { issuer: id, subject: id, audience: authentication.audience, requiredClaims: ['jti', 'exp'] }
+  return jwtVerify(body.get('client_assertion') ?? '', createPublicKey(authentication.key.secret), expected).then(
+    () => true,
+    () => false,
+  )
 }
 
 export interface KubernetesApi {

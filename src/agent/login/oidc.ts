@@ -3,12 +3,13 @@
  * which is exchanged here for an ID token. The protocol is implemented by `openid-client`, which is loaded at the first
  * login. Sources: OpenID Connect Core 1.0 section 3.1; Consul's internal/go-sso/oidcauth/oidc.go.
  */
-import type { ClientAuth, ServerMetadata } from 'openid-client'
+import type { ServerMetadata } from 'openid-client'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { claimsFrom, type Payload, refused } from '../../core/login/claims.ts'
 import type { TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfClaims } from '../../core/login/identity.ts'
+import { type Credentials, clientAuthentication } from './client-auth.ts'
 import type { SendRequest } from './key-set.ts'
 import { issuerAlias, type Provider, verifyIdToken } from './provider.ts'
 import { isAllowedRedirect } from './redirects.ts'
@@ -31,6 +32,7 @@ export interface CodeFlow {
 
 const TIMEOUT_MS = 30_000
 
+/** @throws Error if the client's credentials are invalid */
 export function codeFlow(
   sendRequest: SendRequest,
   provider: Provider,
@@ -40,7 +42,8 @@ export function codeFlow(
   // The callback reaches this server without the `iss` parameter that some providers add, so do not require it.
   const metadata: ServerMetadata = { ...provider.metadata, authorization_response_iss_parameter_supported: false }
   const { code_challenge_methods_supported: challenges = [] } = metadata
-  const usesPkce = challenges.includes('S256')
+  const usesPkce = config.OIDCClientUsePKCE ?? challenges.includes('S256')
+  const authenticate = clientAuthentication(config, metadata.token_endpoint_auth_methods_supported)
 
   /** @param send performs the library's HTTP requests */
   async function open(
@@ -49,10 +52,8 @@ export function codeFlow(
     issuer = metadata.issuer,
   ) {
     const oidc = await import('openid-client')
-    const { OIDCClientID: id, OIDCClientSecret: secret } = config
-    const { token_endpoint_auth_methods_supported: authMethods = ['client_secret_basic'] } = metadata
-    const auth = authMethods.includes('client_secret_basic') ? basicAuth(id, secret) : oidc.ClientSecretPost(secret)
-    const client = new oidc.Configuration({ ...metadata, issuer }, id, {}, auth)
+    // `authenticate` adds the credentials.
+    const client = new oidc.Configuration({ ...metadata, issuer }, config.OIDCClientID, {}, () => {})
     oidc.allowInsecureRequests(client)
     client[oidc.customFetch] = (url, { method, headers, body }) => {
       // The library normalizes the redirect URI, but providers compare it exactly.
@@ -62,7 +63,7 @@ export function codeFlow(
     return { oidc, client }
   }
 
-  async function exchangeCode({ redirect, state, nonce, verifier }: AuthRequest, code: string) {
+  async function exchangeCode({ redirect, state, nonce, verifier }: AuthRequest, code: string, now: number) {
     const callback = new URL(redirect)
     callback.search = new URLSearchParams({ code, state }).toString()
     const checks = {
@@ -73,7 +74,8 @@ export function codeFlow(
     // any. A code can be redeemed only once, so both runs share one HTTP response.
     let response: Promise<Response> | undefined
     const sendOnce = async (request: Fetch) => {
-      response ??= fetchVia(sendRequest, config, request)
+      const send = (credentials: Credentials) => fetchVia(sendRequest, config, withCredentials(request, credentials))
+      response ??= authenticate(send, state, now)
       return (await response).clone()
     }
     const grant = async (issuer: string) => {
@@ -121,7 +123,7 @@ export function codeFlow(
     },
 
     async finish(authRequest, code, now) {
-      const tokens = await exchangeCode(authRequest, code)
+      const tokens = await exchangeCode(authRequest, code, now)
       try {
         const verified = await verifyIdToken(provider, config, tokens.id_token!, now, config.OIDCClientID)
         const { nonce: _, ...claims } = verified
@@ -136,22 +138,17 @@ export function codeFlow(
   }
 }
 
-/** Escapes as Go's oauth2 package does. The library's own version also escapes `-_.~`, which some providers do not decode. */
-function basicAuth(id: string, secret: string): ClientAuth {
-  const escaped = (text: string) =>
-    encodeURIComponent(text)
-      .replace(/[!'()*]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`)
-      .replaceAll('%20', '+')
-  return (_server, _client, _body, headers) => {
-    headers.set('authorization', `Basic ${btoa(`${escaped(id)}:${escaped(secret)}`)}`)
-  }
-}
-
 interface Fetch {
   url: string
   method: string
   headers: Record<string, string>
   body: unknown
+}
+
+function withCredentials(request: Fetch, { headers, form = {} }: Credentials): Fetch {
+  const body = new URLSearchParams(String(request.body))
+  for (const [name, value] of Object.entries(form)) body.set(name, value)
+  return { ...request, headers: { ...request.headers, ...headers }, body }
 }
 
 /** Sends the library's requests through the agent's own HTTP client. */

@@ -6,13 +6,16 @@ import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { textFromBytes } from '../../base/text.ts'
 
-export type Kind = 'string' | 'strings' | 'map' | 'boolean' | 'integer' | 'nanos'
+export type Kind = 'string' | 'strings' | 'map' | 'object' | 'boolean' | 'optional-boolean' | 'integer' | 'nanos'
 
 interface Values {
   string: string
   strings: string[]
   map: Record<string, string>
+  /** Nested settings, for another `readConfig`. */
+  object: Record<string, unknown> | null
   boolean: boolean
+  'optional-boolean': boolean | null
   integer: number
   nanos: number
 }
@@ -21,7 +24,9 @@ const ZERO_VALUES: { [K in Kind]: () => Values[K] } = {
   string: () => '',
   strings: () => [],
   map: () => ({}),
+  object: () => null,
   boolean: () => false,
+  'optional-boolean': () => null,
   integer: () => 0,
   nanos: () => 0,
 }
@@ -107,6 +112,14 @@ const READERS: { [K in Kind]: Reader<Values[K]> } = {
     errors.push(`'${name}' expected a map, got '${KINDS[typeof value] ?? 'invalid'}'`)
     return {}
   },
+
+  object(value, name, errors) {
+    if (isMap(value)) return value
+    errors.push(`'${name}' expected a map, got '${KINDS[typeof value] ?? 'slice'}'`)
+    return null
+  },
+
+  'optional-boolean': (value, name, errors) => READERS.boolean(value, name, errors),
 
   boolean(value, name, errors) {
     if (typeof value === 'boolean') return value

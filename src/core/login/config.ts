@@ -8,6 +8,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import type { AclAuthMethod } from '../../model/acl.ts'
 import { findDuplicate } from '../../model/meta-rules.ts'
 import { type AwsIamConfig, awsIamConfigOf } from './aws-config.ts'
+import { type ClientAssertion, clientAssertionOf } from './client-assertion.ts'
 import { type Decoded, type Kind, readConfig } from './config-reader.ts'
 
 /** The fields of both `jwt` and `oidc`. Each type rejects the fields that belong only to the other. */
@@ -21,6 +22,8 @@ const TOKEN_SHAPE = {
   OIDCDiscoveryCACert: 'string',
   OIDCClientID: 'string',
   OIDCClientSecret: 'string',
+  OIDCClientAssertion: 'object',
+  OIDCClientUsePKCE: 'optional-boolean',
   OIDCScopes: 'strings',
   OIDCACRValues: 'strings',
   AllowedRedirectURIs: 'strings',
@@ -39,7 +42,7 @@ const KUBERNETES_SHAPE = { Host: 'string', CACert: 'string', ServiceAccountJWT: 
   Kind
 >
 
-export type TokenConfig = { type: 'jwt' | 'oidc' } & Decoded<typeof TOKEN_SHAPE>
+export type TokenConfig = { type: 'jwt' | 'oidc'; assertion?: ClientAssertion } & Decoded<typeof TOKEN_SHAPE>
 export type KubernetesConfig = { type: 'kubernetes' } & Decoded<typeof KUBERNETES_SHAPE>
 export type MethodConfig = TokenConfig | KubernetesConfig | AwsIamConfig
 
@@ -51,7 +54,7 @@ const ONLY_JWT: readonly TokenKey[] = [
 ]
 const ONLY_OIDC: readonly TokenKey[] = [
   ...(['OIDCClientID', 'OIDCClientSecret', 'OIDCScopes', 'OIDCACRValues'] as const),
-  ...(['AllowedRedirectURIs', 'VerboseOIDCLogging'] as const),
+  ...(['AllowedRedirectURIs', 'VerboseOIDCLogging', 'OIDCClientAssertion'] as const),
 ]
 const REQUIRED_FOR_OIDC: readonly TokenKey[] = [
   ...(['OIDCDiscoveryURL', 'OIDCClientID', 'OIDCClientSecret', 'AllowedRedirectURIs'] as const),
@@ -66,7 +69,11 @@ export function configOf({ Type, Config }: Pick<AclAuthMethod, 'Type' | 'Config'
     case 'jwt':
     case 'oidc': {
       const read = readConfig(TOKEN_SHAPE, Config)
-      return typeof read === 'string' ? read : (tokenConfigError(Type, read) ?? { type: Type, ...read })
+      if (typeof read === 'string') return read
+      const problem = tokenConfigError(Type, read)
+      if (problem !== undefined || read.OIDCClientAssertion === null) return problem ?? { type: Type, ...read }
+      const assertion = clientAssertionOf(read.OIDCClientAssertion)
+      return typeof assertion === 'string' ? assertion : { type: Type, assertion, ...read }
     }
     case 'kubernetes': {
       const read = readConfig(KUBERNETES_SHAPE, Config)
@@ -83,14 +90,19 @@ export function configOf({ Type, Config }: Pick<AclAuthMethod, 'Type' | 'Config'
 
 function isSet(value: unknown): boolean {
   if (Array.isArray(value)) return value.length > 0
-  return value !== '' && value !== 0 && value !== false
+  return value !== '' && value !== 0 && value !== false && value !== null
 }
 
 function tokenConfigError(type: 'jwt' | 'oidc', config: Decoded<typeof TOKEN_SHAPE>): string | undefined {
-  const missingKey = type === 'oidc' ? REQUIRED_FOR_OIDC.find((key) => !isSet(config[key])) : undefined
+  const hasAssertion = config.OIDCClientAssertion !== null
+  const isMissing = (key: TokenKey) => !isSet(config[key]) && !(key === 'OIDCClientSecret' && hasAssertion)
+  const missingKey = type === 'oidc' ? REQUIRED_FOR_OIDC.find(isMissing) : undefined
   if (missingKey !== undefined) return `'${missingKey}' must be set for type ${quoteGo(type)}`
   const foreign = (type === 'oidc' ? ONLY_JWT : ONLY_OIDC).find((key) => isSet(config[key]))
   if (foreign !== undefined) return `'${foreign}' must not be set for type ${quoteGo(type)}`
+  if (hasAssertion && config.OIDCClientSecret !== '') {
+    return "only one of 'OIDCClientSecret' and 'OIDCClientAssertion' can be set"
+  }
   const { JWTValidationPubKeys: keys, JWKSURL, OIDCDiscoveryURL, JWTSupportedAlgs } = config
   if (type === 'jwt' && [keys, JWKSURL, OIDCDiscoveryURL].filter(isSet).length !== 1) {
     return `exactly one of 'JWTValidationPubKeys', 'JWKSURL', or 'OIDCDiscoveryURL' must be set for type "jwt"`

@@ -93,7 +93,8 @@ function Details({ method }: { method: AclAuthMethod }) {
 
 function settingOf(name: string, value: unknown) {
   if (value === '' || value === null) return undefined
-  if (isConfigSecret(name)) return <Secret secret={String(value)} what={name} />
+  if (isConfigSecret(name))
+    return <Secret secret={typeof value === 'object' ? JSON.stringify(value) : String(value)} what={name} />
   const lines = Array.isArray(value)
     ? value.map(String)
     : typeof value === 'object'

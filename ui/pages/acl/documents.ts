@@ -111,7 +111,7 @@ const LINKS = ['Policies', 'Roles'] as const
 
 /** Stands for a stored secret in an auth method's `Config`. A write that still has it keeps that secret. */
 export const HIDDEN = '<hidden>'
-const CONFIG_SECRETS = ['OIDCClientSecret', 'ServiceAccountJWT']
+const CONFIG_SECRETS = ['OIDCClientSecret', 'OIDCClientAssertion', 'ServiceAccountJWT']
 export const isConfigSecret = (key: string): boolean => sameKey(CONFIG_SECRETS, key) !== undefined
 
 /** Folds as Go's JSON decoder does, for which the long s and the Kelvin sign are letters too. */
@@ -133,7 +133,8 @@ export function draftOf(kind: DocumentKind, stored: object | null, preset: Docum
     const uses = document.TemplatedPolicies as AclTemplatedPolicy[]
     document.TemplatedPolicies = uses.map(({ TemplateID: _, ...use }) => use)
   }
-  if (kind === 'auth-methods') document.Config = mapSecrets(document.Config, (_, value) => (value === '' ? '' : HIDDEN))
+  if (kind === 'auth-methods')
+    document.Config = mapSecrets(document.Config, (_, value) => (value === '' || value === null ? value : HIDDEN))
   return textOf(document)
 }
 
