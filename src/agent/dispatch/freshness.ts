@@ -43,7 +43,7 @@ export function statusOf(replica: Replica): ReplicaStatus {
 }
 
 /**
- * The reads on which replication, token resolution and the authorization of proxies rest. Consul's agents make them as
+ * The reads on which replication, token resolution and the configuration of proxies rest. Consul's agents make them as
  * stale reads and adopt any result, so an old snapshot would revive revoked tokens and delete newer entries.
  */
 const AUTHORITATIVE_READS: ReadonlySet<Method> = new Set<Method>([
@@ -57,6 +57,7 @@ const AUTHORITATIVE_READS: ReadonlySet<Method> = new Set<Method>([
   'ACL.RoleBatchRead',
   'ACL.RoleResolve',
   'ConfigEntry.ListAll',
+  'ConfigEntry.ResolveServiceConfig',
   'ConnectCA.Roots',
   'FederationState.List',
   'Intention.List',

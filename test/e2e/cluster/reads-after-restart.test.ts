@@ -59,6 +59,7 @@ suite('a restarted server', { timeout: 240_000 }, () => {
     assert.equal((await alone!.call('Catalog.ListNodes', { AllowStale: true })).LastContact, UNKNOWN_AGE)
     await Promise.all([
       assert.rejects(alone!.call('KVS.Get', { Key: 'k/0', AllowStale: true, MaxStaleDuration: 30e9 }), NO_LEADER),
+      assert.rejects(alone!.call('ConfigEntry.ResolveServiceConfig', { Name: 'web', AllowStale: true }), NO_LEADER),
       // As Consul's replicators ask.
       assert.rejects(alone!.call('ConfigEntry.ListAll', { AllowStale: true }), NO_LEADER),
     ])
