@@ -38,14 +38,14 @@ suite('requests from the Go client', () => {
     assert.equal((JSON.parse((await api.request('GET', '/v1/health/node/n')).text) as object[]).length, 2)
   })
 
-  test('read an intention without metadata as a nil map, while other clients get an empty object', async () => {
+  test('read an intention without metadata as an empty map, like every other client', async () => {
     const api = makeTestHttpApi()
     const intention = { SourceName: 'web', DestinationName: 'db', Action: 'allow' }
     const { ID } = JSON.parse((await api.request('POST', '/v1/connect/intentions', body(intention))).text)
     for (const suffix of ['', `/${ID}`, '/exact?source=web&destination=db', '/match?by=source&name=web']) {
       const read = async (agent: string) =>
         (await api.request('GET', `/v1/connect/intentions${suffix}`, { headers: { 'user-agent': agent } })).text
-      assert.match(await read('Go-http-client/2.0'), /"Meta": ?null/, suffix)
+      assert.match(await read('Go-http-client/2.0'), /"Meta": ?{}/, suffix)
       assert.match(await read('curl/8.0'), /"Meta": ?{}/, suffix)
     }
   })

@@ -35,12 +35,6 @@ export function intentionJson(row: Intention, depth: Depth): string {
   return atDepth(compactIntention(row.Meta === null ? { ...row, Meta: {} } : row), depth)
 }
 
-/** Writes empty metadata as null, which Go decodes as the nil map that Consul's omitted field gives. */
-export function goIntentionJson(row: Intention, depth: Depth): string {
-  const hasNoMeta = Object.keys(row.Meta ?? {}).length === 0
-  return atDepth(compactIntention(hasNoMeta ? { ...row, Meta: null } : row), depth)
-}
-
 const compactGatewayService = jsonOf(gatewayService)
 
 export function gatewayServiceJson(row: GatewayService, depth: Depth): string {

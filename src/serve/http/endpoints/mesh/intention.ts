@@ -27,7 +27,7 @@ import {
   untyped,
 } from '../../../../wire/json/decode.ts'
 import { inside, jsonArray, jsonObject, jsonText } from '../../../../wire/json/json.ts'
-import { goIntentionJson, intentionJson } from '../../../../wire/json/mesh.ts'
+import { intentionJson } from '../../../../wire/json/mesh.ts'
 import { emptyFindings } from '../../decode/config-bodies.ts'
 import { readJson } from '../../decode/json-body.ts'
 import { formatDecodeErrors } from '../../decode/weak-decode.ts'
@@ -37,7 +37,6 @@ import { type Exchange, json, jsonCompact, jsonWithMeta, refuseOtherNamespace } 
 import { listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, datacenter, readFilter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
-import { isGoClient } from '../../framework/user-agent.ts'
 
 export function intentionsEndpoint(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
@@ -56,14 +55,11 @@ export function intentionEndpoint(exchange: Exchange): HttpResponse | Promise<Ht
   }
 }
 
-/** Go programs, and the tests of Consul's Go client, compare the intention that they read with the one they wrote. */
-const encoderFor = ({ request }: Exchange) => (isGoClient(request) ? goIntentionJson : intentionJson)
-
 function listIntentions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), ...readFilter(exchange), Legacy: false }
   exchange.metaOnFailure = true
   return callRpc(exchange, 'Intention.List', args, (_, reply) =>
-    listWithMeta(exchange, reply, reply.Intentions ?? [], encoderFor(exchange)),
+    listWithMeta(exchange, reply, reply.Intentions ?? [], intentionJson),
   )
 }
 
@@ -111,7 +107,7 @@ async function getIntention(exchange: Exchange, args: IntentionQueryRequest): Pr
       const found = reply.Intentions?.[0]
       if (found === undefined) throw new HttpError(404, '')
       // As in Consul, the response has no index header, although a request with an index blocks.
-      return json(exchange, encoderFor(exchange)(found, exchange.depth))
+      return json(exchange, intentionJson(found, exchange.depth))
     })
   } catch (error) {
     if (!(error instanceof ConsulError)) throw error
@@ -201,7 +197,7 @@ export function matchIntentions(exchange: Exchange): HttpResponse | Promise<Http
       return [
         name,
         jsonArray(
-          rows.map((row) => encoderFor(exchange)(row, inside(innerDepth))),
+          rows.map((row) => intentionJson(row, inside(innerDepth))),
           innerDepth,
         ),
       ]
