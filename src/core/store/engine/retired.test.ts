@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeHistoryCluster } from '../../../../test/support/kv-history.ts'
+import type { Arena } from '../../../base/arena.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { PackedEntries } from '../kv/packed-entries.ts'
 import { changesAfter } from '../kv-history/changes.ts'
@@ -22,7 +23,8 @@ suite('KV entries', () => {
     while (entries.reclaim());
     const one = new PackedEntries()
     one.set('k/0', entry('k/0', 1))
-    return entries.arena.usedBytes / one.arena.usedBytes
+    const usedBytes = (each: PackedEntries) => (Reflect.get(each, 'arena') as Arena).usedBytes
+    return usedBytes(entries) / usedBytes(one)
   }
 
   test('a stalled snapshot keeps one version of each key', () => {
