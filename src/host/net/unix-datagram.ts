@@ -54,13 +54,18 @@ export function unixAddress(path: string): Uint8Array {
 
 /** Returns undefined if `node:ffi` is unavailable or the platform is not Linux. */
 export function loadLibc(): Libc | undefined {
-  return loadFfi()?.dlopen<Libc>(null, {
-    socket: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
-    sendto: { arguments: ['i32', 'buffer', 'u64', 'i32', 'buffer', 'u32'], return: 'i64' },
-    bind: { arguments: ['i32', 'buffer', 'u32'], return: 'i32' },
-    recv: { arguments: ['i32', 'buffer', 'u64', 'i32'], return: 'i64' },
-    close: { arguments: ['i32'], return: 'i32' },
-    fcntl: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
-    waitpid: { arguments: ['i32', 'buffer', 'i32'], return: 'i32' },
-  }).functions
+  try {
+    return loadFfi()?.dlopen<Libc>(null, {
+      socket: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
+      sendto: { arguments: ['i32', 'buffer', 'u64', 'i32', 'buffer', 'u32'], return: 'i64' },
+      bind: { arguments: ['i32', 'buffer', 'u32'], return: 'i32' },
+      recv: { arguments: ['i32', 'buffer', 'u64', 'i32'], return: 'i64' },
+      close: { arguments: ['i32'], return: 'i32' },
+      fcntl: { arguments: ['i32', 'i32', 'i32'], return: 'i32' },
+      waitpid: { arguments: ['i32', 'buffer', 'i32'], return: 'i32' },
+    }).functions
+  } catch {
+    // Node's permission model may deny the call.
+    return undefined
+  }
 }

@@ -19,13 +19,18 @@ export function loadFfi(): Ffi | undefined {
   return isLinux ? importFfi() : undefined
 }
 
-/** Returns undefined if `node:ffi` is unavailable. */
+const FUNCTIONS = ['dlopen', 'dlsym', 'getRawPointer', 'toBuffer'] as const satisfies (keyof Ffi)[]
+
+/** Returns undefined if `node:ffi` is missing or forbidden, or if its experimental interface has changed. */
 export function importFfi(): Ffi | undefined {
   // The experimental-feature warning is of no use to an operator.
   const { emitWarning } = process
   process.emitWarning = () => {}
   try {
-    return process.getBuiltinModule('node:ffi') as unknown as Ffi | undefined
+    const ffi = process.getBuiltinModule('node:ffi') as unknown as Ffi | undefined
+    return FUNCTIONS.every((name) => typeof ffi?.[name] === 'function') ? ffi : undefined
+  } catch {
+    return undefined
   } finally {
     process.emitWarning = emitWarning
   }

@@ -1,12 +1,14 @@
-/** A client connection whose certificate the server rejects after the client's handshake has completed. */
+/** TLS connections that fail after their handshake. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer } from 'node:net'
+import { Duplex, PassThrough } from 'node:stream'
 import { test } from 'node:test'
-import { createServer as createTlsServer } from 'node:tls'
+import { connect as connectTls, createServer as createTlsServer, TLSSocket } from 'node:tls'
 import { makeTestCa, serverNames } from '../../../test/support/certificates.ts'
 import { dialStream } from '../net/stream.ts'
 import { secureDialer } from './secure-conn.ts'
+import { makeTlsServer } from './server.ts'
 
 test("a fatal alert closes the connection with Go's wording, even if TCP stays open", async (t) => {
   const ca = await makeTestCa('Own')
@@ -33,4 +35,36 @@ test("a fatal alert closes the connection with Go's wording, even if TCP stays o
   const error = await new Promise<Error | undefined>((close) => conn.open({ data() {}, end() {}, close }))
   assert.ok(performance.now() - started < 50_000, 'the connection stayed open until its deadline')
   assert.equal(error?.message, 'remote error: tls: certificate required')
+})
+
+test('a server that lacks the internal method of Node.js still serves, and closes on a TLS error', async (t) => {
+  const ca = await makeTestCa('Own')
+  const options = { ...(await ca.issue(serverNames())), ca: [ca.cert], minVersion: 'TLSv1.3' as const, ciphers: [] }
+  const tlsServer = makeTlsServer(options, { verify: false, protocols: [] })
+  const accepted = Promise.withResolvers<TLSSocket>()
+  const server = createServer((plain) => {
+    const internals = TLSSocket.prototype as { _releaseControl?: unknown }
+    const { _releaseControl } = internals
+    internals._releaseControl = undefined
+    accepted.resolve(tlsServer.accept(plain))
+    internals._releaseControl = _releaseControl
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  t.after(() => server.close())
+  const plain = connect((server.address() as AddressInfo).port, '127.0.0.1')
+  const toServer = new PassThrough()
+  toServer.pipe(plain)
+  const client = connectTls({
+    socket: Duplex.from({ readable: plain, writable: toServer } as never),
+    rejectUnauthorized: false,
+  })
+  client.on('error', () => {})
+  t.after(() => client.destroy())
+  client.write('ping')
+  const socket = await accepted.promise
+  assert.equal(String((await once(socket, 'data'))[0]), 'ping')
+  const closed = new Promise((resolve) => socket.once('close', resolve))
+  // An application data record that fails authentication.
+  plain.write(Buffer.concat([Buffer.from([23, 3, 3, 0, 32]), Buffer.alloc(32)]))
+  await closed
 })

@@ -101,8 +101,9 @@ function reasonOf(error: Error & { reason?: string; code?: string }): Error {
  */
 function serverSocket(plain: Socket, options: ConstructorParameters<typeof TLSSocket>[1]): TLSSocket {
   const socket = new TLSSocket(plain, { ...options, isServer: true })
-  const internals = socket as unknown as { _releaseControl(): void }
-  // Emit errors as 'error' events.
-  internals._releaseControl()
+  const internals = socket as unknown as { _releaseControl?(): void }
+  // Emit errors as 'error' events. Until then, only a failed handshake closes the socket, and later errors are silent.
+  if (internals._releaseControl !== undefined) internals._releaseControl()
+  else socket.once('_tlsError', (error: Error) => socket.destroy(error))
   return socket
 }
