@@ -1,5 +1,6 @@
 /** The typed RPC interface, used for all calls: local or remote, in any datacenter. */
 
+import type { Activity } from '../base/activity.ts'
 import type { AclMethods } from './acl-methods.ts'
 import type { AutoConfigMethods } from './auto-config.ts'
 import type { AutoEncryptMethods } from './auto-encrypt.ts'
@@ -74,6 +75,8 @@ export interface CancelSignal {
 export interface CallContext {
   /** Aborted when the caller disconnects, so that a blocking query frees its resources. */
   signal?: CancelSignal
+  /** The request that causes the call, to which a stall is attributed. */
+  activity?: Activity | undefined
 }
 
 export interface Caller {

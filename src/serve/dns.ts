@@ -4,6 +4,7 @@
  * responds synchronously if the backend can serve all reads without waiting (`Backend.peek`).
  */
 
+import { startActivity } from '../base/activity.ts'
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
 import {
@@ -90,6 +91,7 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
   const addresses = backend.registry.sample('dns.ptr_query', { node: backend.self.nodeName })
 
   function handle(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
+    startActivity(() => ({ name: 'DNS query', from: clientIp }))
     const header = decodeHeader(bytes)
     if (header === undefined || (header.flags & FLAG.response) !== 0) return undefined
     const { id, flags } = header

@@ -3,6 +3,7 @@
  * the leader (leader-calls.ts), token resolution, consistency (freshness.ts), reading (local-reads.ts), and proposing to
  * Raft. The methods themselves are defined in core/methods.
  */
+import { startActivity } from '../../base/activity.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instant } from '../../base/units.ts'
 import { requirePermission } from '../../core/acl/denied.ts'
@@ -117,25 +118,32 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     return result
   }
 
-  function write<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
-    if (definition.before === undefined) return serializeWrite(definition, args)
+  function write<M extends Method>(definition: Write<M>, args: Args<M>, context: CallContext): Promise<Reply<M>> {
+    if (definition.before === undefined) return serializeWrite(definition, args, context)
     const found = async () => definition.before!(store, args, (await resolveRequestToken(args)).authorizer, env)
-    return found().then(() => serializeWrite(definition, args))
+    return found().then(() => serializeWrite(definition, args, context))
   }
 
-  function serializeWrite<M extends Method>(definition: Write<M>, args: Args<M>): Promise<Reply<M>> {
-    return definition.serialized === true ? serialize(() => writeNow(definition, args)) : writeNow(definition, args)
+  function serializeWrite<M extends Method>(
+    definition: Write<M>,
+    args: Args<M>,
+    context: CallContext,
+  ): Promise<Reply<M>> {
+    if (definition.serialized !== true) return writeNow(definition, args, context)
+    return serialize(() => writeNow(definition, args, context))
   }
 
   async function writeNow<M extends Method>(
     definition: Write<M>,
     args: Args<M>,
+    context: CallContext,
     waitingSince?: Instant,
   ): Promise<Reply<M>> {
     const found = resolveRequestToken(args)
     const { authorizer } = found instanceof Promise ? await found : found
     // Leadership may have changed during a wait, and a new leader's state lags until it is ready.
     if (!leader.ready) throw new ConsulError('no-leader')
+    startActivity(context.activity)
     const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
     if ('response' in proposal) return proposal.response
     const conflict = deps.pendingWrites?.conflict(proposal.command) ?? deps.kvRestores?.conflict(proposal.command)
@@ -143,7 +151,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
-      return writeNow(definition, args, since)
+      return writeNow(definition, args, context, since)
     }
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)
@@ -248,7 +256,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
         // Awaiting takes two microtasks fewer than returning the promise.
         return await leader.call(method, args, context, () =>
           writeOnLeader(method, args, context, () =>
-            timed(host, meters.writeTimer(method), () => write(definition, args)),
+            timed(host, meters.writeTimer(method), () => write(definition, args, context)),
           ),
         )
       case 'handler': {

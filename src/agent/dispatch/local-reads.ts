@@ -2,6 +2,7 @@
  * Runs read methods against this thread's state store, once routing has decided that it may serve them: confirms
  * leadership if necessary, resolves the token, blocks, and sets the query metadata.
  */
+import { startActivity } from '../../base/activity.ts'
 import { type Index, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import {
@@ -91,6 +92,7 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     const found = resolveRequestToken(args, definition)
     let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
+      startActivity(context.activity)
       const found = await reads.read(definition, args, requestToken.authorizer, context.signal)
       countLookup?.(args, found)
       return freshness.withMeta<M>(found)
@@ -104,6 +106,7 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     const { lastRestore } = store
     try {
       for (;;) {
+        startActivity(context.activity)
         const found = await reads.blockingRead(definition, args, requestToken, wait)
         if (found !== undefined) {
           countLookup?.(args, found)

@@ -3,6 +3,7 @@
  * queries that rerun until the result changes. A sliced read uses one snapshot, so concurrent writes do not affect it.
  * The methods are defined in core/methods; routing and token resolution are in dispatch.ts.
  */
+import { currentActivity, startActivity } from '../../base/activity.ts'
 import type { Index, Instant } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { DenialTracker } from '../../core/acl/denial-tracker.ts'
@@ -128,12 +129,14 @@ export function makeReads(
     authorizer: Authorizer,
     signal: CancelSignal | undefined,
   ): Promise<FoundOf<M>> {
+    const activity = currentActivity()
     await nextTick(signal)
     const { rows } = store.snapshot()
     try {
       const tracker = authorizer.all ? undefined : new DenialTracker(authorizer)
       const iterator = slices!(rows, args, tracker ?? authorizer)
       for (;;) {
+        startActivity(activity)
         const until = host.now() + SLICE_MS
         do {
           const step = iterator.next()
@@ -163,6 +166,7 @@ export function makeReads(
     readonly #resolve: (found: FoundOf<M> | undefined) => void
     readonly #reject: (error: unknown) => void
     readonly #replaced = store.lastRestore
+    readonly #activity = currentActivity()
     #finished = false
     /** The next result is returned even if it is not fresh. */
     #last = false
@@ -194,6 +198,7 @@ export function makeReads(
      */
     run(shares = false): void {
       if (this.#finished || this.#slicing) return
+      startActivity(this.#activity)
       // After a restore, return the next result unconditionally: the restored state may have lower indexes, which might
       // never reach the awaited one.
       if (store.lastRestore !== this.#replaced) this.#last = true

@@ -2,6 +2,7 @@
  * Applies a log entry to the state store: reassembles chunks, decodes the command and applies it. An unknown command
  * stops the state machine unless it is marked ignorable, because skipping it would make the state diverge silently.
  */
+import { startActivity } from '../../base/activity.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import { drain, type Slices } from '../../core/store/engine/slices.ts'
@@ -76,6 +77,7 @@ function startCommand(
   if ((info !== undefined && pieces === undefined) || entry.index <= store.applied) return undefined
   const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
   if (command === undefined) return undefined
+  startActivity(() => ({ name: `apply ${command.type} at index ${entry.index}` }))
   const slices = store.applyInSlices(entry.index, command)
   if (slices !== undefined)
     return timedSlices(slices, command, meter, () => info && chunks.hold(entry.term, info, pieces!))

@@ -1,4 +1,5 @@
 /** One gRPC call on an HTTP/2 stream: message framing, flow control, the deadline and the final status. */
+import { type Activity, startActivity } from '../../base/activity.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -62,6 +63,7 @@ export class StreamCall implements FramedCall, StreamHandler {
   readonly #owner: CallOwner
   readonly #stream: Stream
   readonly #head: RequestHead
+  readonly #activity: Activity = () => ({ name: `gRPC ${this.path}`, token: this.token, from: this.remoteAddress })
   #metadata: Record<string, string> | undefined
   #reader: MessageReader | undefined
   /** Undefined while the method is opening, and after `close` was delivered. */
@@ -116,6 +118,7 @@ export class StreamCall implements FramedCall, StreamHandler {
     const { host } = server
     try {
       const method = server.methodAt(this.path)
+      startActivity(this.#activity)
       this.#stopMeter = server.meters.call(method.unary !== true)
       this.#onStatus = server.observe?.(this)
       const timeout = this.#head.header('grpc-timeout')
@@ -257,6 +260,7 @@ export class StreamCall implements FramedCall, StreamHandler {
 
   #deliver(event: (listener: CallListener) => void): void {
     if (this.#ended || this.#listener === undefined) return
+    startActivity(this.#activity)
     try {
       event(this.#listener)
     } catch (error) {

@@ -4,6 +4,7 @@
  * agent/http.go for the rules, and host/http-server/http.ts for the listener.
  */
 
+import { startActivity } from '../../base/activity.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { canonicalHeaderName } from '../../base/go-header.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -21,6 +22,7 @@ import { compressedBody } from './framework/cached-body.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
 import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
+import { requestToken } from './framework/options.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery, pathOf } from './framework/params.ts'
 import { makeRouter, READ_METHODS, routeOfWrite } from './framework/router.ts'
 import { Slicer } from './framework/slicer.ts'
@@ -216,6 +218,11 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   ): HttpResponse | Promise<HttpResponse> {
     const start = backend.now()
     let params: Params | undefined = NO_PARAMS
+    startActivity(() => ({
+      name: `${methodLabel(request.method)} ${route.pattern}`,
+      token: requestToken({ request, params: params ?? NO_PARAMS }) || (backend.tokens?.get('default') ?? ''),
+      from: addressOf(request),
+    }))
     if (query !== '') params = parseQuery(query)
     if (params === undefined) {
       log.error('Failed to decode query', { from: addressOf(request) })
@@ -336,6 +343,8 @@ function isShort(body: HttpResponse['body'] & {}): boolean {
 /** HTTP methods with their own metric label. All others share one, so that clients cannot create arbitrary series. */
 const METHODS = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PATCH'])
 
+const methodLabel = (method: string) => (METHODS.has(method) ? method : '_')
+
 /**
  * Latency instruments by route and method: `api.http` with both as labels, and the name used before Consul 1.10, such
  * as `http.GET.v1.kv._`, where the underscore stands for the path parameter.
@@ -343,7 +352,7 @@ const METHODS = new Set(['GET', 'PUT', 'POST', 'DELETE', 'HEAD', 'OPTIONS', 'PAT
 function makeTimers(metrics: Metrics): (route: Route, method: string) => Instrument {
   const timers = new Map<Route, Map<string, Instrument>>()
   return (route, requestMethod) => {
-    const method = METHODS.has(requestMethod) ? requestMethod : '_'
+    const method = methodLabel(requestMethod)
     const cached = timers.get(route)?.get(method)
     if (cached !== undefined) return cached
     const parts = route.pattern.slice(1).split('/')

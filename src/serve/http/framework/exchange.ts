@@ -2,6 +2,7 @@
  * An `Exchange` holds one request with its path, its parameters and the server's context. The helpers build responses
  * with Consul's headers: names in Go's canonical spelling, in Go's (alphabetical) order.
  */
+import { currentActivity } from '../../../base/activity.ts'
 import type { Nanos } from '../../../base/units.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { isAuthenticated } from '../../../model/acl.ts'
@@ -66,6 +67,8 @@ export class Exchange {
   readonly rest: string
   /** Initial JSON indentation: `COMPACT`, or depth 0 when pretty-printing. */
   readonly depth: Depth
+  /** Describes the request in the log of stalls. Work in a later callback starts it again. */
+  readonly activity = currentActivity()
   /** Set by endpoints whose error responses also carry the index headers, all zero. */
   metaOnFailure = false
   /** Set by endpoints whose error responses report a cache miss. */

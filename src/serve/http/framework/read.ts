@@ -2,6 +2,7 @@
  * Makes RPCs on behalf of a request: synchronously if local state can serve them, otherwise with a call that is
  * canceled when the client disconnects.
  */
+import { startActivity } from '../../../base/activity.ts'
 import type { HttpResponse } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
@@ -22,7 +23,10 @@ export function callRpc<M extends Method>(
   const { backend } = exchange
   const reply = backend.peek(method, args)
   if (reply !== undefined) return finish(exchange, reply)
-  return backend.call(method, args, contextOf(exchange)).then((asyncReply) => finish(exchange, asyncReply))
+  return backend.call(method, args, contextOf(exchange)).then((asyncReply) => {
+    startActivity(exchange.activity)
+    return finish(exchange, asyncReply)
+  })
 }
 
 /**
@@ -45,6 +49,7 @@ export function callCatalog<M extends IndexedMethod>(
   if (local !== undefined && isFresh(local)) return finish(exchange, local, args)
   const context = contextOf(exchange)
   return Promise.resolve(local ?? backend.call(method, args, context)).then(async (reply) => {
+    startActivity(exchange.activity)
     if (isFresh(reply)) return finish(exchange, reply, args)
     const leaderArgs = { ...args, AllowStale: false, MaxStaleDuration: 0 }
     return finish(exchange, await backend.call(method, leaderArgs, context), leaderArgs)
@@ -78,6 +83,7 @@ export function fromCache<M extends CachedMethod>(
   exchange.metaOnFailure = 'Datacenter' in args
   return exchange.backend.cached(method, args, contextOf(exchange)).then(
     ({ reply, hit, ageMs }) => {
+      startActivity(exchange.activity)
       const response = finish(exchange, reply)
       if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
       response.headers.push('X-Cache', hit ? 'HIT' : 'MISS')
@@ -92,7 +98,7 @@ export function fromCache<M extends CachedMethod>(
 }
 
 export function contextOf(exchange: Exchange): CallContext {
-  return { signal: new DisconnectSignal(exchange) }
+  return { signal: new DisconnectSignal(exchange), activity: exchange.activity }
 }
 
 /** A signal that aborts when the client disconnects. */

@@ -1,4 +1,5 @@
 /** Processes large request bodies in time slices, yielding to the event loop between them. */
+import { currentActivity, startActivity } from '../../../base/activity.ts'
 import type { HttpRequest } from '../../../host/host.ts'
 import type { Backend } from '../../backend.ts'
 import { HttpError } from './errors.ts'
@@ -18,6 +19,7 @@ export class Slicer {
 
   /** Rejects if a slice throws or the client disconnects. */
   run<T>({ request }: { request: HttpRequest }, slices: Slices<T>): Promise<T> {
+    const activity = currentActivity()
     let disconnected = false
     request.onAbort(() => {
       disconnected = true
@@ -26,6 +28,7 @@ export class Slicer {
       for (;;) {
         await new Promise<void>((resolve) => this.#soon(resolve))
         if (disconnected) throw new HttpError(400, 'the client has closed the connection')
+        startActivity(activity)
         const slice = slices.next()
         if (slice.done) return slice.value
       }

@@ -1,0 +1,94 @@
+/**
+ * Detects pauses of this thread's event loop by a timer that fires late, and finds the activity that took the longest
+ * since the timer's previous run.
+ */
+import { performance } from 'node:perf_hooks'
+import { type Activity, currentActivity, observeActivities, startActivity } from '../../base/activity.ts'
+import type { Millis } from '../../base/units.ts'
+import type { Cancel } from '../host.ts'
+
+/** Raft's shortest heartbeat timeout is twice this. */
+export const STALL_MS: Millis = 500
+/** A pause is overestimated by up to this much on a thread that is never idle. */
+const TICK_MS: Millis = 100
+
+export interface Stall {
+  pauseMs: Millis
+  /** CPU time of the thread. If it is far below `pauseMs`, the thread was blocked or not scheduled. */
+  cpuMs: Millis
+  /** The number of activities that ran. */
+  activities: number
+  longest: { activity: Activity; tookMs: Millis } | undefined
+}
+
+/** Accumulates the time between two ticks. */
+class Period {
+  readonly startedAt = performance.now()
+  readonly idleMs = performance.nodeTiming.idleTime
+  readonly cpuMs = threadCpuMs()
+  activities = 0
+  longest: Stall['longest']
+}
+
+const listeners = new Set<(stall: Stall) => void>()
+let timer: NodeJS.Timeout | undefined
+let period = new Period()
+let switchedAt = 0
+let isEndScheduled = false
+
+/** The agents of one process share the timer, which does not keep the process alive. */
+export function watchStalls(listener: (stall: Stall) => void): Cancel {
+  if (listeners.size === 0) {
+    period = new Period()
+    timer = setInterval(tick, TICK_MS).unref()
+    observeActivities(onSwitch)
+  }
+  listeners.add(listener)
+  return () => {
+    if (!listeners.delete(listener) || listeners.size > 0) return
+    clearInterval(timer)
+    observeActivities(undefined)
+  }
+}
+
+function tick(): void {
+  const ended = period
+  period = new Period()
+  const elapsedMs = period.startedAt - ended.startedAt
+  // A suspended process may have been waiting for input, which counts as idle time.
+  const pauseMs = Math.max(elapsedMs - TICK_MS, elapsedMs - (period.idleMs - ended.idleMs))
+  if (pauseMs <= STALL_MS) return
+  const stall = { pauseMs, cpuMs: period.cpuMs - ended.cpuMs, activities: ended.activities, longest: ended.longest }
+  for (const listener of listeners) listener(stall)
+}
+
+function onSwitch(ended: Activity | undefined): void {
+  const now = performance.now()
+  const tookMs = now - switchedAt
+  switchedAt = now
+  if (ended !== undefined) {
+    period.activities += 1
+    if (tookMs > (period.longest?.tookMs ?? 0)) period.longest = { activity: ended, tookMs }
+  }
+  if (isEndScheduled || currentActivity() === undefined) return
+  isEndScheduled = true
+  void RESOLVED.then(endAfterPromiseJobs)
+}
+
+const RESOLVED = Promise.resolve()
+
+/** A tick that a promise job queues runs once no such job is left. */
+function endAfterPromiseJobs(): void {
+  process.nextTick(endActivity)
+}
+
+function endActivity(): void {
+  isEndScheduled = false
+  startActivity(undefined)
+}
+
+/** Node.js before 22.19 reports only the time of the whole process. */
+function threadCpuMs(): Millis {
+  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage()
+  return (user + system) / 1000
+}
