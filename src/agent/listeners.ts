@@ -2,6 +2,7 @@
  * Opens the agent's HTTP, HTTPS and DNS listeners on every client address. The handlers are in serve/, and work the
  * same on servers and client agents.
  */
+
 import type { Disposables } from '../base/disposables.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import { type Limit, limitReporter } from '../base/limits.ts'
@@ -18,6 +19,7 @@ import type {
 } from '../host/host.ts'
 import { withListenError } from '../host/net/listen-error.ts'
 import type { UdpReceiver } from '../host/net/udp.ts'
+import { withoutCovered } from '../host/net/wildcard.ts'
 import { readMetricsScript, readUiFiles } from '../host/ui-files.ts'
 import { type DnsOptions, makeDns } from '../serve/dns.ts'
 import { audited } from '../serve/http/audited.ts'
@@ -99,9 +101,10 @@ export async function openHttp(
 
   const { ports, addresses } = config
   const listeners: HttpListeners = { http: [], https: [] }
-  if (ports.http >= 0) for (const at of addresses.http) listeners.http.push(await open('HTTP', at, ports.http, limits))
+  if (ports.http >= 0)
+    for (const at of withoutCovered(addresses.http)) listeners.http.push(await open('HTTP', at, ports.http, limits))
   if (ports.https < 0) return listeners
-  for (const at of addresses.https) listeners.https.push(await open('HTTPS', at, ports.https, secured))
+  for (const at of withoutCovered(addresses.https)) listeners.https.push(await open('HTTPS', at, ports.https, secured))
   return listeners
 }
 
@@ -176,7 +179,7 @@ export async function openDns(
   const limits = { connectionsLimit: DNS_CONNECTIONS, reportLimit }
   const receive = udpReceiver(dns, workers?.countQuery)
   const listeners: UdpPort[] = []
-  for (const address of config.addresses.dns) {
+  for (const address of withoutCovered(config.addresses.dns)) {
     const { udp, tcp } = await openUdpAndTcp(host, { host: address, port: config.ports.dns }, dns, receive, limits)
     const boundAddress = joinHostPort(udp.address.host, udp.address.port)
     const opened = (network: 'udp' | 'tcp', listener: Listener) => {
@@ -206,7 +209,7 @@ async function openUdpAndTcp(
   limits: StreamLimits,
 ): Promise<{ udp: UdpPort; tcp: Listener }> {
   for (let tries = 1; ; tries++) {
-    const udp = await withListenError('udp', at, host.udp(at, receive))
+    const udp = await withListenError('udp', at, host.udp(at, receive, { replies: true }))
     try {
       const messages = host.messages(udp.address, (message, from) => dns.tcp(message, from.host), limits)
       return { udp, tcp: await withListenError('tcp', udp.address, messages) }

@@ -29,6 +29,9 @@ export interface ChildOptions {
   stdin?: string | 'inherit'
 }
 
+/** Time between SIGTERM and SIGKILL. */
+const KILL_GRACE_MS = 5_000
+
 /** Signals that are forwarded to the child; this process has no use of its own for them. */
 const FORWARDED = ['SIGHUP', 'SIGUSR2', 'SIGWINCH', 'SIGCONT'] as const
 
@@ -61,6 +64,36 @@ export async function startChild({ args, shell, env, stdin }: ChildOptions): Pro
       resolve({ pid: child.pid ?? 0, exited, tree: () => processTree(child) })
     })
   })
+}
+
+/** Sends SIGTERM to a child and its descendants, and SIGKILL to those that outlast the grace period. */
+export async function terminateChild(
+  child: Child,
+  logVerbose: (line: string) => void = () => {},
+  failed: (failure: string) => void = () => {},
+): Promise<void> {
+  const exited = child.exited.then(exitError)
+  logVerbose(`Terminating child pid ${child.pid}`)
+  // Signal the whole tree: a shell's children outlive it.
+  const tree = child.tree()
+  tree.signal('SIGTERM')
+  let timer: NodeJS.Timeout | undefined
+  const grace = new Promise<'late'>((resolve) => {
+    timer = setTimeout(() => resolve('late'), KILL_GRACE_MS)
+  })
+  const result = await Promise.race([exited.then((failure) => ({ failure })), grace])
+  if (result !== 'late') {
+    if (result.failure !== undefined) failed(result.failure)
+    await Promise.race([tree.exited(), grace])
+    clearTimeout(timer)
+    tree.signal('SIGKILL')
+    logVerbose('Child terminated')
+    return
+  }
+  logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
+  logVerbose(`Killing child pid ${child.pid}`)
+  tree.signal('SIGKILL')
+  await exited
 }
 
 function startError(error: unknown, program: string): string {

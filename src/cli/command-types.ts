@@ -1,6 +1,13 @@
 /** Types of CLI commands, their flags and their I/O. */
 import type { FlagSpec } from '../base/go-flags.ts'
 
+export interface OutputLosses {
+  /** Called for each line that is dropped. */
+  dropped?(): void
+  /** Called when the reader has caught up, with the number of lines that it has missed. */
+  resumed(lines: number): void
+}
+
 /** A command's access to the process: standard streams and environment. */
 export interface Io {
   /** Writes a line to stdout. On a terminal, control characters other than newline and tab are escaped. */
@@ -10,6 +17,8 @@ export interface Io {
   err(line: string): void
   /** Whether stdout is a terminal. */
   isTerminal?: boolean
+  /** From now on, `out` and `err` never wait for their reader (output-queue.ts). Absent if they never do. */
+  stopBlocking?(losses: OutputLosses): void
   /** Reads all of stdin. */
   stdin(): Uint8Array
   env: Readonly<Record<string, string | undefined>>

@@ -8,7 +8,9 @@
 import { escapeControlsInLines } from '../base/controls.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
+import { onSignals } from '../host/process/platform/signals.ts'
 import type { Command, Io } from './command.ts'
+import { type OutputQueue, queueOutput } from './output-queue.ts'
 import { TABLE } from './table.ts'
 
 // Not an `import`: importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run
@@ -126,15 +128,20 @@ async function load(name: string): Promise<Command> {
 
 /** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
+  let queues: Partial<Record<1 | 2, OutputQueue | undefined>> = {}
+  const write = (fd: 1 | 2, bytes: Uint8Array) => (queues[fd] ? queues[fd].write(bytes) : writeAll(fd, bytes))
   const writer = (fd: 1 | 2) => {
     const escapes = isTerminal(fd)
-    return (line: string) => writeAll(fd, encode(`${escapes ? escapeControlsInLines(line) : line}\n`))
+    return (line: string) => write(fd, encode(`${escapes ? escapeControlsInLines(line) : line}\n`))
   }
   return {
     out: writer(1),
     outBytes: (bytes) => writeAll(1, bytes),
     err: writer(2),
     isTerminal: isTerminal(1),
+    stopBlocking(losses) {
+      queues = { 1: queueOutput(1, losses), 2: queueOutput(2, losses) }
+    },
     stdin: readAll,
     env: process.env,
   }
@@ -227,6 +234,8 @@ async function complete(io: Io, line: string, argv: readonly string[]): Promise<
  * @returns the exit code
  */
 export async function start(argv: string[]): Promise<number> {
+  // Before anything is loaded. By default, SIGHUP and SIGUSR2 end the process, and SIGUSR1 starts Node's inspector.
+  if (argv[0] === 'agent') onSignals(['SIGHUP', 'SIGUSR1', 'SIGUSR2'], () => {})
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)

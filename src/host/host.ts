@@ -175,6 +175,14 @@ export interface HttpLimits {
 
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>
 
+export interface UdpOptions {
+  /**
+   * Clients accept a reply only from the address that they asked. On a wildcard address, a packet that is sent to a
+   * `from` object then leaves from that address.
+   */
+  replies?: boolean
+}
+
 export interface UdpPort extends Listener {
   send(bytes: Uint8Array, to: Address): void
   /**
@@ -448,7 +456,11 @@ export interface Host {
     handle: HttpHandler,
     limits?: HttpLimits,
   ): Promise<Listener>
-  udp(bind: Address, receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void): Promise<UdpPort>
+  udp(
+    bind: Address,
+    receive: (bytes: Uint8Array, from: Address, port: UdpPort) => void,
+    options?: UdpOptions,
+  ): Promise<UdpPort>
   messages(bind: Address, handle: MessageHandler, limits?: StreamLimits): Promise<Listener>
   /** Listens on TCP or a Unix socket. `on` is called for each accepted connection, and must `open` or `destroy` it. */
   listen(bind: Address, on: (conn: Conn) => void, limits?: StreamLimits): Promise<Listener>
@@ -498,6 +510,8 @@ export interface Host {
   interfaces(): NetworkInterface[]
   /** Notifies the service manager that the process is ready. Absent if there is nothing to notify. */
   ready?(): void
+  /** Sets the function that is called for each log line that standard output drops. Absent if it drops none. */
+  onLogDrop?(run: () => void): void
   /** Absent if profiling is not supported. */
   profiler?: Profiler
   /** If absent, memory is not limited. */

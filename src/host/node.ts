@@ -37,6 +37,7 @@ const NOT_STARTED = 255
 
 const loadExchange = lazyModule(() => import('./net/exchange.ts'))
 const loadLookup = lazyModule(() => import('./net/lookup.ts'))
+const loadResolver = lazyModule(() => import('./net/resolver.ts'))
 const loadOutboundRequest = lazyModule(() => import('./http-client/outbound-request.ts'))
 const loadRelay = lazyModule(() => import('./http-client/relay.ts'))
 const loadProbes = lazyModule(() => import('./probes/probes.ts'))
@@ -62,10 +63,8 @@ export function nodeHost(log: Log): Host {
     exchange: async (...args) => (await loadExchange()).exchangeMessage(...args),
     // Loaded lazily: only joining by host name needs it.
     lookup: async (name) => {
-      const [{ lookUp }, { lookup }] = await Promise.all([loadLookup(), import('node:dns/promises')])
-      return lookUp(name, async (hostName) =>
-        (await lookup(hostName, { all: true, order: 'verbatim' })).map(({ address }) => address),
-      )
+      const [{ lookUp }, { resolveName }] = await Promise.all([loadLookup(), loadResolver()])
+      return lookUp(name, resolveName)
     },
     // Loaded lazily: only auth methods and Vault need it.
     fetch: async (request) => (await loadOutboundRequest()).sendRequest(request),

@@ -2,6 +2,7 @@
  * The built-in mesh proxy. It accepts mesh connections for a service that is not mesh-aware, and exposes its upstreams
  * on local ports. Settings can change at runtime without affecting open connections. Source: Consul's connect/proxy.
  */
+
 import { once } from 'node:events'
 import { connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
 import type { Consul } from '../api/index.ts'
@@ -9,6 +10,7 @@ import { joinHostPort } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
+import { bindDualStack } from '../host/net/wildcard.ts'
 import { joinMesh, type MeshMember } from './member.ts'
 import { type ProxySettings, type PublicListener, type Upstream, upstreamText } from './proxy-settings.ts'
 import { LARGE_BUFFER, relay, TCP_OPTIONS } from './relay.ts'
@@ -98,8 +100,7 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
     listeners.set(key, server)
     log.info('Starting listener', { listener: name, bind_addr: joinHostPort(host, port) })
     try {
-      server.listen({ host, port })
-      await once(server, 'listening')
+      await bindDualStack(host, (own) => once(server.listen({ host: own, port }), 'listening'))
       server.on('error', (error) => log.error('listener failed', { listener: name, error: error.message }))
     } catch (error) {
       listeners.delete(key)

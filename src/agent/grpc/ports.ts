@@ -15,6 +15,7 @@ import { limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import { withListenError } from '../../host/net/listen-error.ts'
+import { isWildcard, withoutCovered } from '../../host/net/wildcard.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import type { GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
 import { lazyGrpcServer, makePacer } from '../../serve/grpc/lazy-server.ts'
@@ -159,7 +160,7 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
     }
     let port = configured
     try {
-      for (const address of addresses) {
+      for (const address of withoutCovered(addresses)) {
         const isUnix = socketPath(address) !== undefined
         const at = { host: address, port: isUnix ? 0 : port }
         if (isOwnListener(config, at.host, at.port)) throw new Error('another listener of this agent has that address')
@@ -226,7 +227,7 @@ function isOwnListener({ ports, addresses, bindAddr, gossip, server }: RuntimeCo
     [[bindAddr], server ? ports.server : -1],
   ]
   if (socketPath(host) !== undefined) return others.some(([hosts, other]) => other >= 0 && hosts.includes(host))
-  const isAny = (address: string) => address === '0.0.0.0' || address === '::'
-  const overlaps = (other: string) => socketPath(other) === undefined && (other === host || isAny(other) || isAny(host))
+  const overlaps = (other: string) =>
+    socketPath(other) === undefined && (other === host || isWildcard(other) || isWildcard(host))
   return port > 0 && others.some(([hosts, other]) => other === port && hosts.some(overlaps))
 }

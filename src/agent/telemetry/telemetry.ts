@@ -5,11 +5,18 @@
  */
 import type { Disposables } from '../../base/disposables.ts'
 import { socketPath } from '../../base/host-port.ts'
+import { type Limit, limitReporter } from '../../base/limits.ts'
 import { INTERVAL_MS, type MetricsNaming, Registry } from '../../base/metrics.ts'
 import type { Host } from '../../host/host.ts'
 import { measureProcess } from '../../host/process/process-stats.ts'
 import type { TelemetryConfig } from '../config/telemetry.ts'
 import { dogstatsdFormat, sendDatagrams, sendStream, sendToSocket, statsdFormat } from './statsd.ts'
+
+const LOG_BACKLOG: Limit = {
+  name: 'log_backlog',
+  message:
+    'dropping log lines on standard output: its reader has stalled; check journald, the log driver or the terminal',
+}
 
 /** The agent that is measured. */
 export interface TelemetrySubject {
@@ -39,6 +46,8 @@ export async function startTelemetry(
     if (server) registry.describe(SERVER_DESCRIPTIONS)
   }
   disposables.defer(measureProcess(registry))
+  const reportLimit = limitReporter({ ...host, metrics: registry })
+  host.onLogDrop?.(() => reportLimit(LOG_BACKLOG))
   const { statsdAddress, dogstatsdAddress, dogstatsdTags, retryFailedConnection: retry } = config
   if (config.hostMetrics) {
     const { measureMachine } = await import('../../host/process/machine-stats.ts')

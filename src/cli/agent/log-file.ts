@@ -24,6 +24,8 @@ export interface LogFileOptions {
 
 export interface LogFile {
   write(line: string): void
+  /** Opens the path again, after another program has rotated the file. Keeps the open file if that fails. */
+  reopen(): void
   close(): void
 }
 
@@ -61,6 +63,10 @@ export function openLogFile(options: LogFileOptions): LogFile {
     // The file may have been moved or deleted.
     if (existsSync(active)) renameSync(active, join(folder, `${stem}-${lastNanos}${extension}`))
     prune()
+    reopen()
+  }
+
+  function reopen(): void {
     const { fd } = file
     file = open()
     closeSync(fd)
@@ -100,6 +106,13 @@ export function openLogFile(options: LogFileOptions): LogFile {
         }
       } catch {
         // The disk may be full. Logging to stdout continues.
+      }
+    },
+    reopen() {
+      try {
+        reopen()
+      } catch {
+        // As for a rotation.
       }
     },
     close() {

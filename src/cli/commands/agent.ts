@@ -16,14 +16,16 @@ import type { Interval } from '../../base/metrics.ts'
 import { makeWallClock } from '../../base/wall-clock.ts'
 import type { Host } from '../../host/host.ts'
 import { nodeHost } from '../../host/node.ts'
+import { skipLookupsAtExit } from '../../host/process/exit.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
 import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
-import { openLogFile } from '../agent/log-file.ts'
+import { type LogFile, openLogFile } from '../agent/log-file.ts'
 import { type AgentOutput, type BannerInfo, makeAgentOutput } from '../agent/output.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { makeWatchManager } from '../agent/watch-manager.ts'
 import type { Command, Io } from '../command.ts'
+import { logLosses } from '../output-queue.ts'
 
 const agent: Command = {
   usage: 'consul agent [options]',
@@ -52,8 +54,12 @@ async function run(io: Io, argv: string[]): Promise<number> {
     // Unset the variable, since child processes do not inherit the file descriptor that it names.
     delete process.env.PROCONSUL_RESOURCES_FD
   }
+  let countDrop = () => {}
   const host = {
     ...baseHost,
+    onLogDrop(count: () => void) {
+      countDrop = count
+    },
     ...(io.env.NOTIFY_SOCKET && { ready: () => void notifyReady(io.env.NOTIFY_SOCKET, baseHost.log) }),
   }
   let loaded: ReturnType<typeof loadConfig>
@@ -87,10 +93,10 @@ async function run(io: Io, argv: string[]): Promise<number> {
       }
     },
   })
+  io.stopBlocking?.({ ...logLosses(host.log), dropped: () => countDrop() })
   for (const warning of warnings) host.log.warn(warning)
-  // Without handlers, Node would start its inspector on SIGUSR1 and exit on SIGUSR2.
   onSignals(['SIGUSR1'], () => void showMetrics(io, latestMetrics))
-  onSignals(['SIGUSR2'], () => {})
+  onSignals(['SIGHUP'], logWriters.reopen)
   if (process.pid === 1) (await import('../../host/process/reap.ts')).reapIfPid1()
   return runLifecycle({
     log: host.log,
@@ -104,6 +110,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       }
       const watches = makeWatchManager(config, io.env, host.log)
       const reread = async (given?: Record<string, unknown>) => {
+        logWriters.reopen()
         const fresh = load(given)
         paths = fresh.paths
         await watches.compile(fresh.config).catch((error: unknown) => {
@@ -153,7 +160,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     },
     onSignal: (handler) => void onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], handler),
     after: (ms, callback) => host.wake(host.now() + ms, callback),
-  })
+  }).finally(skipLookupsAtExit)
 }
 
 /**
@@ -199,10 +206,14 @@ const wallClock = makeWallClock()
 type WriteLine = (line: string, level: Level) => void
 
 /** Opens the additional log destinations: the log file and syslog. */
-function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine | undefined } | undefined {
+function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine; reopen(): void } | undefined {
   const writers: WriteLine[] = []
+  let file: LogFile | undefined
   try {
-    if (config.logFile.path !== '') writers.push(openLogFile({ ...config.logFile, clock: wallClock }).write)
+    if (config.logFile.path !== '') {
+      file = openLogFile({ ...config.logFile, clock: wallClock })
+      writers.push(file.write)
+    }
     if (config.syslogFacility !== undefined) {
       const syslog = openSyslog({
         facility: config.syslogFacility,
@@ -219,8 +230,8 @@ function openLogWriters(config: RuntimeConfig, io: Io): { write: WriteLine | und
     io.err(`==> ${messageOf(error)}`)
     return undefined
   }
-  if (writers.length === 0) return { write: undefined }
   return {
+    reopen: () => file?.reopen(),
     write(line, level) {
       for (const write of writers) write(line, level)
     },

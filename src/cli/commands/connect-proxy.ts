@@ -1,4 +1,5 @@
 /** `consul connect proxy`: runs the built-in proxy for a local service. */
+
 import type { Consul } from '../../api/index.ts'
 import { splitHostPort } from '../../base/host-port.ts'
 import { LEVELS, type Level, type Log, makeLog } from '../../base/log.ts'
@@ -11,6 +12,7 @@ import { command, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
+import { logLosses } from '../output-queue.ts'
 import { PROXY_ID, SIDECAR_FOR, sidecarOf } from '../sidecar.ts'
 
 /** Retry interval after a failure to read the proxy's registration. */
@@ -71,6 +73,7 @@ const proxy = command({
       (record) => io.out(`    ${line(record, Date.now())}`),
       () => level,
     )
+    io.stopBlocking?.(logLosses(log))
     const run = async (consul: Consul) => {
       io.out('==> Consul Connect proxy starting...')
       const options: ProxyFlags = { ...flags, env: io.env }

@@ -5,7 +5,7 @@ import type { Consul } from '../../api/index.ts'
 import { LOCK_KEY } from '../../api/lock-format.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
-import { type Child, exitError, startChild } from '../child.ts'
+import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
@@ -13,8 +13,6 @@ import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { type HeldLock, InUseError, joinPath, makeLock } from '../locking.ts'
 
-/** Time between SIGTERM and SIGKILL. */
-const KILL_GRACE_MS = 5_000
 const MONITOR_RETRY = 3
 
 export const commands = {
@@ -169,35 +167,6 @@ async function runChild(
     return first.failure === undefined ? 0 : 2
   }
   logVerbose(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
-  await killChild(io, child, exited, logVerbose)
+  await terminateChild(child, logVerbose, (failure) => io.err(`Error running handler: ${failure}`))
   return 0
-}
-
-async function killChild(
-  io: Io,
-  child: Child,
-  exited: Promise<string | undefined>,
-  logVerbose: (line: string) => void,
-): Promise<void> {
-  logVerbose(`Terminating child pid ${child.pid}`)
-  // Signal the whole tree: a shell's children outlive it and would run alongside the next lock holder.
-  const tree = child.tree()
-  tree.signal('SIGTERM')
-  let timer: NodeJS.Timeout | undefined
-  const grace = new Promise<'late'>((resolve) => {
-    timer = setTimeout(() => resolve('late'), KILL_GRACE_MS)
-  })
-  const result = await Promise.race([exited.then((failure) => ({ failure })), grace])
-  if (result !== 'late') {
-    if (result.failure !== undefined) io.err(`Error running handler: ${result.failure}`)
-    await Promise.race([tree.exited(), grace])
-    clearTimeout(timer)
-    tree.signal('SIGKILL')
-    logVerbose('Child terminated')
-    return
-  }
-  logVerbose(`Child did not exit after grace period of ${KILL_GRACE_MS / 1000}s`)
-  logVerbose(`Killing child pid ${child.pid}`)
-  tree.signal('SIGKILL')
-  await exited
 }

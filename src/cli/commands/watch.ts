@@ -8,7 +8,7 @@ import { parseGoBool } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { textLine } from '../agent/output.ts'
-import { exitError, startChild } from '../child.ts'
+import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -97,12 +97,13 @@ function readPlan(io: Io, flags: Partial<WatchFlags>): WatchPlan | undefined {
 async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], shell: boolean): Promise<number> {
   const stop = new AbortController()
   let code = 0
-  const end = () => {
+  let terminated: Promise<void> | undefined
+  /** The running handler, if any. */
+  let handler: Promise<Child> | undefined
+  const stopListening = onSignals(STOP_SIGNALS, () => {
     stop.abort()
-    // A running handler is not waited for or killed.
-    process.exit(0)
-  }
-  const stopListening = onSignals(STOP_SIGNALS, end)
+    terminated ??= handler?.then(terminateChild, () => {})
+  })
   const fail = (reason: string) => {
     io.err(reason)
     code = 1
@@ -119,12 +120,13 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
         }
         try {
           const env = { ...io.env, CONSUL_INDEX: index }
-          const child = await startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
-          const failure = exitError(await child.exited)
-          if (failure !== undefined) fail(`Error executing handler: ${failure}`)
+          handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
+          const failure = exitError(await (await handler).exited)
+          if (failure !== undefined && !stop.signal.aborted) fail(`Error executing handler: ${failure}`)
         } catch (error) {
           fail(`Error starting handler: ${messageOf(error)}`)
         }
+        handler = undefined
       },
       failed(error, retryMs) {
         const fields = { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }
@@ -139,6 +141,7 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
           })
         }),
     })
+    await terminated
     return code
   } finally {
     stopListening()

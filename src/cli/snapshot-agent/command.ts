@@ -1,4 +1,5 @@
 /** `consul snapshot agent`: takes backups once or on a schedule. This is the entry of the `snapshot_agent` bundle. */
+
 import { type Log, makeLog } from '../../base/log.ts'
 import { textLine } from '../../base/log-lines.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -8,6 +9,7 @@ import { onSignals } from '../../host/process/platform/signals.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { command, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
+import { logLosses } from '../output-queue.ts'
 import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
 import { backupsOf, openConnection, type SnapshotAgentDeps } from './connection.ts'
 import { runDaemon } from './daemon.ts'
@@ -79,6 +81,7 @@ function openLog(io: Io, { logLevel, syslogFacility: facility, secrets }: Snapsh
     () => logLevel,
   )
   for (const secret of secrets) log.secrets.hide(secret)
+  io.stopBlocking?.(logLosses(log))
   return log
 }
 

@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { SecureHttp } from '../host.ts'
+import { unmapPeer } from '../net/wildcard.ts'
 import { HttpConnection, type ListenerState, type ServerConnection } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
@@ -45,6 +46,7 @@ export function serveHttps(
   })
 
   const serve = (tlsSocket: TLSSocket): void => {
+    unmapPeer(tlsSocket)
     listener.connections.delete(pending)
     if (rejection !== undefined) new HttpConnection(listener, tlsSocket).rejectWith(rejection)
     else if (tlsSocket.alpnProtocol === 'h2') new Http2Connection(listener, tlsSocket, onFirstRequest)

@@ -8,6 +8,7 @@ import { socketPath } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Address, SocketPermissions } from '../host.ts'
 import { isWindows } from '../process/platform/os.ts'
+import { bindDualStack, isWildcard, unmapPeer } from './wildcard.ts'
 
 /** Linux's default maximum. With Node's default of 511, a mass reconnect waits for SYN retransmissions. */
 const BACKLOG = 4096
@@ -23,13 +24,17 @@ export async function bindServer(server: Server, bind: Address, permissions?: So
     // Fail with ENOENT if the directory is missing; Node's listen would report EACCES.
     await stat(dirname(path))
   }
-  server.listen({ backlog: BACKLOG, ...(path === undefined ? { host: bind.host, port: bind.port } : { path }) })
-  await once(server, 'listening')
+  if (isWildcard(bind.host)) server.prependListener('connection', unmapPeer)
+  await bindDualStack(bind.host, (host) => {
+    server.listen({ backlog: BACKLOG, ...(path === undefined ? { host, port: bind.port } : { path }) })
+    return once(server, 'listening')
+  })
   // A failed accept (too many open files) must not stop the server for existing connections.
   server.on('error', () => {})
   if (path !== undefined) await setSocketPermissions(path, permissions, server)
   const bound = server.address() as AddressInfo | string
-  return typeof bound === 'string' ? { host: bind.host, port: 0 } : { host: bound.address, port: bound.port }
+  if (typeof bound === 'string') return { host: bind.host, port: 0 }
+  return { host: isWildcard(bind.host) ? bind.host : bound.address, port: bound.port }
 }
 
 /** Sets the owner and mode of a Unix socket. */

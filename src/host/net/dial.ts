@@ -3,10 +3,10 @@
  * order, and the other address family is raced after a short delay (Happy Eyeballs, RFC 8305). Node's own client omits
  * IPv6 addresses if only the loopback interface has IPv6, and so misses services on ::1.
  */
-import { lookup } from 'node:dns/promises'
 import { connect, isIP, type Socket } from 'node:net'
 import type { Millis } from '../../base/units.ts'
 import { lookUp } from './lookup.ts'
+import { resolveName } from './resolver.ts'
 
 /** Delay before the second address family is tried. */
 const HEAD_START_MS = 300
@@ -41,8 +41,7 @@ export async function dialTcp(
     })
   }
   if (isIP(host) !== 0) return connectTo(host, port, signal)
-  const addresses = await resolve(host)
-  signal.throwIfAborted()
+  const addresses = await untilAborted(resolve(host), signal)
   const family = isIP(addresses[0]!)
   const first = addresses.filter((address) => isIP(address) === family)
   const others = addresses.filter((address) => isIP(address) !== family)
@@ -56,14 +55,22 @@ export async function dialTcp(
 
 /** @throws ENOTFOUND and other resolver errors, with `syscall` "getaddrinfo" */
 export async function resolveHost(name: string): Promise<string[]> {
-  const systemLookup = async (hostname: string) =>
-    (await lookup(hostname, { all: true, order: 'verbatim' })).map((one) => one.address)
   try {
     if (AMBIGUOUS.test(name)) throw Object.assign(new Error(`${name} is not a host name`), { code: 'ENOTFOUND' })
-    return await lookUp(name, systemLookup)
+    return await lookUp(name, resolveName)
   } catch (error) {
     throw Object.assign(error as Error, { syscall: 'getaddrinfo', hostname: name })
   }
+}
+
+/** A lookup cannot be cancelled, but its caller need not wait for it. @throws the signal's reason */
+export function untilAborted<T>(lookup: Promise<T>, signal: AbortSignal): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stop = () => reject(signal.reason)
+    signal.addEventListener('abort', stop, { once: true })
+    if (signal.aborted) stop()
+    lookup.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
+  })
 }
 
 async function dialSerial(addresses: string[], port: number, timeoutMs: Millis, signal: AbortSignal): Promise<Socket> {

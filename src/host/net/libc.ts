@@ -10,6 +10,9 @@ type Pointer = bigint | ArrayBufferView
 
 interface Functions {
   close(fd: number): number
+  dup3(from: number, to: number, flags: number): number
+  epoll_create1(flags: number): number
+  epoll_ctl(epoll: number, operation: number, fd: number, event: Pointer): number
   fcntl(fd: number, command: number, argument: number): number
   if_indextoname(index: number, name: Pointer): bigint
   inet_ntop(family: number, address: Pointer, text: Pointer, size: number): bigint
@@ -24,6 +27,9 @@ export interface Libc extends Functions {
 
 const SIGNATURES = {
   close: { arguments: ['int32'], return: 'int32' },
+  dup3: { arguments: ['int32', 'int32', 'int32'], return: 'int32' },
+  epoll_create1: { arguments: ['int32'], return: 'int32' },
+  epoll_ctl: { arguments: ['int32', 'int32', 'int32', 'pointer'], return: 'int32' },
   // Variadic, but on these platforms integers are passed like fixed arguments.
   fcntl: { arguments: ['int32', 'int32', 'int32'], return: 'int32' },
   if_indextoname: { arguments: ['uint32', 'pointer'], return: 'pointer' },

@@ -7,6 +7,7 @@ import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
 import type { Address, Listener, MessageHandler, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
+import { bindServer } from './bind.ts'
 import { limitConnections } from './stream.ts'
 
 /**
@@ -37,14 +38,8 @@ export async function listenMessages(
     serve(socket, handle, idleMs)
   })
   limitConnections(server, { connectionsMax: CONNECTIONS_MAX, ...limits })
-  server.listen({ host: bind.host, port: bind.port })
-  await once(server, 'listening')
-  // A failed accept (out of file descriptors) affects only that connection.
-  server.on('error', () => {})
-  const bound = server.address()
-  const address = bound !== null && typeof bound === 'object' ? { host: bound.address, port: bound.port } : bind
   return {
-    address,
+    address: await bindServer(server, bind),
     async close() {
       if (!server.listening) return
       const closed = once(server, 'close')

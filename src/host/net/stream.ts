@@ -4,10 +4,11 @@
  */
 
 import { once } from 'node:events'
-import { connect, createServer, type Server, type Socket } from 'node:net'
+import { connect, createServer, isIP, type Server, type Socket } from 'node:net'
 import type { Address, Conn, ConnHandler, Listener, StreamLimits } from '../host.ts'
-import { shedConnection } from '../process/descriptors.ts'
+import { lazyModule, shedConnection } from '../process/descriptors.ts'
 import { bindServer } from './bind.ts'
+import { plainIp } from './wildcard.ts'
 
 /** Default maximum of open connections per listener; further ones are closed immediately. */
 const CONNECTIONS_MAX = 8192
@@ -50,18 +51,15 @@ export function limitConnections(server: Server, limits: StreamLimits): void {
   const { connectionsMax: max = CONNECTIONS_MAX, connectionsLimit, reportLimit } = limits
   server.maxConnections = max
   if (connectionsLimit === undefined) return
-  server.on('drop', (peer) => reportLimit?.(connectionsLimit, { client: peer?.remoteAddress, max }))
+  server.on('drop', (peer) => reportLimit?.(connectionsLimit, { client: plainIp(peer?.remoteAddress ?? ''), max }))
 }
 
 /** Resolves when connected. Rejects with the system error, or with ETIMEDOUT after `timeoutMs`. */
 export function dialStream(to: Address, timeoutMs = DIAL_TIMEOUT_MS): Promise<Conn> {
+  if (isIP(to.host) === 0) return dialName(to, timeoutMs)
   return new Promise((resolve, reject) => {
     const socket = connect({ host: to.host, port: to.port, allowHalfOpen: true, ...SOCKET_OPTIONS })
-    const timer = setTimeout(() => {
-      const error: NodeJS.ErrnoException = new Error(`connect ETIMEDOUT ${to.host}:${to.port}`)
-      error.code = 'ETIMEDOUT'
-      socket.destroy(error)
-    }, timeoutMs)
+    const timer = setTimeout(() => socket.destroy(dialTimeout(to)), timeoutMs)
     const failed = (error: Error) => {
       clearTimeout(timer)
       reject(error)
@@ -73,6 +71,25 @@ export function dialStream(to: Address, timeoutMs = DIAL_TIMEOUT_MS): Promise<Co
       resolve(makeConn(socket))
     })
   })
+}
+
+const loadDial = lazyModule(() => import('./dial.ts'))
+
+/** Node's own lookup would wait for unrelated ones (resolver.ts). */
+async function dialName(to: Address, timeoutMs: number): Promise<Conn> {
+  const expiry = new AbortController()
+  const timer = setTimeout(() => expiry.abort(dialTimeout(to)), timeoutMs)
+  try {
+    const socket = await (await loadDial()).dialTcp(to, timeoutMs, expiry.signal)
+    socket.allowHalfOpen = true
+    return makeConn(socket.setNoDelay().setKeepAlive(true, SOCKET_OPTIONS.keepAliveInitialDelay))
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+function dialTimeout({ host, port }: Address): Error {
+  return Object.assign(new Error(`connect ETIMEDOUT ${host}:${port}`), { code: 'ETIMEDOUT' })
 }
 
 /** For each connection, the function that detaches its socket. */
@@ -159,9 +176,4 @@ export function makeConn(socket: Socket): Conn {
     return socket.off('data', data).off('end', end).off('drain', drain)
   })
   return conn
-}
-
-/** Converts an IPv4-mapped IPv6 address to IPv4. */
-function plainIp(address: string): string {
-  return address.startsWith('::ffff:') && address.includes('.') ? address.slice(7) : address
 }

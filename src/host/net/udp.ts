@@ -3,12 +3,15 @@
  * polled in batches, one per event loop tick, where the platform allows it (udp-batch.ts).
  */
 
-import { type BindOptions, createSocket, type Socket } from 'node:dgram'
-import { once } from 'node:events'
-import { isIPv6 } from 'node:net'
-import type { Address, UdpPort } from '../host.ts'
+import type { Socket } from 'node:dgram'
+import { readFileSync } from 'node:fs'
+import type { Address, UdpOptions, UdpPort } from '../host.ts'
 import { loadLibc } from './libc.ts'
-import { UdpBatch } from './udp-batch.ts'
+import { receiveDestinations, UdpBatch } from './udp-batch.ts'
+import { listenPerAddress } from './udp-per-address.ts'
+import { type Readiness, watchReadiness } from './udp-readiness.ts'
+import { bindSocket, closeSocket, handleOf } from './udp-socket.ts'
+import { ANY_IPV4, ANY_IPV6, bindDualStack, isWildcard, MAPPED_PREFIX, plainIp } from './wildcard.ts'
 
 /** Kernel buffer size for bursts: about a thousand small packets. The system may cap it. */
 const BUFFER_BYTES = 2 * 1024 * 1024
@@ -18,70 +21,78 @@ const BUSY_MS = 1000
 
 export type UdpReceiver = (bytes: Uint8Array, from: Address, port: UdpPort) => void
 
-/** The native handle behind a socket. Node has no public API for the descriptor, or to stop receiving. */
-interface Handle {
-  readonly fd: number
-  recvStart(): number
-  recvStop(): number
+/** The socket behind a port. */
+export interface UdpDescriptor {
+  fd: number
+  /** The address that it is bound to, which for `0.0.0.0` is usually `::`. */
+  host: string
 }
 
-/** The descriptors of open ports. */
-const descriptors = new WeakMap<UdpPort, number>()
+/** Those of open ports. */
+const descriptors = new WeakMap<UdpPort, UdpDescriptor>()
 
 /** Resolves when bound. Rejects with the system error (EADDRINUSE, EACCES, EADDRNOTAVAIL). */
-export async function listenUdp(bind: Address, receive: UdpReceiver): Promise<UdpPort> {
-  const socket = await bindSocket(bind.host, { address: bind.host, port: bind.port })
+export async function listenUdp(bind: Address, receive: UdpReceiver, options: UdpOptions = {}): Promise<UdpPort> {
+  const open = (host: string) => bindSocket(host, { address: host, port: bind.port })
+  const socket = await (bind.host === ANY_IPV4 && isIpv6Only() ? open(ANY_IPV4) : bindDualStack(bind.host, open))
   enlargeBuffers(socket)
-  return portOf(socket, receive)
+  if (!options.replies || !isWildcard(bind.host)) return portOf(socket, bind.host, receive)
+  const readiness = await takeOverReading(socket)
+  if (readiness !== undefined) return portOf(socket, bind.host, receive, readiness)
+  const { port } = socket.address()
+  await closeSocket(socket)
+  return listenPerAddress({ host: bind.host, port }, (at) => listenUdp(at, receive))
 }
 
-/**
- * Serves a bound socket. The port owns the descriptor, unless this rejects.
- * @param host the address that it is bound to
- */
-export async function adoptUdp(fd: number, host: string, receive: UdpReceiver): Promise<UdpPort> {
-  return portOf(await bindSocket(host, { fd, exclusive: true }), receive)
+/** Serves a bound socket, with the option `replies`. The port owns the descriptor, unless this rejects. */
+export async function adoptUdp({ fd, host }: UdpDescriptor, receive: UdpReceiver): Promise<UdpPort> {
+  const socket = await bindSocket(host, { fd, exclusive: true })
+  return portOf(socket, host, receive, isWildcard(host) ? await takeOverReading(socket) : undefined)
 }
 
-/** Undefined if the port is closed or simulated, or if this version of Node hides the descriptor. */
-export function descriptorOf(port: UdpPort): number | undefined {
+/** Undefined if the port is closed, simulated or has several sockets, or if this version of Node hides the descriptor. */
+export function descriptorOf(port: UdpPort): UdpDescriptor | undefined {
   return descriptors.get(port)
 }
 
-async function bindSocket(host: string, options: BindOptions): Promise<Socket> {
-  const family = isIPv6(host) ? 6 : 4
-  const socket = createSocket({
-    type: `udp${family}`,
-    // Hosts are already IP addresses. The default lookup would defer each send to a later tick.
-    lookup: (address, _options, callback) => callback(null, address, family),
-  })
-  // Rejects on 'error'. Registered first, because with a synchronous lookup `bind` completes before it returns.
-  const listening = once(socket, 'listening')
+/** Whether Linux is set to keep IPv4 off IPv6 sockets. libuv overrides that for TCP only. */
+function isIpv6Only(): boolean {
   try {
-    socket.bind(options)
-    await listening
-  } catch (error) {
-    socket.close()
-    throw error
+    return readFileSync('/proc/sys/net/ipv6/bindv6only', 'latin1').startsWith('1')
+  } catch {
+    return false
   }
-  return socket
 }
 
-function portOf(socket: Socket, receive: UdpReceiver): UdpPort {
+/** Stops libuv's reads, so that all packets can be read with their destination. Undefined where that is impossible. */
+async function takeOverReading(socket: Socket): Promise<Readiness | undefined> {
+  const [libc, handle] = [loadLibc(), handleOf(socket)]
+  if (libc === undefined || handle === undefined) return undefined
+  if (!receiveDestinations(libc, handle.fd, socket.address().family === 'IPv6')) return undefined
+  const readiness = await watchReadiness(libc, handle.fd)
+  if (readiness !== undefined) handle.recvStop()
+  return readiness
+}
+
+/** @param readiness if given, every packet is read in a batch, and answered from its destination */
+function portOf(socket: Socket, requestedHost: string, receive: UdpReceiver, readiness?: Readiness): UdpPort {
   const { address, port } = socket.address()
-  const handle = handleOf(socket)
+  const dualStack = address === ANY_IPV6
+  const fd = handleOf(socket)?.fd
+  const reader = readiness?.handle ?? handleOf(socket)
   let open = true
   let paused = false
   let batch: UdpBatch | undefined
-  /** Set while the socket is polled. libuv does not read from it meanwhile. */
+  /** Set while the socket is polled. libuv does not watch it meanwhile. */
   let nextPoll: NodeJS.Immediate | undefined
 
   const deliver = (bytes: Uint8Array, from: Address) => receive(bytes, from, udp)
   // Without a callback, send errors (too long, unreachable, refused) are dropped silently, like a lost packet.
-  const send = (bytes: Uint8Array, to: Address) => socket.send(bytes, to.port, to.host)
+  const send = (bytes: Uint8Array, { host, port }: Address) =>
+    socket.send(bytes, port, dualStack && !host.includes(':') ? MAPPED_PREFIX + host : host)
 
   const udp: UdpPort = {
-    address: { host: address, port },
+    address: { host: isWildcard(requestedHost) ? requestedHost : address, port },
     send(bytes, to) {
       // A spoofed packet can have source port 0, which is not a valid destination.
       if (!open || to.port < 1 || to.port > 65535) return
@@ -93,10 +104,16 @@ function portOf(socket: Socket, receive: UdpReceiver): UdpPort {
       descriptors.delete(udp)
       stopPolling()
       batch?.close()
-      const closed = once(socket, 'close')
-      socket.close()
-      await closed
+      await Promise.all([closeSocket(socket), readiness && closeSocket(readiness.socket)])
     },
+  }
+
+  /** Polling starts if packets are queued, and ends when none is left. */
+  function startPolling(): void {
+    const isReceiving = () => open && !paused
+    if (!isReceiving() || !batch?.poll() || !isReceiving()) return
+    reader?.recvStop()
+    nextPoll ??= setImmediate(poll)
   }
 
   function poll(): void {
@@ -104,7 +121,7 @@ function portOf(socket: Socket, receive: UdpReceiver): UdpPort {
     nextPoll = setImmediate(poll)
     if (batch?.poll()) return
     stopPolling()
-    handle?.recvStart()
+    reader?.recvStart()
   }
 
   function stopPolling(): void {
@@ -114,32 +131,30 @@ function portOf(socket: Socket, receive: UdpReceiver): UdpPort {
 
   // Ignore socket errors: they are ICMP errors for earlier packets, or ENOMEM, and neither affects later packets.
   socket.on('error', () => {})
-  socket.on('message', (bytes, from) => deliver(bytes, { host: from.address, port: from.port }))
-  if (handle === undefined) return udp
+  socket.on('message', (bytes, from) =>
+    deliver(bytes, { host: dualStack ? plainIp(from.address) : from.address, port: from.port }),
+  )
+  if (fd === undefined || reader === undefined) return udp
 
-  const { fd } = handle
-  descriptors.set(udp, fd)
+  descriptors.set(udp, { fd, host: address })
   udp.pause = () => {
     paused = true
     stopPolling()
-    if (open) handle.recvStop()
+    if (open) reader.recvStop()
   }
   udp.resume = () => {
-    if (open && paused) handle.recvStart()
+    if (open && paused) reader.recvStart()
     paused = false
   }
-  whenBusy(socket, () => {
+  const useBatches = () => {
     const libc = loadLibc()
     if (libc === undefined) return
-    batch = new UdpBatch(libc, { fd, receive: deliver, send })
-    // Polling starts if more packets are queued behind the one that libuv has read, and ends when none is left.
-    socket.on('message', () => {
-      const isReceiving = () => open && !paused
-      if (!isReceiving() || !batch?.poll() || !isReceiving()) return
-      handle.recvStop()
-      nextPoll ??= setImmediate(poll)
-    })
-  })
+    batch = new UdpBatch(libc, { fd, dualStack, hasDestinations: readiness !== undefined, receive: deliver, send })
+    if (readiness === undefined) socket.on('message', startPolling)
+    else readiness.socket.on('error', startPolling)
+  }
+  if (readiness === undefined) whenBusy(socket, useBatches)
+  else useBatches()
   return udp
 }
 
@@ -154,14 +169,6 @@ function whenBusy(socket: Socket, run: () => void): void {
     socket.off('message', count)
     run()
   })
-}
-
-/** Undefined if this version of Node keeps the handle elsewhere. */
-function handleOf(socket: Socket): Handle | undefined {
-  const key = Object.getOwnPropertySymbols(socket).find((symbol) => symbol.description === 'state symbol')
-  const state: { handle?: Partial<Handle> } | undefined = key && Reflect.get(socket, key)
-  const { fd = -1, recvStart, recvStop } = state?.handle ?? {}
-  return fd >= 0 && recvStart !== undefined && recvStop !== undefined ? (state?.handle as Handle) : undefined
 }
 
 function enlargeBuffers(socket: Socket): void {

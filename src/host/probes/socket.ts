@@ -8,7 +8,7 @@ import { isIP, type Socket } from 'node:net'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Probe, ProbeResult } from '../../model/check-settings.ts'
-import { type DialTarget, dialTcp, resolveHost } from '../net/dial.ts'
+import { type DialTarget, dialTcp, resolveHost, untilAborted } from '../net/dial.ts'
 import { dialTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
 
@@ -54,7 +54,7 @@ export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSign
     const { host, port } = await dialTarget('udp', address)
     // The kernel would report this error, but Node rejects port 0 before trying.
     if (port === 0) return critical(`read udp ${address}: read: connection refused`)
-    socket = await connectUdp(host === '' ? ['127.0.0.1'] : isIP(host) ? [host] : await resolveHost(host), port)
+    socket = await connectUdp(await addressesOf(host, timeout), port)
   } catch (error) {
     return critical(errorFields(error).syscall === undefined ? messageOf(error) : dialErrorText('udp', address, error))
   }
@@ -76,6 +76,13 @@ export async function probeUdp({ address, timeout }: UdpProbe, signal: AbortSign
     // Send errors arrive as 'error' events.
     else socket.send('')
   })
+}
+
+async function addressesOf(host: string, timeoutMs: number): Promise<string[]> {
+  if (host === '' || isIP(host) !== 0) return [host || '127.0.0.1']
+  const expiry = new AbortController()
+  const timer = setTimeout(() => expiry.abort(new Error(`dial udp: lookup ${host}: i/o timeout`)), timeoutMs)
+  return untilAborted(resolveHost(host), expiry.signal).finally(() => clearTimeout(timer))
 }
 
 /** Connects to the first routable address. @throws the system error for the first address */

@@ -9,27 +9,24 @@
  */
 
 import { fstatSync } from 'node:fs'
-import type { Address, UdpPort } from '../host.ts'
+import type { UdpPort } from '../host.ts'
 import { duplicateDescriptor, loadLibc } from '../net/libc.ts'
-import { adoptUdp, descriptorOf, type UdpReceiver } from '../net/udp.ts'
+import { adoptUdp, descriptorOf, type UdpDescriptor, type UdpReceiver } from '../net/udp.ts'
 
 const SOL_SOCKET = 1
 const SO_REUSEADDR = 2
 
 /** Names a socket of this process. It can be cloned, and owns nothing: one that is never opened needs no cleanup. */
-export interface SharedUdp {
-  address: Address
-  /** The main thread's descriptor. */
-  fd: number
+export interface SharedUdp extends UdpDescriptor {
   /** Tells the socket from a later one with the same descriptor. */
   inode: bigint
 }
 
 /** For the main thread. Undefined if the port is closed, or the platform cannot share it. */
 export function shareUdp(port: UdpPort): SharedUdp | undefined {
-  const fd = descriptorOf(port)
-  if (fd === undefined || loadLibc() === undefined) return undefined
-  return { address: port.address, fd, inode: fstatSync(fd, { bigint: true }).ino }
+  const descriptor = descriptorOf(port)
+  if (descriptor === undefined || loadLibc() === undefined) return undefined
+  return { ...descriptor, inode: fstatSync(descriptor.fd, { bigint: true }).ino }
 }
 
 /**
@@ -46,7 +43,7 @@ export async function openSharedUdp(shared: SharedUdp, receive: UdpReceiver): Pr
     const found = fstatSync(fd, { bigint: true })
     if (!found.isSocket() || found.ino !== shared.inode)
       throw new Error('failed to open shared UDP socket: it is closed')
-    const opening = adoptUdp(fd, shared.address.host, receive)
+    const opening = adoptUdp({ fd, host: shared.host }, receive)
     // libuv has just set SO_REUSEADDR, with which another process that sets it too could bind the address.
     libc.setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, Int32Array.of(0), Int32Array.BYTES_PER_ELEMENT)
     return await opening

@@ -5,6 +5,7 @@
 import { closeSync } from 'node:fs'
 import { Socket } from 'node:net'
 import { duplicateDescriptor } from '../net/libc.ts'
+import { unmapPeer } from '../net/wildcard.ts'
 import { descriptorOfSocket, isReserved } from '../process/descriptors.ts'
 
 /** A connection on its way to a worker. IDs count up from 1. */
@@ -53,5 +54,5 @@ export class SocketSender {
 export function adoptSocket({ id, fd }: DetachedSocket, adopted: Int32Array): Socket {
   // Recorded first: if the thread is terminated in between, a leak is better than closing a descriptor twice.
   Atomics.store(adopted, 0, id)
-  return new Socket({ fd, allowHalfOpen: true, readable: true, writable: true })
+  return unmapPeer(new Socket({ fd, allowHalfOpen: true, readable: true, writable: true }))
 }

@@ -1,0 +1,82 @@
+/** Reads the system resolver's configuration: hosts(5), resolv.conf(5) and nsswitch.conf(5). */
+import { readFileSync, statSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { hostname } from 'node:os'
+import { isLinux, isWindows } from '../process/platform/os.ts'
+
+export interface ResolverSettings {
+  /** Addresses by lower-case name. */
+  hosts: ReadonlyMap<string, string[]>
+  search: readonly string[]
+  /** A name with at least this many dots is tried as it is before the search domains. */
+  ndots: number
+  timeoutMs: number
+  attempts: number
+  /** The system has no sources but the hosts file and DNS, in this order. */
+  isComplete: boolean
+}
+
+const HOSTS = isWindows ? `${process.env.SystemRoot ?? 'C:\\Windows'}\\System32\\drivers\\etc\\hosts` : '/etc/hosts'
+
+const hosts = cachedFile(HOSTS, parseHosts)
+const resolvConf = cachedFile('/etc/resolv.conf', (text) => parseResolvConf(text, hostname(), process.env))
+const hasOnlyFilesAndDns = cachedFile('/etc/nsswitch.conf', (text) => isLinux && usesOnlyFilesAndDns(text))
+
+export function readResolverSettings(): ResolverSettings {
+  return { ...resolvConf(), hosts: hosts(), isComplete: hasOnlyFilesAndDns() }
+}
+
+export function parseHosts(text: string): Map<string, string[]> {
+  const found = new Map<string, string[]>()
+  for (const [address = '', ...names] of wordsByLine(text)) {
+    if (isIP(address) === 0) continue
+    for (const name of names) {
+      const addresses = found.get(name.toLowerCase()) ?? []
+      if (!addresses.includes(address)) found.set(name.toLowerCase(), [...addresses, address])
+    }
+  }
+  // Windows does not list it.
+  if (!found.has('localhost')) found.set('localhost', ['127.0.0.1', '::1'])
+  return found
+}
+
+export function parseResolvConf(text: string, ownName: string, { LOCALDOMAIN, RES_OPTIONS }: NodeJS.ProcessEnv) {
+  const lines = wordsByLine(`${text}\noptions ${RES_OPTIONS ?? ''}\n${LOCALDOMAIN ? `search ${LOCALDOMAIN}` : ''}`)
+  const options = lines.filter(([key]) => key === 'options').flat()
+  const option = (name: string, fallback: number, min: number, max: number) => {
+    const value = Number(options.findLast((word) => word.startsWith(`${name}:`))?.slice(name.length + 1))
+    return Number.isInteger(value) ? Math.min(max, Math.max(min, value)) : fallback
+  }
+  const ownDomain = ownName.includes('.') ? [ownName.slice(ownName.indexOf('.') + 1)] : []
+  const domains = lines.findLast(([key]) => key === 'search' || key === 'domain')?.slice(1) ?? ownDomain
+  return {
+    search: domains.map((domain) => domain.replace(/\.$/, '')).filter((domain) => domain !== ''),
+    ndots: option('ndots', 1, 0, 15),
+    timeoutMs: 1000 * option('timeout', 5, 1, 30),
+    attempts: option('attempts', 2, 1, 5),
+  }
+}
+
+export function usesOnlyFilesAndDns(nsswitch: string): boolean {
+  const sources = wordsByLine(nsswitch).find(([key]) => key === 'hosts:')
+  return sources === undefined || sources.join(' ') === 'hosts: files dns'
+}
+
+function wordsByLine(text: string): string[][] {
+  return text.split('\n').map((line) => line.split(/[#;]/, 1)[0]!.match(/\S+/g) ?? [])
+}
+
+/** Parses a file again when it has changed. Synchronous, since libuv's threads may all be taken. */
+function cachedFile<T>(path: string, parse: (text: string) => T): () => T {
+  let cached: { version: string; value: T } | undefined
+  return () => {
+    try {
+      const { ino, size, mtimeMs } = statSync(path)
+      const version = `${ino} ${size} ${mtimeMs}`
+      if (cached?.version !== version) cached = { version, value: parse(readFileSync(path, 'latin1')) }
+      return cached.value
+    } catch {
+      return parse('')
+    }
+  }
+}

@@ -1,0 +1,104 @@
+/** Lookups while the system resolver's threads are held by a silent name server. */
+import assert from 'node:assert/strict'
+import { createSocket } from 'node:dgram'
+import { once } from 'node:events'
+import { type TestContext, test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
+import { decode, encode } from 'dns-packet'
+import { lookUpDirectly } from './direct-lookup.ts'
+import { makeResolver } from './resolver.ts'
+import { parseHosts, parseResolvConf, usesOnlyFilesAndDns } from './resolver-files.ts'
+
+const ZONE: Record<string, string> = {
+  'db.corp.test': '10.0.0.1',
+  'api.eu.corp.test': '10.0.0.2',
+  'api.eu': '10.0.0.3',
+  'six.corp.test': 'fd00::6',
+}
+const NXDOMAIN = 3
+const SERVFAIL = 2
+
+/** A resolver whose system lookups end only when the test ends them, with a name server that ignores `silent*`. */
+async function stalledResolver(t: TestContext, isComplete = true) {
+  const server = createSocket('udp4').on('message', (bytes, from) => {
+    const { id, questions = [] } = decode(bytes)
+    const { name, type } = questions[0]!
+    if (name.startsWith('silent')) return
+    const data = ZONE[name.toLowerCase()]
+    const own = data?.includes(':') ? 'AAAA' : 'A'
+    const flags = name.endsWith('.broken.test') ? SERVFAIL : data === undefined ? NXDOMAIN : 0
+    const answers = data !== undefined && type === own ? [{ name, type: own, data } as const] : []
+    server.send(encode({ type: 'response', id, flags, questions, answers }), from.port, from.address)
+  })
+  await once(server.bind(0, '127.0.0.1'), 'listening')
+  const system = new Map<string, (addresses: string[]) => void>()
+  const settings = {
+    ...parseResolvConf('search broken.test corp.test', 'vm', {}),
+    hosts: parseHosts('127.0.0.1 localhost\n10.9.9.9 Pinned alias # comment'),
+    isComplete,
+  }
+  let isOver = false
+  const resolve = makeResolver({
+    system: (name) => new Promise((done) => (isOver ? done([]) : system.set(name, done))),
+    direct: (name, given, signal) => lookUpDirectly(name, given, signal, [`127.0.0.1:${server.address().port}`]),
+    settings: () => settings,
+  })
+  t.after(() => {
+    isOver = true
+    for (const done of system.values()) done([])
+    server.close()
+  })
+  return { resolve, system }
+}
+
+test('other names resolve, however many lookups are stalled', async (t) => {
+  const { resolve, system } = await stalledResolver(t)
+  for (let i = 0; i < 50; i++) resolve(`silent${i}.test`).catch(() => {})
+  const EXPECTED = {
+    localhost: '127.0.0.1',
+    'PINNED.': '10.9.9.9',
+    alias: '10.9.9.9',
+    db: '10.0.0.1',
+    'db.corp.test.': '10.0.0.1',
+    'api.eu': '10.0.0.3',
+    six: 'fd00::6',
+  }
+  const found = await Promise.all(Object.keys(EXPECTED).map(resolve))
+  assert.deepEqual(found.flat(), Object.values(EXPECTED))
+  await assert.rejects(resolve('db.'), { code: 'ENOTFOUND' })
+  await assert.rejects(resolve('none'), { code: 'EAI_AGAIN' })
+  assert.deepEqual([...system.keys()], ['silent0.test', 'silent1.test'])
+})
+
+test('the system decides while it has a thread, and is asked once for concurrent lookups of a name', async (t) => {
+  const { resolve, system } = await stalledResolver(t)
+  const stalled = Array.from({ length: 10 }, () => resolve('silent.test'))
+  const pinned = resolve('pinned')
+  system.get('pinned')!(['10.1.1.1'])
+  assert.deepEqual(await pinned, ['10.1.1.1'])
+  system.get('silent.test')!(['10.2.2.2'])
+  assert.deepEqual(new Set((await Promise.all(stalled)).flat()), new Set(['10.2.2.2']))
+})
+
+test('a name that DNS lacks waits for a system that has other sources', async (t) => {
+  const { resolve, system } = await stalledResolver(t, false)
+  for (const name of ['silent0.', 'silent1.']) void resolve(name)
+  const printer = resolve('printer.local.')
+  assert.deepEqual(await resolve('db'), ['10.0.0.1'])
+  system.get('silent0.')!([])
+  await setImmediate()
+  system.get('printer.local.')!(['10.3.3.3'])
+  assert.deepEqual(await printer, ['10.3.3.3'])
+})
+
+test("reads the system resolver's configuration", () => {
+  const text = 'domain old.test\nsearch a.test. b.test ; comment\noptions ndots:5 timeout:99\noptions attempts:x'
+  const expected = { search: ['a.test', 'b.test'], ndots: 5, timeoutMs: 30_000, attempts: 2 }
+  assert.deepEqual(parseResolvConf(text, 'vm', {}), expected)
+  const env = { LOCALDOMAIN: 'c.test', RES_OPTIONS: 'ndots:2' }
+  assert.deepEqual(parseResolvConf(text, 'vm', env), { ...expected, search: ['c.test'], ndots: 2 })
+  assert.deepEqual(parseResolvConf('', 'vm.own.test', {}).search, ['own.test'])
+  assert.deepEqual(parseHosts('# 10.0.0.1 localhost\r\n').get('localhost'), ['127.0.0.1', '::1'])
+  const lines = ['', 'hosts:   files dns\n', 'hosts: files dns myhostname', 'hosts: dns files']
+  assert.deepEqual(lines.map(usesOnlyFilesAndDns), [true, true, false, false])
+})
