@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { CACHES } from '../base/cache-budget.ts'
 import { silentLog } from '../base/log.ts'
 import { Registry } from '../base/metrics.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
@@ -359,4 +360,29 @@ suite('after a restore', () => {
     assert.equal((await second).reply.Service, 'restored')
     assert.deepEqual([(await execute()).hit, calls.length], [true, 0])
   })
+})
+
+test('entries count against the budget of all caches, which spares those that a request waits for', async (t) => {
+  const { cache, calls, answer } = setUp()
+  const { bytesMax } = CACHES
+  t.after(() => CACHES.resize(bytesMax))
+  const Services = { ['x'.repeat(100_000)]: [] }
+  const read = (Datacenter: string, MinQueryIndex = 0) =>
+    cache.get('Catalog.ListServices', { Datacenter, MinQueryIndex })
+  const first = [read('idle'), read('watched')]
+  await answer({ Index: 1, Services })
+  await answer({ Index: 1, Services })
+  await Promise.all(first)
+  const blocked = read('watched', 1)
+  await new Promise(setImmediate)
+  CACHES.resize(50_000)
+  // The refresh of the evicted entry.
+  calls.shift()
+  await answer({ Index: 2, Services })
+  assert.equal((await blocked).reply.Index, 2)
+  const again = read('idle')
+  await new Promise(setImmediate)
+  calls.splice(0, calls.length - 1)
+  await answer({ Index: 3, Services })
+  assert.deepEqual([(await again).hit, (await again).reply.Index], [false, 3])
 })

@@ -4,6 +4,8 @@
  * same entry share one RPC. Entries are per token, and are dropped when the token's permissions change or it is
  * deleted. Rules: Consul's agent/cache/cache.go and agent/cache-types.
  */
+import { CacheShare } from '../base/cache-budget.ts'
+import { sizeOf } from '../base/heap-size.ts'
 import { type Limit, limitReporter } from '../base/limits.ts'
 import { TokenBucket } from '../base/token-bucket.ts'
 import { type Instant, NANOS_PER_MS } from '../base/units.ts'
@@ -43,8 +45,13 @@ const STREAMED_IDLE_MS_MAX = 20 * 60_000
 const ENTRIES_MAX = 10_000
 const ENTRIES: Limit = {
   name: 'cache_max_entries',
-  message: 'agent cache is full: evicting the least recently used entry; spread cached queries over more agents',
+  message:
+    'agent cache is full: evicting the least recently used entry; spread cached queries over more agents, or add memory',
 }
+/** The heap cost of an entry with its pending RPC, besides the query and the reply. */
+const ENTRY_BYTES = 4096
+/** The query is held as the key, as arguments, and by the pending RPC. */
+const QUERY_COPIES = 4
 const REFRESH_WAIT_NANOS = 600_000 * NANOS_PER_MS
 /** Number of consecutive failures that are retried quickly, before exponential backoff starts. */
 const QUICK_TRIES = 3
@@ -53,6 +60,8 @@ const BACKOFF_MS_MAX = 60_000
 
 interface Entry {
   key: string
+  /** What the entry counts against the budget of all caches. */
+  bytes: number
   /** Identity of the ACL rules of the entry's token, if known. */
   rules: object | undefined
   /** Undefined before the first response. */
@@ -104,6 +113,9 @@ export function makeCache(
   const reportLimit = limitReporter(host)
   const entries = new Map<string, Entry>()
   const meters = cacheMeters(host.metrics, () => entries.size)
+  /** The number of running requests per key. Their entries are not evicted. */
+  const readers = new Map<string, number>()
+  const share = new CacheShare(evict)
   let stopped = false
   let expiries = 0
   let limit: FetchLimit = { perSecond: Number.POSITIVE_INFINITY, burst: 1 }
@@ -111,29 +123,9 @@ export function makeCache(
   function touch(key: string): Entry {
     let entry = entries.get(key)
     if (entry === undefined) {
-      entry = {
-        key,
-        rules: undefined,
-        reply: undefined,
-        index: 0,
-        rewinds: 0,
-        rewoundFrom: 0,
-        expiries: 0,
-        fetchedAt: 0,
-        failingSince: null,
-        usedAt: 0,
-        fetching: false,
-        bucket: undefined,
-        delayed: undefined,
-        failures: 0,
-        waiters: new Set(),
-        abort: new AbortController(),
-      }
-      if (entries.size >= ENTRIES_MAX) reportLimit(ENTRIES, { max: ENTRIES_MAX })
-      for (const [oldest, old] of entries) {
-        if (entries.size < ENTRIES_MAX) break
-        if (old.waiters.size === 0) drop(oldest, old)
-      }
+      entry = newEntry(key)
+      account(entry)
+      if (entries.size >= ENTRIES_MAX) evict(1)
     }
     entries.delete(key)
     entries.set(key, entry)
@@ -141,8 +133,33 @@ export function makeCache(
     return entry
   }
 
+  function account(entry: Entry): void {
+    share.release(entry.bytes)
+    entry.bytes = 0
+    const bytes = ENTRY_BYTES + QUERY_COPIES * entry.key.length + sizeOf(entry.reply)
+    share.reserve(bytes)
+    // Making room may have evicted this very entry.
+    if (entry.abort.signal.aborted) share.release(bytes)
+    else entry.bytes = bytes
+  }
+
+  /** Evicts the least recently used entries. @returns whether that many bytes were freed */
+  function evict(bytes: number): boolean {
+    let freed = 0
+    for (const [key, entry] of entries) {
+      if (readers.has(key)) continue
+      reportLimit(ENTRIES, { entries: entries.size, max: ENTRIES_MAX })
+      freed += entry.bytes
+      drop(key, entry)
+      if (freed >= bytes) return true
+    }
+    return false
+  }
+
   function drop(key: string, entry: Entry): void {
-    entries.delete(key)
+    if (entries.get(key) === entry) entries.delete(key)
+    share.release(entry.bytes)
+    entry.bytes = 0
     entry.delayed?.cancel()
     entry.abort.abort()
   }
@@ -191,6 +208,7 @@ export function makeCache(
         entry.fetchedAt = host.now()
         entry.index = index
         entry.expiries = expiriesBefore
+        if (!entry.abort.signal.aborted) account(entry)
         notifyWaiters(entry)
         if (refreshed) scheduleRefresh(method, args, entry, 0)
       },
@@ -273,8 +291,24 @@ export function makeCache(
     args: Args<M>,
     context: CallContext = {},
   ): Promise<CachedReply<M>> {
-    let options = args as QueryOptions
     const key = keyOf(method, args)
+    readers.set(key, (readers.get(key) ?? 0) + 1)
+    try {
+      return await read(key, method, args, context)
+    } finally {
+      const remaining = readers.get(key)! - 1
+      if (remaining === 0) readers.delete(key)
+      else readers.set(key, remaining)
+    }
+  }
+
+  async function read<M extends CachedMethod>(
+    key: string,
+    method: M,
+    args: Args<M>,
+    context: CallContext,
+  ): Promise<CachedReply<M>> {
+    let options = args as QueryOptions
     const refreshed = REFRESHED[method]
     const timeoutMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
     let until = timeoutMs > 0 ? host.now() + timeoutMs : null
@@ -339,12 +373,32 @@ export function makeCache(
     stop() {
       stopped = true
       for (const entry of entries.values()) {
-        entry.delayed?.cancel()
-        entry.abort.abort()
+        drop(entry.key, entry)
         notifyWaiters(entry, new ConsulError('shutting-down'))
       }
-      entries.clear()
     },
+  }
+}
+
+function newEntry(key: string): Entry {
+  return {
+    key,
+    bytes: 0,
+    rules: undefined,
+    reply: undefined,
+    index: 0,
+    rewinds: 0,
+    rewoundFrom: 0,
+    expiries: 0,
+    fetchedAt: 0,
+    failingSince: null,
+    usedAt: 0,
+    fetching: false,
+    bucket: undefined,
+    delayed: undefined,
+    failures: 0,
+    waiters: new Set(),
+    abort: new AbortController(),
   }
 }
 

@@ -10,25 +10,30 @@ const FIELD_NAME_LENGTH_MAX = 32
 /** A longer array is estimated from this many items, so that measuring a result costs less than producing it. */
 const SAMPLES_MAX = 64
 
-/** Estimates the heap size of decoded data. Byte arrays count with the whole buffer that they keep alive. */
-export function sizeOf(value: unknown): number {
+type Views = 'whole' | 'shared'
+
+/**
+ * Estimates the heap size of decoded data.
+ * @param views whether a byte array counts with the whole buffer that it keeps alive, or shares that with the store
+ */
+export function sizeOf(value: unknown, views: Views = 'whole'): number {
   if (typeof value === 'string') return value === '' ? 0 : HEADER_BYTES + value.length
   if (typeof value !== 'object' || value === null) return 0
-  if (value instanceof Uint8Array) return HEADER_BYTES + value.buffer.byteLength
-  if (Array.isArray(value)) return HEADER_BYTES + SLOT_BYTES * value.length + sizeOfItems(value)
+  if (value instanceof Uint8Array) return HEADER_BYTES + (views === 'whole' ? value.buffer : value).byteLength
+  if (Array.isArray(value)) return HEADER_BYTES + SLOT_BYTES * value.length + sizeOfItems(value, views)
   let bytes = HEADER_BYTES
   for (const name in value) {
-    bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name])
+    bytes += SLOT_BYTES + sizeOf((value as Record<string, unknown>)[name], views)
     if (name.length > FIELD_NAME_LENGTH_MAX) bytes += sizeOf(name)
   }
   return bytes
 }
 
-function sizeOfItems(items: readonly unknown[]): number {
+function sizeOfItems(items: readonly unknown[], views: Views): number {
   const samples = Math.min(items.length, SAMPLES_MAX)
   const step = items.length / samples
   let bytes = 0
-  for (let i = 0; i < samples; i++) bytes += sizeOf(items[Math.floor(i * step)])
+  for (let i = 0; i < samples; i++) bytes += sizeOf(items[Math.floor(i * step)], views)
   return samples === 0 ? 0 : Math.round(bytes * step)
 }
 

@@ -8,6 +8,7 @@
  * both Content-Length and chunked encoding closes its connection (section 6.1). Consul's responses are recorded in
  * http.test.ts.
  */
+import { detached } from '../base/heap-size.ts'
 
 /** Maximum size of a chunk size line with its extensions, and of all trailers together. */
 const CHUNK_LINE_BYTES_MAX = 4096
@@ -48,6 +49,10 @@ const MALFORMED = new HeadError('400 Bad Request')
 const UNKNOWN_VERSION = new HeadError('505 HTTP Version Not Supported: unsupported protocol version')
 export const TOO_LARGE = new HeadError('431 Request Header Fields Too Large')
 export const REQUEST_TIMEOUT = new HeadError('408 Request Timeout')
+export const TOO_MUCH_MEMORY = new HeadError(
+  '429 Too Many Requests',
+  'Too many unfinished requests (http_request_memory)',
+)
 const UNKNOWN_CODING = new HeadError('501 Not Implemented', 'Unsupported transfer encoding')
 
 /**
@@ -131,6 +136,10 @@ export class HeadParser {
     if (text.length <= RETAINED_HEAD_BYTES_MAX) {
       this.#previous = head
       this.#previousHeaderText = headerText
+    } else {
+      // A token or name that is cached must not keep a long head alive.
+      head.url = detached(url)
+      head.headers = headers.map(detached)
     }
     return head
   }

@@ -2,7 +2,10 @@
  * A byte stream between two agents that carries RPCs: either a whole connection or one stream of a multiplexed
  * connection (mux.ts).
  */
+import type { Transfer, TransferBudget } from '../../base/transfer-budget.ts'
+import type { Instant } from '../../base/units.ts'
 import type { Conn, ConnHandler } from '../../host/host.ts'
+import { RESPONSE_TIMEOUT_MS } from './transfers.ts'
 
 export interface Duplex {
   /** The remote address, for logging: `10.0.0.1:41234`. */
@@ -32,14 +35,37 @@ export interface DuplexHandler {
 /** Maximum unprocessed bytes before reading is paused. Equals the window of a multiplexed stream. */
 const WAITING_BYTES_MAX = 256 * 1024
 
-/** Wraps a connection as a single stream. @returns the handler for its events */
-export function plainDuplex(conn: Conn, from: string, serve: (duplex: Duplex) => DuplexHandler): ConnHandler {
+/**
+ * Wraps a connection as a single stream. @returns the handler for its events
+ * @param server a server's budget for unread responses, and its clock for their timeout
+ */
+export function plainDuplex(
+  conn: Conn,
+  from: string,
+  serve: (duplex: Duplex) => DuplexHandler,
+  server?: { responses: TransferBudget; now(): Instant },
+): ConnHandler {
+  let written = 0
+  const response: Transfer = {
+    client: conn.remote.host,
+    movedBytes: () => written - conn.unsent,
+    shed() {
+      conn.destroy()
+      server?.responses.hold(response, 0)
+      return true
+    },
+  }
   let waiting = 0
   let paused = false
   let onSent: (() => void) | undefined
   const handler = serve({
     from,
-    write: (bytes) => void conn.write(bytes),
+    write(bytes) {
+      written += bytes.length
+      if (conn.write(bytes) || server === undefined || conn.unsent === 0) return
+      conn.deadline(server.now() + RESPONSE_TIMEOUT_MS)
+      server.responses.hold(response, server.responses.counted(conn.unsent))
+    },
     get unsent() {
       return conn.unsent
     },
@@ -66,10 +92,15 @@ export function plainDuplex(conn: Conn, from: string, serve: (duplex: Duplex) =>
     },
     end: () => handler.end(),
     drain() {
+      if (server !== undefined) conn.deadline(null)
+      server?.responses.hold(response, 0)
       const run = onSent
       onSent = undefined
       run?.()
     },
-    close: (error) => handler.close(error),
+    close(error) {
+      server?.responses.hold(response, 0)
+      handler.close(error)
+    },
   }
 }

@@ -1,9 +1,11 @@
-/** Tests how a multiplexed connection batches its writes, each of which costs a system call and a TLS record. */
+/** Tests how a multiplexed connection batches its writes, and bounds the responses that its client does not read. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Conn } from '../../host/host.ts'
+import { Yamux } from '../../wire/rpc/yamux.ts'
 import type { Duplex } from './duplex.ts'
 import { makeMux } from './mux.ts'
+import { rpcTransfers } from './transfers.ts'
 
 /** One side of a connection, whose event loop ticks the test ends. */
 function side(role: 'client' | 'server', serve?: Parameters<typeof makeMux>[0]['serve']) {
@@ -47,4 +49,46 @@ test('the requests of a tick are one write, even if responses arrive between the
   for (const duplex of served) duplex.write(Uint8Array.of(9))
   client.mux.handler.data(server.endTick())
   assert.deepEqual(responses, [1, 2, 3, 4, 9, 9, 9, 9])
+})
+
+test('a client that gives its streams no window loses them: over the budget soon, and otherwise after the timeout', () => {
+  let now = 0
+  const timers = new Set<{ at: number; run(): void }>()
+  const wake = (at: number, run: () => void) => {
+    const timer = { at, run }
+    timers.add(timer)
+    return () => void timers.delete(timer)
+  }
+  const host = { now: () => now, wake, soon: (run: () => void) => void wake(now, run) }
+  const reported: string[] = []
+  const reportLimit = ({ name }: { name: string }) => void reported.push(name)
+  const { responses } = rpcTransfers(host, reportLimit, { requestBytes: 0, responseBytes: 4 << 20 })
+  const client = new Yamux({ role: 'client', now })
+  const write = (bytes: Uint8Array) => client.receive(bytes.slice()) !== undefined
+  const conn = { remote: { host: 'a', port: 1 }, unsent: 0, write, cork() {}, uncork() {} } as Conn
+  const served: Duplex[] = []
+  const serve = (duplex: Duplex) => {
+    served.push(duplex)
+    return { data: () => duplex.write(new Uint8Array(2 << 20)), end() {}, close() {} }
+  }
+  const mux = makeMux({ host, conn, role: 'server', from: 'a:1', serve, closed() {}, reportLimit, responses })
+  function advance(ms: number): void {
+    for (const end = now + ms; now < end; now += 100) {
+      for (const chunk of client.take()) mux.handler.data(chunk.slice())
+      for (const timer of [...timers]) if (timer.at <= now && timers.delete(timer)) timer.run()
+    }
+  }
+  const request = () => client.write(client.open()!, Uint8Array.of(1))
+
+  for (let n = 0; n < 3; n++) request()
+  client.open()
+  advance(1_000)
+  assert.deepEqual([mux.streams, served[3]!.unsent], [4, Number.POSITIVE_INFINITY])
+  advance(4_000)
+  assert.deepEqual([mux.streams, served[3]!.unsent, responses.bytes], [1, 0, 0])
+  request()
+  advance(290_000)
+  assert.equal(mux.streams, 2)
+  advance(70_000)
+  assert.deepEqual([mux.streams, reported], [1, ['rpc_response_memory', 'rpc_response_timeout']])
 })

@@ -3,9 +3,12 @@
  * and dispatches its streams to their handlers. The frames of one event loop tick are written together.
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'
+import type { TransferBudget } from '../../base/transfer-budget.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Yamux, YamuxError, type YamuxEvent } from '../../wire/rpc/yamux.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
+import { MuxBacklog } from './mux-backlog.ts'
+import { RESPONSE_TIMEOUT } from './transfers.ts'
 
 /** The connection is closed if the peer reads nothing for this long. */
 const WRITE_TIMEOUT_MS = 30_000
@@ -36,13 +39,16 @@ export interface MuxDeps {
   serve?: (duplex: Duplex) => DuplexHandler
   closed(error: Error | undefined): void
   reportLimit?: ReportLimit
+  /** A server's budget for unread responses. */
+  responses?: TransferBudget
 }
 
-export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: MuxDeps): Mux {
+export function makeMux({ host, conn, role, from, serve, closed, reportLimit, responses }: MuxDeps): Mux {
   const session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
   const owners = new Map<number, DuplexHandler>()
   /** Drain callbacks, by stream ID. */
   const unsent = new Map<number, () => void>()
+  const backlog = responses && new MuxBacklog(responses, conn, session, reset)
   let ended = false
   let receiving = false
   let scheduled = false
@@ -54,7 +60,12 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
     scheduled = false
     if (ended) return
     const chunks = session.take()
-    if (chunks.length === 0) return
+    if (chunks.length > 0) write(chunks)
+    backlog?.update(chunks.reduce((sum, { length }) => sum + length, 0))
+    if (backlog !== undefined) notifySent()
+  }
+
+  function write(chunks: Uint8Array[]): void {
     let writable = true
     if (chunks.length > 1) conn.cork()
     for (const chunk of chunks) writable = conn.write(chunk)
@@ -70,6 +81,21 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
     }
   }
 
+  function notifySent(): void {
+    for (const [id, run] of unsent) {
+      if (backlog?.isFull) return
+      if (session.queued(id) > 0) continue
+      unsent.delete(id)
+      run()
+    }
+  }
+
+  function reset(id: number): void {
+    session.reset(id)
+    schedule()
+    closeStream(id, undefined)
+  }
+
   function schedule(): void {
     if (receiving || scheduled || ended) return
     scheduled = true
@@ -79,6 +105,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
   function arm(): void {
     cancelTick = host.wake(session.wakeAt(), () => {
       if (!guarded(() => session.tick(host.now()))) return
+      if (backlog?.expire(host.now())) reportLimit?.(RESPONSE_TIMEOUT, { client: from })
       flush()
       arm()
     })
@@ -102,10 +129,12 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
       from,
       write(bytes) {
         session.write(id, bytes)
+        backlog?.onWritten(id, bytes.length)
         schedule()
       },
       get unsent() {
-        return session.queued(id)
+        // A full connection holds back the calls of all its streams.
+        return backlog?.isFull ? Number.POSITIVE_INFINITY : session.queued(id)
       },
       whenSent: (run) => void unsent.set(id, run),
       end() {
@@ -113,11 +142,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
         schedule()
         if (!session.has(id)) closeStream(id, undefined)
       },
-      destroy() {
-        session.reset(id)
-        schedule()
-        closeStream(id, undefined)
-      },
+      destroy: () => reset(id),
       consumed(bytes) {
         session.consumed(id, bytes)
         schedule()
@@ -164,11 +189,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
         receiving = true
         guarded(() => {
           for (const event of session.receive(chunk)) handle(event)
-          for (const [id, run] of unsent) {
-            if (session.queued(id) > 0) continue
-            unsent.delete(id)
-            run()
-          }
+          notifySent()
         })
         receiving = false
         // A server responds at once, which also applies its backpressure before the next chunk. A client may make more
@@ -182,6 +203,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
       drain() {
         blocked = false
         conn.deadline(null)
+        if (backlog !== undefined) schedule()
         if (paused) {
           paused = false
           conn.resume()
@@ -190,6 +212,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit }: 
       close(error) {
         ended = true
         cancelTick()
+        backlog?.close()
         const remaining = [...owners.values()]
         owners.clear()
         unsent.clear()

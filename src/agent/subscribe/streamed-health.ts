@@ -3,6 +3,8 @@
  * per service and token. All other calls go to the servers as RPCs, and so do these if streaming is unavailable.
  * Source: Consul's agent/rpcclient/health (health.go), agent/submatview (store.go).
  */
+import { BoundedCache } from '../../base/bounded-cache.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
@@ -36,6 +38,10 @@ const SUBSCRIPTIONS: Limit = {
   name: 'max_subscriptions',
   message: 'too many subscriptions: falling back to blocking queries; spread watches over more agents',
 }
+/** Queries with a longer token and name are not streamed: a server would hold them long after the client has gone. */
+const KEY_LENGTH_MAX = 1_024
+/** The heap cost of a subscription, besides its instances. */
+const SUBSCRIPTION_BYTES = 8 << 10
 /** Minimum time for which blocking queries are used after streaming has failed. */
 const FALLBACK_MS: Millis = 5_000
 /** A server without streaming is tried again after this long, or sooner if there is a gossip event about it. */
@@ -70,9 +76,19 @@ export interface StreamedHealth extends Streams {
   stop(): void
 }
 
+interface Subscription {
+  key: string
+  materializer: Materializer
+  /** The index of the view whose size the cache knows. */
+  measuredAt: number
+}
+
 export function streamedHealth({ host, config, caller, router, log }: StreamedHealthDeps): StreamedHealth {
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const materializers = new Map<string, Materializer>()
+  const subscriptions = new BoundedCache<Subscription>(
+    {},
+    { isInUse: ({ materializer }) => materializer.watched, onEvict: ({ materializer }) => materializer.stop() },
+  )
   /** Servers without streaming, by name, with the time until which they are skipped. */
   const unsupportedUntil = new Map<string, number>()
   const peers = makePeers(host)
@@ -101,29 +117,30 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
   function scheduleSweep(): void {
     cancelSweep ??= host.wake(host.now() + SWEEP_MS, () => {
       cancelSweep = undefined
-      for (const [key, each] of materializers) {
+      for (const [key, { materializer: each }] of subscriptions.entries()) {
         if (each.watched || host.now() - each.lastReadAt < IDLE_MS) continue
         each.stop()
-        materializers.delete(key)
+        subscriptions.delete(key)
       }
-      if (materializers.size > 0) scheduleSweep()
+      if (subscriptions.size > 0) scheduleSweep()
     })
   }
 
   /** @returns undefined if the query must fall back to RPC */
-  function materializerFor(args: ServiceSpecificRequest): Materializer | undefined {
+  function subscriptionFor(args: ServiceSpecificRequest): Subscription | undefined {
     const subject = subjectOf(args, config.datacenter)
     const { Topic, Datacenter, Token } = subject
     const key = [Topic, Datacenter, Token, fold(args.PeerName ?? ''), fold(args.ServiceName)].join('\0')
-    const existing = materializers.get(key)
-    const { stoppedAt = null } = existing ?? {}
+    if (key.length > KEY_LENGTH_MAX) return undefined
+    const existing = subscriptions.get(key)
+    const stoppedAt = existing?.materializer.stoppedAt ?? null
     if (existing !== undefined && (stoppedAt === null || host.now() - stoppedAt < FALLBACK_MS)) return existing
-    if (existing === undefined && materializers.size >= SUBSCRIPTIONS_MAX) {
+    if (existing === undefined && subscriptions.size >= SUBSCRIPTIONS_MAX) {
       reportLimit(SUBSCRIPTIONS, { max: SUBSCRIPTIONS_MAX })
       return undefined
     }
-    const created = new Materializer({ host, begin, upstream, subject, log })
-    materializers.set(key, created)
+    const created = { key, materializer: new Materializer({ host, begin, upstream, subject, log }), measuredAt: 0 }
+    subscriptions.set(key, created, SUBSCRIPTION_BYTES)
     scheduleSweep()
     return created
   }
@@ -134,11 +151,15 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
     context: CallContext,
   ): Promise<IndexedCheckServiceNodes | undefined> {
     const filter = filterOf(args)
-    const found = filter && materializerFor(args)
+    const found = filter && subscriptionFor(args)
     if (found === undefined) return undefined
     const waitMs = Math.min(args.MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
-    const view = await found.next(args.MinQueryIndex ?? 0, host.now() + waitMs, context.signal)
+    const view = await found.materializer.next(args.MinQueryIndex ?? 0, host.now() + waitMs, context.signal)
     if (view === undefined) return undefined
+    if (view.index !== found.measuredAt && subscriptions.get(found.key) === found) {
+      found.measuredAt = view.index
+      subscriptions.set(found.key, found, SUBSCRIPTION_BYTES + sizeOf(view.instances))
+    }
     const Nodes = view.instances.filter(filter!)
     return { Index: view.index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
   }
@@ -182,13 +203,16 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
     },
     onServerEvent({ name, address }, gone) {
       unsupportedUntil.delete(name)
-      if (gone) peers.drop(address)
-      else for (const [key, { stoppedAt }] of materializers) if (stoppedAt !== null) materializers.delete(key)
+      if (gone) return peers.drop(address)
+      for (const [key, { materializer }] of subscriptions.entries()) {
+        if (materializer.stoppedAt !== null) subscriptions.delete(key)
+      }
     },
     stop() {
       stopped = true
       cancelSweep?.()
-      for (const each of materializers.values()) each.stop()
+      for (const [, { materializer }] of subscriptions.entries()) materializer.stop()
+      subscriptions.clear()
       peers.stop()
     },
   }

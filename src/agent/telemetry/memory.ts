@@ -1,13 +1,14 @@
 /**
  * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
  * all of them together: the leader stops accepting growth before that (raft/growth.ts).
- * It also sets the budget of the caches, and drops them before it lets the leader refuse anything.
+ * It also sets the budgets of transfers and caches, and drops the caches before the leader refuses anything.
  *
  * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
  * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
  */
 import { CACHES, type CacheBudget } from '../../base/cache-budget.ts'
 import type { Fields, Log } from '../../base/log.ts'
+import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Host } from '../../host/host.ts'
@@ -74,6 +75,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
   let cacheShare = CACHE_SHARE
   const resizeCaches = () => caches.resize(Math.floor(Math.min(limit, heapLimit) * cacheShare))
   resizeCaches()
+  Object.assign(TRANSFER_LIMITS, transferLimitsOf(limit))
 
   const shareOf = ({ heapBytes, bufferBytes }: MemoryUsage) =>
     Math.max(heapBytes / heapLimit, (heapBytes + bufferBytes) / limit)
@@ -143,6 +145,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
 
   onReload((reloaded) => {
     limit = limitOf(reloaded.memoryLimitMb)
+    Object.assign(TRANSFER_LIMITS, transferLimitsOf(limit))
     update(live)
   })
   metrics.gauge('runtime.heap_limit_bytes', () => heapLimit)

@@ -3,6 +3,7 @@
  * keep current. It wraps the agent's `Caller`, so it also sees the replies and writes that a view must not fall behind.
  * Whenever a view cannot be served (read-view.ts), the read is sent as an RPC.
  */
+import { sizeOf } from '../../base/heap-size.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -35,6 +36,8 @@ export const SWEEP_MS: Millis = 10_000
 export const EVICTION_MS: Millis = 30_000
 /** Maximum estimated size of the results of all views. */
 export const BYTES_MAX = 64 << 20
+/** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
+const QUERY_BYTES_MAX = 8 << 10
 const BYTES: Limit = {
   name: 'max_view_bytes',
   message: 'views of stale reads are too large: sending further reads to the servers; spread them over more agents',
@@ -149,6 +152,7 @@ export function makeViews(deps: ViewsDeps): Views {
   function count(key: string, query: Query, reply: Result): void {
     cancelSweep ??= host.wake(host.now() + SWEEP_MS, sweep)
     if (!admission.admit(key, isEmpty(reply), host.now())) return
+    if (sizeOf(query) > QUERY_BYTES_MAX) return admission.release(key)
     // Copied, because the strings may be slices that keep a whole HTTP request alive.
     const view = new ReadView(structuredClone(query), viewDeps)
     entries.set(key, { view, reads: 0, countedFrom: host.now() })

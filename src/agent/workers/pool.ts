@@ -6,6 +6,7 @@ import type { Socket } from 'node:net'
 import { CACHES } from '../../base/cache-budget.ts'
 import { LEVELS } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import type { Host, UdpPort } from '../../host/host.ts'
@@ -90,7 +91,13 @@ export function makePool(deps: PoolDeps) {
     try {
       const bodyBudgetBytes = Math.floor(BODY_BUDGET_BYTES / siblingsMax)
       const cacheBudgetBytes = Math.floor(CACHES.bytesMax / siblingsMax)
+      // Half, not an equal part: one HTTP/2 connection can bring all of a client's requests to one worker.
+      const transferLimits = {
+        requestBytes: TRANSFER_LIMITS.requestBytes / 2,
+        responseBytes: TRANSFER_LIMITS.responseBytes / 2,
+      }
       const data = {
+        transferLimits,
         config,
         nodeId,
         settings: deps.settings(),

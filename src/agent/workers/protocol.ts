@@ -1,5 +1,7 @@
 /** Everything that passes between the main thread and a read worker. Types only. */
+
 import type { LogRecord } from '../../base/log.ts'
+import type { TransferLimits } from '../../base/transfer-budget.ts'
 import type { Index, Millis } from '../../base/units.ts'
 import type { MetricsDelta } from '../../base/worker-metrics.ts'
 import type { Subscription } from '../../host/workers/broadcast.ts'
@@ -29,6 +31,7 @@ export interface WorkerData {
   bodyBudgetBytes: number
   /** This worker's budget for caches. */
   cacheBudgetBytes: number
+  transferLimits: TransferLimits
 }
 
 /** What can change while a worker runs. */

@@ -2,9 +2,11 @@
  * Assembles a read worker: serves the connections that the main thread hands over, and its DNS sockets, with the agent's
  * usual handlers. Requests that need more than the replicated state are relayed to the main thread.
  */
+
 import { CACHES } from '../../base/cache-budget.ts'
 import { limitReporter } from '../../base/limits.ts'
 import { makeLog } from '../../base/log.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import { splitDelta, workerMetrics } from '../../base/worker-metrics.ts'
 import type { HttpHandler, UdpPort } from '../../host/host.ts'
@@ -91,6 +93,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
     },
   })
   CACHES.resize(data.cacheBudgetBytes)
+  Object.assign(TRANSFER_LIMITS, data.transferLimits)
   const state = workerBackend({ data, host, status, channel })
   const { backend, catchUp } = state
 

@@ -5,8 +5,9 @@ import { BodyBudget, type Holder } from './body-budget.ts'
 
 const MIB = 1 << 20
 
-function makeHolder(): Holder & { notified: number } {
+function makeHolder(client = 'a'): Holder & { notified: number } {
   return {
+    client,
     notified: 0,
     onBudgetFreed() {
       this.notified += 1
@@ -27,12 +28,20 @@ suite('BodyBudget', () => {
     assert.equal(budget.mayGrow(second), true)
   })
 
+  test('a body that is declared large waits from its start, but not for another client', () => {
+    const budget = new BodyBudget(4 * MIB)
+    const [stalled, same, other] = [makeHolder('a'), makeHolder('a'), makeHolder('b')]
+    budget.hold(stalled, 5 * MIB)
+    for (const holder of [same, other]) budget.hold(holder, 100, 2 * MIB)
+    assert.deepEqual([budget.mayGrow(same), budget.mayGrow(other)], [false, true])
+  })
+
   test('one large body can always grow, and releasing all frees the whole budget', () => {
     const steps = fc.array(fc.tuple(fc.nat({ max: 4 }), fc.nat({ max: 3 * MIB }), fc.boolean()), { maxLength: 40 })
     fc.assert(
       fc.property(steps, (sequence) => {
         const budget = new BodyBudget(4 * MIB)
-        const holders = Array.from({ length: 5 }, makeHolder)
+        const holders = Array.from({ length: 5 }, () => makeHolder())
         const bytes = [0, 0, 0, 0, 0]
         for (const [at, more, releases] of sequence) {
           const holder = holders[at]!

@@ -1,7 +1,8 @@
 /**
  * Memory budget for request bodies, shared by all connections of a listener. A body counts from its arrival until its
  * response is sent. Small bodies are exempt, so that large uploads cannot starve other requests. While the budget is
- * exhausted, all large bodies but the oldest are paused; the oldest continues, which guarantees progress.
+ * exhausted, large bodies are paused, except the oldest of each client, which guarantees progress. This backpressure
+ * keeps well-behaved clients within the hard limit on all requests (transfers.ts).
  */
 
 /** Only bodies larger than this count against the budget. */
@@ -10,6 +11,8 @@ const SMALL_BYTES_MAX = 1 << 20
 export const BODY_BUDGET_BYTES = 64 << 20
 
 export interface Holder {
+  /** The peer's IP address. */
+  readonly client: string
   /** Called when part of the budget was released. */
   onBudgetFreed(): void
 }
@@ -27,9 +30,12 @@ export class BodyBudget {
     this.#bytesMax = bytesMax
   }
 
-  /** @param bytes size of the holder's body so far */
-  hold(holder: Holder, bytes: number): void {
-    if (bytes <= SMALL_BYTES_MAX) return
+  /**
+   * @param bytes size of the holder's body so far
+   * @param declaredBytes its `Content-Length`, so that a large body can wait before it takes memory
+   */
+  hold(holder: Holder, bytes: number, declaredBytes = 0): void {
+    if (Math.max(bytes, declaredBytes) <= SMALL_BYTES_MAX) return
     const wasFull = this.#total >= this.#bytesMax
     this.#total += bytes - (this.#held.get(holder) ?? 0)
     this.#held.set(holder, bytes)
@@ -39,7 +45,7 @@ export class BodyBudget {
   /** Whether more of the holder's body may be read. */
   mayGrow(holder: Holder): boolean {
     if (this.#total < this.#bytesMax || !this.#held.has(holder)) return true
-    return this.#held.keys().next().value === holder
+    return [...this.#held.keys()].find(({ client }) => client === holder.client) === holder
   }
 
   /** Releases the holder's share, if it has one. */

@@ -1,11 +1,14 @@
 /** A request body as an async stream, with backpressure on the connection that feeds it. */
+import { ByteCollector } from '../../base/byte-collector.ts'
 
 /** High-water mark of unread bytes. */
 const BUFFERED_BYTES_MAX = 256 << 10
 
 /** Can be iterated once. Throws if the body is truncated. */
 export class BodyStream implements AsyncIterable<Uint8Array> {
-  readonly #queue: Uint8Array[] = []
+  /** The parts that the reader takes next, and what has arrived since. */
+  #queue: Uint8Array[] = []
+  readonly #arrived = new ByteCollector()
   #bytes = 0
   #ended = false
   #abandoned = false
@@ -25,7 +28,7 @@ export class BodyStream implements AsyncIterable<Uint8Array> {
   push(data: Uint8Array): void {
     // The reader has stopped, so discard the data.
     if (this.#abandoned) return
-    this.#queue.push(data)
+    this.#arrived.append(data)
     this.#bytes += data.length
     this.#notify()
   }
@@ -49,6 +52,7 @@ export class BodyStream implements AsyncIterable<Uint8Array> {
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     try {
       for (;;) {
+        if (this.#queue.length === 0) this.#queue = this.#arrived.takeParts()
         const data = this.#queue.shift()
         if (data !== undefined) {
           const wasFull = this.full
@@ -65,7 +69,8 @@ export class BodyStream implements AsyncIterable<Uint8Array> {
       }
     } finally {
       this.#abandoned = true
-      this.#queue.length = 0
+      this.#queue = []
+      this.#arrived.clear()
       this.#bytes = 0
       this.#onDrain()
     }

@@ -6,6 +6,7 @@ import { suite, test } from 'node:test'
 import type { HttpHandler } from '../host.ts'
 import { BodyBudget } from './body-budget.ts'
 import { HttpConnection, type ListenerState } from './connection.ts'
+import { httpTransfers } from './transfers.ts'
 
 const TIMEOUT_SWEEPS = 10
 
@@ -16,6 +17,7 @@ function connection(bytesMax: number, handle: HttpHandler) {
     bodyBytesMax: () => bytesMax,
     connections: new Set(),
     bodyBudget: new BodyBudget(),
+    transfers: httpTransfers(() => {}),
     headBytesMax: 1000,
     reportLimit() {},
     sweeps: 1,

@@ -8,7 +8,9 @@
  */
 import { Buffer } from 'node:buffer'
 import type { Socket } from 'node:net'
+import { ByteCollector } from '../../base/byte-collector.ts'
 import type { ReportLimit } from '../../base/limits.ts'
+import { UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
 import {
   ChunkedReader,
   HeadError,
@@ -18,6 +20,7 @@ import {
   REQUEST_TIMEOUT,
   type RequestHead,
   TOO_LARGE,
+  TOO_MUCH_MEMORY,
 } from '../../wire/http.ts'
 import type { BodyChunks, HttpHandler, HttpResponse } from '../host.ts'
 import { ReadBuffer } from '../net/read-buffer.ts'
@@ -26,7 +29,9 @@ import type { BodyBudget } from './body-budget.ts'
 import { BodyStream } from './body-stream.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import { Request } from './request.ts'
-import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked } from './response.ts'
+import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked, writeInPieces } from './response.ts'
+import { SocketTransfers } from './socket-transfers.ts'
+import { type HttpTransfers, streamBytes } from './transfers.ts'
 
 /** A connection, as seen by its listener. */
 export interface ServerConnection {
@@ -36,9 +41,9 @@ export interface ServerConnection {
   closeWhenIdle(): void
   destroy(): void
   /**
-   * Rejects the current request if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
+   * Ends the current request or response if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
    * @param headerSweeps timeout for the headers, in sweeps
-   * @param requestSweeps timeout for the entire request, in sweeps
+   * @param requestSweeps timeout for the entire request, and for a response without progress, in sweeps
    */
   expire(headerSweeps: number, requestSweeps: number): void
 }
@@ -49,6 +54,7 @@ export interface ListenerState {
   readonly bodyBytesMax: (method: string, url: string) => number
   readonly connections: Set<ServerConnection>
   readonly bodyBudget: BodyBudget
+  readonly transfers: HttpTransfers
   readonly reportLimit: ReportLimit
   /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
@@ -73,6 +79,8 @@ const LINGER_MS = 500
 const PIPELINED_BATCH_MAX = 50
 /** Maximum connections served before their responses are written, which bounds the delay of the first. */
 const CORKED_CONNECTIONS_MAX = 32
+/** The heap cost of a header's name or value, besides its text. */
+const HEADER_STRING_BYTES = 32
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
 /** State of the request body that is being read. */
@@ -81,8 +89,10 @@ interface Incoming {
   /** Bytes remaining; -1 for a chunked body. */
   remaining: number
   chunked: ChunkedReader | undefined
-  parts: Buffer[]
-  bytes: number
+  /** The body if it has arrived in one read, or else its parts so far. */
+  collected: Uint8Array | ByteCollector | undefined
+  /** The `Content-Length`; -1 for a chunked body. */
+  length: number
   bytesMax: number
 }
 
@@ -106,7 +116,7 @@ export class HttpConnection implements ServerConnection {
   /** The handler has the request, and the response is not fully sent. */
   #responding = false
   /**
-   * A chunked response is being sent. Its progress shows that the client is alive, so the half-close timeout does not
+   * A chunked or large response is being sent. Its progress shows that the client is alive, so the half-close timeout does not
    * apply.
    */
   #sending = false
@@ -126,6 +136,8 @@ export class HttpConnection implements ServerConnection {
   /** The client may still be sending the current request, so the connection needs a lingering close. */
   #lingers = false
   #timer: NodeJS.Timeout | undefined
+  /** Undefined until the connection first holds more than a small request or response. */
+  #transfers: SocketTransfers | undefined
   readonly #settle = (response: HttpResponse) => this.#reply(response)
   readonly #onHandlerError = () => this.#reply(internalError())
 
@@ -139,6 +151,10 @@ export class HttpConnection implements ServerConnection {
     // The error itself does not matter: `close` follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
+  }
+
+  get client(): string {
+    return this.#held().client
   }
 
   isIdle(): boolean {
@@ -157,6 +173,10 @@ export class HttpConnection implements ServerConnection {
   }
 
   expire(headerSweeps: number, requestSweeps: number): void {
+    if (this.#socket.writableLength > 0 && this.#held().unreadSweeps(this.#listener.sweeps) > requestSweeps) {
+      this.#report('responseTimeout')
+      return this.destroy()
+    }
     if (this.#since === 0 || this.#ending) return
     // A streamed body that is paused by our own backpressure does not time out.
     if (this.#paused && this.#incoming?.mode === 'stream') this.#since = this.#listener.sweeps
@@ -175,6 +195,24 @@ export class HttpConnection implements ServerConnection {
 
   onBudgetFreed(): void {
     this.#updateBackpressure()
+  }
+
+  #held(): SocketTransfers {
+    this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.#socket, () => this.#shedRequest())
+    return this.#transfers
+  }
+
+  /** A request that its handler has is aborted only if it is a read. */
+  #shedRequest(): boolean {
+    if (!this.#responding) this.#reject(TOO_MUCH_MEMORY)
+    else if (this.#request?.method === 'GET') this.destroy()
+    else return false
+    return true
+  }
+
+  #releaseRequest(): void {
+    this.#listener.bodyBudget.release(this)
+    this.#transfers?.releaseRequest()
   }
 
   #onRead(buffer: Buffer, length: number): void {
@@ -262,13 +300,17 @@ export class HttpConnection implements ServerConnection {
       if (unread.length > headBytesMax) this.#reject(TOO_LARGE)
       else if (this.#halfClosed) this.#close()
       else if (unread.length > 0) this.#checkFirstLine()
+      if (unread.length > UNCOUNTED_BYTES_MAX && !this.#ending) this.#held().holdHead(unread.buffer.byteLength)
       return false
     }
     const head = this.#parser.parse(unread.toString('latin1', 0, end))
     this.#unread.consume(end)
     this.#scanned = 0
     if (head instanceof HeadError) this.#reject(head)
-    else this.#begin(head)
+    else {
+      if (end > UNCOUNTED_BYTES_MAX) this.#held().holdHead(end + HEADER_STRING_BYTES * head.headers.length)
+      if (!this.#ending) this.#begin(head)
+    }
     return true
   }
 
@@ -302,7 +344,8 @@ export class HttpConnection implements ServerConnection {
     }
     if (head.expect === 'continue') this.#socket.write(CONTINUE, 'latin1')
     const chunked = head.length < 0 ? new ChunkedReader() : undefined
-    const incoming: Incoming = { mode: 'collect', remaining: head.length, chunked, parts: [], bytes: 0, bytesMax }
+    const { length } = head
+    const incoming: Incoming = { mode: 'collect', remaining: length, chunked, collected: undefined, length, bytesMax }
     this.#incoming = incoming
     if (bytesMax === Number.POSITIVE_INFINITY) {
       incoming.mode = 'stream'
@@ -314,8 +357,8 @@ export class HttpConnection implements ServerConnection {
   /** Responds immediately and discards the rest of the body. */
   #rejectBody(request: Request, incoming: Incoming): void {
     incoming.mode = 'discard'
-    incoming.parts = []
-    this.#listener.bodyBudget.release(this)
+    incoming.collected = undefined
+    this.#releaseRequest()
     request.tooLarge = true
     this.#report('bodySize')
     this.#dispatch(request)
@@ -331,6 +374,8 @@ export class HttpConnection implements ServerConnection {
       incoming.remaining -= end
       if (end > 0) this.#onBodyData(incoming, end === unread.length ? unread : unread.subarray(0, end))
     } else end = chunked.read(unread, (data) => this.#onBodyData(incoming, data))
+    if (incoming.mode === 'collect') this.#holdBody(incoming)
+    if (this.#ending) return false
     if (end === undefined) {
       this.#onMalformedBody(incoming)
       return true
@@ -345,8 +390,8 @@ export class HttpConnection implements ServerConnection {
     if (request === undefined) this.#idleOrClose()
     else if (incoming.mode === 'stream') request.chunks!.end()
     else if (incoming.mode === 'collect') {
-      const { parts, bytes } = incoming
-      request.body = parts.length === 1 ? parts[0]! : Buffer.concat(parts, bytes)
+      const { collected = request.body } = incoming
+      request.body = collected instanceof ByteCollector ? Buffer.concat(collected.takeParts()) : collected
       this.#dispatch(request)
     }
     return true
@@ -362,18 +407,25 @@ export class HttpConnection implements ServerConnection {
       this.#lingers = true
       return this.#discard(data.length)
     }
-    incoming.bytes += data.length
-    if (incoming.bytes > incoming.bytesMax) this.#rejectBody(this.#request!, incoming)
+    if ((incoming.collected?.length ?? 0) + data.length > incoming.bytesMax) this.#rejectBody(this.#request!, incoming)
+    else if (data.length === incoming.length) incoming.collected = data
     else {
-      incoming.parts.push(data)
-      this.#listener.bodyBudget.hold(this, incoming.bytes)
+      if (!(incoming.collected instanceof ByteCollector)) incoming.collected = new ByteCollector()
+      incoming.collected.append(data)
     }
+  }
+
+  #holdBody({ collected, length }: Incoming): void {
+    const bytes = collected?.length ?? 0
+    if (bytes <= UNCOUNTED_BYTES_MAX) return
+    this.#listener.bodyBudget.hold(this, bytes, length)
+    this.#held().holdBody(bytes)
   }
 
   /** Handles malformed chunked encoding. The framing is lost, so the connection cannot be reused. */
   #onMalformedBody({ mode }: Incoming): void {
     this.#incoming = undefined
-    this.#listener.bodyBudget.release(this)
+    this.#releaseRequest()
     this.#persistent = false
     this.#unread.clear()
     if (mode === 'stream') this.#request!.chunks!.fail(new Error('malformed chunked encoding'))
@@ -410,9 +462,17 @@ export class HttpConnection implements ServerConnection {
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array)) this.#replyInChunks(request, response, body)
     else {
-      sendResponse(this.#socket, this.#framing(request), response, body)
-      this.#finish()
+      const large = sendResponse(this.#socket, this.#framing(request), response, body)
+      if (large === undefined) return this.#finish()
+      this.#beginSending(large.length)
+      void writeInPieces(this.#socket, large).then(() => this.#finish())
     }
+  }
+
+  #beginSending(heldBytes: number): void {
+    this.#sending = true
+    clearTimeout(this.#timer)
+    this.#held().holdResponse(heldBytes)
   }
 
   #framing({ method, minor }: Request): Framing {
@@ -431,11 +491,9 @@ export class HttpConnection implements ServerConnection {
       request.abort()
       return this.#finish()
     }
-    if (!response.live) {
-      this.#sending = true
-      clearTimeout(this.#timer)
-    }
-    sendChunks(this.#socket, framing, response, chunks).then(
+    const heldBytes = streamBytes(response)
+    if (!response.live) this.#beginSending(heldBytes)
+    sendChunks(this.#socket, framing, response, chunks, (bytes) => this.#held().holdResponse(heldBytes + bytes)).then(
       () => this.#finish(),
       () => this.destroy(),
     )
@@ -444,6 +502,7 @@ export class HttpConnection implements ServerConnection {
   #drained(): void {
     if (!this.#needsDrain) return
     this.#needsDrain = false
+    this.#transfers?.holdResponse(0)
     this.#advance()
   }
 
@@ -453,12 +512,16 @@ export class HttpConnection implements ServerConnection {
     this.#responding = false
     this.#sending = false
     this.#request = undefined
-    this.#listener.bodyBudget.release(this)
+    this.#releaseRequest()
+    // Before the socket is ended, after which it no longer reports this.
+    if (this.#socket.writableNeedDrain) {
+      this.#needsDrain = true
+      this.#held().holdResponse(this.#socket.writableLength)
+    } else this.#transfers?.holdResponse(0)
     if (this.#halfClosed) clearTimeout(this.#timer)
     if (this.#incoming === undefined) this.#idleOrClose()
     else if (this.#halfClosed) this.#end()
     else this.#incoming.mode = 'discard'
-    if (this.#socket.writableNeedDrain) this.#needsDrain = true
     this.#advance()
   }
 
@@ -502,7 +565,7 @@ export class HttpConnection implements ServerConnection {
     this.#ending = true
     this.#unread.clear()
     this.#incoming = undefined
-    this.#listener.bodyBudget.release(this)
+    this.#releaseRequest()
     this.#updateBackpressure()
   }
 
@@ -530,7 +593,8 @@ export class HttpConnection implements ServerConnection {
     this.#listener.connections.delete(this)
     this.#unread.clear()
     this.#incoming = undefined
-    this.#listener.bodyBudget.release(this)
+    this.#releaseRequest()
+    this.#transfers?.holdResponse(0)
     const request = this.#request
     if (request === undefined) return
     request.chunks?.fail(new Error('connection closed before the request body was complete'))

@@ -4,11 +4,13 @@
  */
 import type { Socket } from 'node:net'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpLimits } from '../host.ts'
-import { BodyBudget } from './body-budget.ts'
+import { BODY_BUDGET_BYTES, BodyBudget } from './body-budget.ts'
 import { HttpConnection, type ListenerState } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { httpTransfers } from './transfers.ts'
 
 /** Timeouts for receiving the headers and the entire request. */
 const HEADERS_TIMEOUT_MS: Millis = 60_000
@@ -37,12 +39,14 @@ export async function openConnections(
   limits: HttpLimits,
 ): Promise<Connections> {
   const { reportLimit = IGNORE_LIMITS, secure } = limits
+  const largeBodyBytes = Math.min(limits.heldBytesMax ?? BODY_BUDGET_BYTES, TRANSFER_LIMITS.requestBytes / 2)
   const listener: ListenerState = {
     handle,
     reportLimit,
     bodyBytesMax,
     connections: new Set(),
-    bodyBudget: new BodyBudget(limits.heldBytesMax, () => reportLimit(HTTP_LIMITS.bodyMemory)),
+    bodyBudget: new BodyBudget(largeBodyBytes, () => reportLimit(HTTP_LIMITS.bodyMemory)),
+    transfers: httpTransfers(reportLimit),
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     sweeps: 1,
     closing: false,

@@ -5,6 +5,7 @@ import { Duplex } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { suite, type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
+import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import {
   data,
   frame,
@@ -25,6 +26,7 @@ import type { HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
 import { BodyBudget } from './body-budget.ts'
 import type { ListenerState } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
+import { httpTransfers } from './transfers.ts'
 
 const HEADER_SWEEPS = 2
 const REQUEST_SWEEPS = 10
@@ -38,8 +40,17 @@ const never = () => new Promise<HttpResponse>(() => {})
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i))
 const mebibyte = (id: number) => times(64, () => data(id, FULL))
 
-async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new BodyBudget()) {
+async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new BodyBudget(), limits = TRANSFER_LIMITS) {
   const reported: string[] = []
+  const timers = new Set<() => void>()
+  const after = (_: number, run: () => void) => {
+    timers.add(run)
+    return () => void timers.delete(run)
+  }
+  /** Lets time pass for the budgets. */
+  const tickBudgets = (count: number) => {
+    for (let i = 0; i < count; i++) for (const run of [...timers]) if (timers.delete(run)) run()
+  }
   const requests: HttpRequest[] = []
   const listener: ListenerState = {
     handle(request) {
@@ -49,6 +60,7 @@ async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new Bod
     bodyBytesMax: (_, url) => (url === STREAMED ? Number.POSITIVE_INFINITY : BODY_BYTES_MAX),
     connections: new Set(),
     bodyBudget,
+    transfers: httpTransfers(({ name }) => void reported.push(name), limits, after),
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),
     sweeps: 1,
@@ -82,6 +94,8 @@ async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new Bod
   await send(HELLO)
   return {
     connection,
+    listener,
+    tickBudgets,
     socket,
     reported,
     requests,
@@ -152,7 +166,7 @@ suite('responses', () => {
     }
     const { send, sweep } = await connect(t, () => ok(endless()))
     await send(NO_WINDOW, get(1))
-    assert.deepEqual(await sweep(2 * REQUEST_SWEEPS), [])
+    assert.deepEqual(await sweep(REQUEST_SWEEPS), [])
     assert.deepEqual(await send(windowUpdate(1, 5)), ['data 1 2', 'data 1 2', 'data 1 1'])
     assert.deepEqual([pulled, returned], [2, false])
     await send(rstStream(1, ERROR.cancel))
@@ -255,6 +269,44 @@ suite('limits', () => {
     assert.deepEqual(await sweep(2), ['rstStream 1 8'])
     assert.deepEqual(reported, ['http2_max_streams', 'http2_response_timeout'])
     assert.match((await send(get(7))).join(), /^headers 7 :status=200/)
+  })
+
+  test('unfinished small bodies share a budget, and the oldest are refused', async (t) => {
+    const limits = { requestBytes: 100_000, responseBytes: 100_000 }
+    const { send, listener, reported, requests } = await connect(t, () => ok(), undefined, limits)
+    const frames = await send(...times(10, (i) => [put(2 * i + 1), data(2 * i + 1, FULL)]).flat())
+    assert.deepEqual(
+      frames.filter((each) => each.startsWith('rst')),
+      times(4, (i) => `rstStream ${2 * i + 1} 7`),
+    )
+    assert.deepEqual(new Set(reported), new Set(['http_request_memory']))
+    await send(...times(6, (i) => data(2 * i + 9, '', true)))
+    assert.deepEqual([requests.length, listener.transfers.requests.bytes], [6, 0])
+  })
+
+  test('over the budget, a connection with unread responses gets no more, and then loses them', async (t) => {
+    const limits = { requestBytes: 1 << 20, responseBytes: 4 << 20 }
+    const body = Buffer.alloc(3 << 20)
+    const { send, tickBudgets, listener, reported } = await connect(t, () => ok(body), undefined, limits)
+    assert.equal((await send(NO_WINDOW, get(1), get(3), get(5))).at(-1), 'rstStream 5 7')
+    tickBudgets(10)
+    assert.deepEqual((await send()).slice(0, 2), ['rstStream 1 8', 'rstStream 3 8'])
+    assert.deepEqual([reported.at(-1), listener.transfers.responses.bytes], ['http_response_memory', 0])
+  })
+
+  test('a streamed response that is not read times out, and its source is closed', async (t) => {
+    let closed = false
+    function* source() {
+      try {
+        for (;;) yield 'chunk'
+      } finally {
+        closed = true
+      }
+    }
+    const { send, sweep } = await connect(t, () => ok(source()))
+    await send(NO_WINDOW, get(1))
+    assert.deepEqual(await sweep(REQUEST_SWEEPS + 2), ['rstStream 1 8'])
+    assert.equal(closed, true)
   })
 
   test('oversized and unfinished headers are reported', async (t) => {

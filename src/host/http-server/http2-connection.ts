@@ -5,6 +5,7 @@
  * All output of one event loop tick leaves in one write, and the next write waits for it.
  */
 import type { Socket } from 'node:net'
+import type { Transfer } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 import { type ConnectionError, ERROR } from '../../wire/http2/errors.ts'
 import type { RequestHead } from '../../wire/http2/messages.ts'
@@ -28,6 +29,8 @@ const HANDLERS_MAX = 4 * STREAMS_MAX
 const WINDOW_BYTES = 1 << 20
 /** New streams are refused while this much response data is unsent. */
 const QUEUED_DATA_BYTES_MAX = 64 << 20
+/** The same, while the listener's budget for responses is exceeded. */
+const CONGESTED_BYTES_MAX = 1 << 20
 /** Input is not read while this much of headers and control frames is unsent. */
 const QUEUED_FRAME_BYTES_MAX = 256 << 10
 /** Response data per write. With the frame that exceeds it, it fits a buffer of 256 KiB. */
@@ -54,7 +57,10 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   readonly remote: Address
   readonly onReady: () => void
   runningHandlers = 0
+  responseBytes = 0
   readonly #socket: Socket
+  readonly #headerBlock: Transfer
+  readonly #responses: Transfer
   #scheduled = false
   #writing = false
   /** The socket is paused, and the session may have unread frames. */
@@ -75,6 +81,9 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     this.#socket = socket
     const options = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES, headerListBytesMax: listener.headBytesMax }
     this.session = new ServerSession(options, this)
+    const client = this.remote.host
+    this.#headerBlock = { client, movedBytes: () => this.session.pendingHeaderBytes, shed: () => this.#shedHeaders() }
+    this.#responses = { client, movedBytes: () => this.session.sentDataBytes, shed: () => this.#shedResponses() }
     listener.connections.add(this)
     readShared(socket, (buffer, length) => this.#onRead(buffer, length))
     // The error itself does not matter: `close` follows.
@@ -99,7 +108,8 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
 
   expire(headerSweeps: number, requestSweeps: number): void {
     const { session, listener } = this
-    session.refillAllowance()
+    // Twice per header timeout, whatever the interval of the sweeps.
+    if (listener.sweeps % Math.ceil(headerSweeps / 2) === 0) session.refillAllowance()
     for (const { handler } of session.streams.values()) handler?.expire(requestSweeps)
     const id = session.pendingHeadersId
     if (id !== this.#pendingHeaders.id) this.#pendingHeaders = { id, since: listener.sweeps }
@@ -113,7 +123,10 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
 
   admits(): boolean {
     const { session } = this
-    const overloaded = this.runningHandlers >= HANDLERS_MAX || session.queuedDataBytes >= QUEUED_DATA_BYTES_MAX
+    if (this.responseBytes > CONGESTED_BYTES_MAX) this.#holdResponses()
+    const congested = this.responseBytes > CONGESTED_BYTES_MAX && this.listener.transfers.responses.isExceeded
+    const overloaded =
+      congested || this.runningHandlers >= HANDLERS_MAX || session.queuedDataBytes >= QUEUED_DATA_BYTES_MAX
     if (overloaded || session.streams.size + 1 >= STREAMS_MAX) {
       this.listener.reportLimit(HTTP_LIMITS.streams, { client: this.remote.host, max: STREAMS_MAX })
     }
@@ -148,10 +161,32 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     this.#scheduled = false
     if (this.#socket.destroyed) return
     this.#write()
+    this.#holdResponses()
+    this.listener.transfers.requests.hold(this.#headerBlock, session.pendingHeaderBytes)
     this.#framesThisTick = 0
     // With too much output queued, the end of the current write schedules the next attempt.
     if (this.#paused && session.queuedFrameBytes < QUEUED_FRAME_BYTES_MAX) this.#readFrames()
     if (session.awaitsShutdownAck) this.#shutdownTimer ??= setTimeout(() => this.#stopAccepting(), SHUTDOWN_ACK_MS)
+  }
+
+  #holdResponses(): void {
+    this.listener.transfers.responses.hold(this.#responses, this.responseBytes)
+  }
+
+  /** Resets the streams whose data waits for the client. */
+  #shedResponses(): boolean {
+    const waiting = [...this.session.streams.values()].filter(({ queuedBytes }) => queuedBytes > 0)
+    for (const stream of waiting) this.session.reset(stream, ERROR.cancel)
+    this.#holdResponses()
+    this.scheduleFlush()
+    return waiting.length > 0
+  }
+
+  /** A header block cannot be skipped, since it changes the state of the decoder. */
+  #shedHeaders(): boolean {
+    this.destroy()
+    this.listener.transfers.requests.hold(this.#headerBlock, 0)
+    return true
   }
 
   #onRead(buffer: Buffer, length: number): void {
@@ -213,5 +248,7 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     clearTimeout(this.#errorTimer)
     this.listener.connections.delete(this)
     this.session.destroy()
+    this.#holdResponses()
+    this.listener.transfers.requests.hold(this.#headerBlock, 0)
   }
 }

@@ -4,18 +4,22 @@
  *
  * The hot path is a request without a body and a synchronous handler: it needs no promise, event or timer.
  */
+import { ByteCollector } from '../../base/byte-collector.ts'
+import { type Transfer, UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
 import { httpDate } from '../../wire/http.ts'
 import { ERROR } from '../../wire/http2/errors.ts'
 import { type RequestHead, responseFields } from '../../wire/http2/messages.ts'
 import type { ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
-import { ReadBuffer } from '../net/read-buffer.ts'
 import { BodyStream } from './body-stream.ts'
 import type { ListenerState } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import { streamBytes } from './transfers.ts'
 
 const NO_BODY = new Uint8Array(0)
+/** A flow control window, and the buffer of a `BodyStream`. */
+const STREAMED_BYTES_MAX = 1280 << 10
 const CONTINUE = [':status', '100']
 
 /** The connection, as seen by its exchanges. */
@@ -25,6 +29,8 @@ export interface ExchangeOwner {
   readonly remote: Address
   /** Handlers that have not returned their response, including those of reset streams. */
   runningHandlers: number
+  /** The memory that the responses of its open streams hold. */
+  responseBytes: number
   /** Must follow every call to the session that may produce output. */
   scheduleFlush(): void
   closeWhenIdle(): void
@@ -33,13 +39,13 @@ export interface ExchangeOwner {
 /** State of the request body that is being read. */
 interface Incoming {
   /** The body so far. For a streamed body, the part that arrived while its reader was behind. */
-  readonly buffer: ReadBuffer
+  readonly buffer: ByteCollector
   readonly bytesMax: number
   /** The value of `listener.sweeps` at the start of the request, or at the last data of a streamed body. */
   since: number
 }
 
-export class Exchange implements HttpRequest, StreamHandler {
+export class Exchange implements HttpRequest, StreamHandler, Transfer {
   readonly method: string
   readonly url: string
   readonly remote: Address
@@ -50,12 +56,17 @@ export class Exchange implements HttpRequest, StreamHandler {
   readonly #stream: Stream
   readonly #head: RequestHead
   #incoming: Incoming | undefined
+  #dispatched = false
   #aborted = false
   #abortListeners: (() => void)[] | undefined
   /** Resumes a streamed response. */
   #wake: (() => void) | undefined
-  /** The unsent bytes of the response at the last sweep, and the sweep that first saw this number. */
-  #unsent: { bytes: number; since: number } | undefined
+  /** What the request and the response count against the listener's budgets. */
+  #requestBytes = 0
+  #responseBytes = 0
+  #writtenBytes = 0
+  /** The sent bytes of the response at the last sweep, and the sweep that first saw this number. */
+  #sent: { bytes: number; since: number } | undefined
 
   constructor(owner: ExchangeOwner, stream: Stream, head: RequestHead) {
     this.method = head.method
@@ -64,6 +75,10 @@ export class Exchange implements HttpRequest, StreamHandler {
     this.#owner = owner
     this.#stream = stream
     this.#head = head
+  }
+
+  get client(): string {
+    return this.remote.host
   }
 
   get openStreams(): number {
@@ -84,13 +99,27 @@ export class Exchange implements HttpRequest, StreamHandler {
     else this.#abortListeners.push(run)
   }
 
+  movedBytes(): number {
+    return this.#requestBytes
+  }
+
+  /** A request that its handler has is aborted only if it is a read. Otherwise the client may safely retry it. */
+  shed(): boolean {
+    if (this.#dispatched && this.method !== 'GET') return false
+    this.#owner.session.reset(this.#stream, this.#dispatched ? ERROR.cancel : ERROR.refusedStream)
+    this.#owner.scheduleFlush()
+    return true
+  }
+
   begin(): void {
+    this.#holdRequest(this.#head.bytes)
+    if (this.#stream.closed) return
     if (this.#stream.requestEnded) return this.#dispatch()
     const { listener, session } = this.#owner
     const bytesMax = listener.bodyBytesMax(this.method, this.url)
     if ((this.#head.contentLength ?? 0) > bytesMax) return this.#rejectBody()
     if (this.header('expect')?.toLowerCase() === '100-continue') session.sendHeaders(this.#stream, CONTINUE, false)
-    this.#incoming = { buffer: new ReadBuffer(), bytesMax, since: listener.sweeps }
+    this.#incoming = { buffer: new ByteCollector(), bytesMax, since: listener.sweeps }
     if (bytesMax !== Number.POSITIVE_INFINITY) return
     this.chunks = new BodyStream(() => this.#updateBackpressure())
     this.#dispatch()
@@ -100,24 +129,28 @@ export class Exchange implements HttpRequest, StreamHandler {
     const incoming = this.#incoming
     if (incoming === undefined) return
     const { listener } = this.#owner
-    const bytes = incoming.buffer.bytes.length + data.length
+    const bytes = incoming.buffer.length + data.length
     if (bytes > incoming.bytesMax) return this.#rejectBody()
-    incoming.buffer.append(data)
-    if (this.chunks === undefined) listener.bodyBudget.hold(this, bytes)
+    const { contentLength } = this.#head
+    // Most bodies are one frame, which ends the stream.
+    if (this.chunks === undefined && data.length === contentLength && this.#stream.requestEnding) this.body = data
+    else incoming.buffer.append(data)
+    if (this.chunks === undefined) listener.bodyBudget.hold(this, bytes, contentLength)
     // A streamed body has no size or total time limit; it times out only when it stalls.
     else incoming.since = listener.sweeps
+    this.#holdRequest(this.#requestBytes + data.length)
     this.#updateBackpressure()
   }
 
   onEnd(): void {
-    const body = this.#incoming?.buffer.bytes
-    if (body === undefined) return
+    const parts = this.#incoming?.buffer.takeParts()
+    if (parts === undefined) return
     this.#incoming = undefined
     if (this.chunks === undefined) {
-      this.body = body
+      if (parts.length > 0) this.body = Buffer.concat(parts)
       return this.#dispatch()
     }
-    if (body.length > 0) this.chunks.push(body)
+    for (const part of parts) this.chunks.push(part)
     this.chunks.end()
   }
 
@@ -128,6 +161,8 @@ export class Exchange implements HttpRequest, StreamHandler {
   onClose(complete: boolean): void {
     this.#incoming = undefined
     this.#owner.listener.bodyBudget.release(this)
+    this.#holdRequest(0)
+    this.#holdResponse(0)
     this.chunks?.fail(new Error('stream closed before the request body was complete'))
     this.#wake?.()
     if (!complete) this.#abort()
@@ -145,30 +180,52 @@ export class Exchange implements HttpRequest, StreamHandler {
     if (incoming !== undefined && this.chunks?.full) incoming.since = listener.sweeps
     const since = incoming?.since ?? this.#stalledSince()
     if (listener.sweeps - since <= requestSweeps) return
-    const limit = incoming === undefined ? HTTP_LIMITS.responseTimeout : HTTP_LIMITS.requestTimeout
+    const limit = incoming === undefined ? HTTP_LIMITS.streamTimeout : HTTP_LIMITS.requestTimeout
     listener.reportLimit(limit, { client: this.remote.host })
     session.reset(this.#stream, ERROR.cancel)
     this.#owner.scheduleFlush()
   }
 
-  /** A streamed response never counts as stalled: it holds only one chunk, and its reader may pause at will. */
+  /** A response that waits for its source, such as an idle event stream, is not stalled. */
   #stalledSince(): number {
     const { sweeps } = this.#owner.listener
-    const { ending, queuedBytes } = this.#stream
-    if (!ending) return sweeps
-    if (this.#unsent?.bytes !== queuedBytes) this.#unsent = { bytes: queuedBytes, since: sweeps }
-    return this.#unsent.since
+    const { queuedBytes } = this.#stream
+    if (queuedBytes === 0) return sweeps
+    const bytes = this.#writtenBytes - queuedBytes
+    if (this.#sent?.bytes !== bytes) this.#sent = { bytes, since: sweeps }
+    return this.#sent.since
+  }
+
+  /** This can reset the stream. */
+  #holdRequest(bytes: number): void {
+    const wasCounted = this.#requestBytes > UNCOUNTED_BYTES_MAX
+    this.#requestBytes = bytes
+    if (!wasCounted && bytes <= UNCOUNTED_BYTES_MAX) return
+    const { requests } = this.#owner.listener.transfers
+    // A streamed body is passed on, so only a window of it is held.
+    const held = this.chunks === undefined ? bytes : Math.min(bytes, STREAMED_BYTES_MAX)
+    requests.hold(this, requests.counted(held))
+  }
+
+  /** A body counts in full until its last byte is sent, since its remainder keeps all of it alive. */
+  #holdResponse(bytes: number): void {
+    const counted = this.#owner.listener.transfers.responses.counted(bytes)
+    this.#owner.responseBytes += counted - this.#responseBytes
+    this.#responseBytes = counted
+  }
+
+  #write(bytes: Uint8Array, otherBytes = 0): void {
+    if (this.#stream.closed) return
+    this.#writtenBytes += bytes.length
+    this.#holdResponse(otherBytes + bytes.length)
+    this.#owner.session.write(this.#stream, bytes)
   }
 
   #updateBackpressure(): void {
     const buffer = this.#incoming?.buffer
     if (buffer === undefined) return
     const { chunks } = this
-    if (chunks !== undefined && !chunks.full && buffer.bytes.length > 0) {
-      // A copy, since a view would keep its whole read buffer alive.
-      chunks.push(Buffer.from(buffer.bytes))
-      buffer.clear()
-    }
+    if (chunks !== undefined && !chunks.full) for (const part of buffer.takeParts()) chunks.push(part)
     const { listener, session } = this.#owner
     session.setPaused(this.#stream, chunks?.full ?? !listener.bodyBudget.mayGrow(this))
     this.#owner.scheduleFlush()
@@ -181,10 +238,12 @@ export class Exchange implements HttpRequest, StreamHandler {
     this.tooLarge = true
     listener.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
     listener.bodyBudget.release(this)
+    this.#holdRequest(0)
     this.#dispatch()
   }
 
   #dispatch(): void {
+    this.#dispatched = true
     const owner = this.#owner
     let result: HttpResponse | Promise<HttpResponse>
     try {
@@ -205,7 +264,8 @@ export class Exchange implements HttpRequest, StreamHandler {
     this.#reply(response)
   }
 
-  #reply({ status, headers, body = NO_BODY, close }: HttpResponse): void {
+  #reply(response: HttpResponse): void {
+    const { status, headers, body = NO_BODY, close } = response
     const stream = this.#stream
     if (stream.closed) return
     const owner = this.#owner
@@ -214,13 +274,13 @@ export class Exchange implements HttpRequest, StreamHandler {
     if (typeof body === 'object' && !(body instanceof Uint8Array)) {
       session.sendHeaders(stream, responseFields(status, headers, date, undefined), this.method === 'HEAD')
       if (this.method === 'HEAD') this.#abort()
-      else void this.#sendChunks(body)
+      else void this.#sendChunks(body, streamBytes(response))
     } else {
       const bytes = typeof body === 'string' ? Buffer.from(body) : body
       const bodiless = status === 204 || status === 304
       const empty = bodiless || this.method === 'HEAD' || bytes.length === 0
       session.sendHeaders(stream, responseFields(status, headers, date, bodiless ? undefined : bytes.length), empty)
-      session.write(stream, bytes)
+      this.#write(bytes)
       session.end(stream)
     }
     if (close || owner.listener.closing) owner.closeWhenIdle()
@@ -231,19 +291,21 @@ export class Exchange implements HttpRequest, StreamHandler {
    * Pulls a chunk when the previous one has left, so at most one per event loop tick. If the iterator throws, the
    * stream is reset, so that the client cannot mistake a truncated body for a complete one.
    */
-  async #sendChunks(chunks: BodyChunks): Promise<void> {
+  async #sendChunks(chunks: BodyChunks, heldBytes: number): Promise<void> {
     const stream = this.#stream
     const owner = this.#owner
     try {
       for await (const chunk of chunks) {
         if (stream.closed) return
-        owner.session.write(stream, typeof chunk === 'string' ? Buffer.from(chunk) : chunk)
+        this.#write(typeof chunk === 'string' ? Buffer.from(chunk) : chunk, heldBytes)
         owner.scheduleFlush()
         await new Promise<void>((resolve) => {
           if (chunk.length === 0) setImmediate(resolve)
           else this.#wake = resolve
         })
         if (stream.closed) return
+        this.#holdResponse(heldBytes)
+        owner.scheduleFlush()
       }
       owner.session.end(stream)
     } catch {

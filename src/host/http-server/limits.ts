@@ -24,11 +24,23 @@ export const HTTP_LIMITS = {
     name: 'http_body_memory',
     message: 'paused reading HTTP request bodies: too many large uploads at once; send fewer in parallel',
   },
+  requestMemory: {
+    name: 'http_request_memory',
+    message: 'rejected HTTP request: unfinished requests take too much memory, most of it for this client; check it',
+  },
+  responseMemory: {
+    name: 'http_response_memory',
+    message: 'aborted HTTP response: unread responses take too much memory, most of it for this client; check it',
+  },
   requestTimeout: {
     name: 'http_request_timeout',
     message: 'aborted HTTP request: it did not arrive completely in time; check the client and its network',
   },
   responseTimeout: {
+    name: 'http_response_timeout',
+    message: 'aborted HTTP response: the client stopped reading it; check the client and its network',
+  },
+  streamTimeout: {
     name: 'http2_response_timeout',
     message: 'aborted HTTP/2 response: the client stopped reading it; check the client and its network',
   },

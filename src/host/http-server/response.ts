@@ -9,6 +9,9 @@ import type { BodyChunks, HttpResponse } from '../host.ts'
 
 /** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
 const JOINED_BYTES_MAX = 16 << 10
+/** Larger bodies and chunks are written in pieces, so that a slow reader's progress shows, and TLS copies only a piece. */
+const WHOLE_BYTES_MAX = 1 << 20
+const PIECE_BYTES = 256 << 10
 
 /** The properties of the request that determine how the response is framed. */
 export interface Framing {
@@ -19,18 +22,23 @@ export interface Framing {
   persistent: boolean
 }
 
+/** @returns the body, if it is so large that only the headers were sent; pass it to `writeInPieces` */
 export function sendResponse(
   socket: Socket,
   framing: Framing,
   { status, headers }: HttpResponse,
   body: string | Uint8Array = '',
-): void {
+): Uint8Array | undefined {
   const bodiless = status === 204 || status === 304
   const length = typeof body === 'string' ? Buffer.byteLength(body) : body.byteLength
   let head = responseHead(status, framing.minor, headers)
   if (!bodiless) head += `Content-Length: ${length}\r\n`
   head += finalHeaders(framing)
   if (bodiless || framing.method === 'HEAD' || length === 0) socket.write(head, 'latin1')
+  else if (length > WHOLE_BYTES_MAX) {
+    socket.write(head, 'latin1')
+    return typeof body === 'string' ? Buffer.from(body) : body
+  }
   // Fast path for ASCII bodies, the common case: a single string write.
   else if (typeof body === 'string' && length === body.length) socket.write(head + body, 'latin1')
   else if (length <= JOINED_BYTES_MAX) {
@@ -44,6 +52,15 @@ export function sendResponse(
     socket.write(head, 'latin1')
     socket.write(body)
     socket.uncork()
+  }
+  return undefined
+}
+
+/** Resolves when the bytes are written or the client has disconnected. */
+export async function writeInPieces(socket: Socket, bytes: Uint8Array): Promise<void> {
+  for (let at = 0; at < bytes.length && !socket.destroyed; at += PIECE_BYTES) {
+    socket.write(bytes.subarray(at, at + PIECE_BYTES))
+    await waitForDrain(socket)
   }
 }
 
@@ -72,12 +89,16 @@ function chunkedHead(framing: Framing, { status, headers }: HttpResponse): strin
   return responseHead(status, framing.minor, headers) + coding + finalHeaders(framing)
 }
 
-/** Resolves when the body is written or the client has disconnected. Rejects if the chunk iterator throws. */
+/**
+ * Resolves when the body is written or the client has disconnected. Rejects if the chunk iterator throws.
+ * @param onUnsent called with the size of a chunk that has to wait for the client, and with 0 once it has left
+ */
 export async function sendChunks(
   socket: Socket,
   framing: Framing,
   response: HttpResponse,
   chunks: BodyChunks,
+  onUnsent: (bytes: number) => void,
 ): Promise<void> {
   const framed = supportsChunked(framing)
   let prefix = chunkedHead(framing, response)
@@ -93,11 +114,19 @@ export async function sendChunks(
     socket.cork()
     if (framed) prefix += `${bytes.length.toString(16)}\r\n`
     if (prefix !== '') socket.write(prefix, 'latin1')
-    socket.write(bytes)
+    if (bytes.length <= WHOLE_BYTES_MAX) socket.write(bytes)
+    else {
+      socket.uncork()
+      onUnsent(bytes.length)
+      await writeInPieces(socket, bytes)
+      socket.cork()
+    }
     if (framed) socket.write('\r\n', 'latin1')
     socket.uncork()
     prefix = ''
+    if (socket.writableNeedDrain) onUnsent(bytes.length)
     await waitForDrain(socket)
+    onUnsent(0)
     // Yield explicitly: if the kernel accepts everything, waiting for drain never reaches the event loop.
     await new Promise<void>((resolve) => setImmediate(resolve))
     if (socket.destroyed) return

@@ -27,6 +27,11 @@ export class HeaderBlocks {
     this.#bytesMax = listBytesMax + SLACK_BYTES
   }
 
+  /** The size of the incomplete block. */
+  get pendingBytes(): number {
+    return this.#bytes
+  }
+
   /** @throws ConnectionError unless the frame continues the pending block, or there is none to continue */
   checkOrder({ type, streamId }: FrameReader): void {
     const pending = this.pendingStreamId

@@ -21,6 +21,11 @@ export class RequestHead {
     this.#fields = fields
   }
 
+  /** The size of the header list. */
+  get bytes(): number {
+    return listBytes(this.#fields)
+  }
+
   /** The first value, by lower-case name. Cookies, which clients may split, are joined (section 8.2.3). */
   header(name: string): string | undefined {
     if (name === 'cookie') return this.#cookies()

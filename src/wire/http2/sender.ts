@@ -17,6 +17,8 @@ export class Sender {
   initialWindow = DEFAULT_WINDOW_BYTES
   /** Response data in the queues of all streams. */
   queuedBytes = 0
+  /** Response data that has left the queues. */
+  sentBytes = 0
   readonly #writer: FrameWriter
   readonly #onEnded: (stream: Stream) => void
   /** The streams with queued data, in the order of their turns, except those known to have no window. */
@@ -106,6 +108,7 @@ export class Sender {
       data = data.subarray(0, bytes)
     }
     this.#window -= bytes
+    this.sentBytes += bytes
     this.queuedBytes -= bytes
     stream.sendWindow -= bytes
     stream.queuedBytes -= bytes

@@ -105,6 +105,15 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
     return this.#blocks.pendingStreamId
   }
 
+  get pendingHeaderBytes(): number {
+    return this.#blocks.pendingBytes
+  }
+
+  /** Response data that has been taken as output. */
+  get sentDataBytes(): number {
+    return this.#sender.sentBytes
+  }
+
   /** Response data that waits for its turn or for a window. */
   get queuedDataBytes(): number {
     return this.#sender.queuedBytes
@@ -328,9 +337,10 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
       stream.bytesDue -= data.length
       if (stream.bytesDue < 0) return this.#streamError(id, ERROR.protocol)
     }
+    stream.requestEnding = frame.has(FLAG.endStream)
     if (data.length > 0) stream.handler?.onData(data)
     else this.#guard.onOverhead()
-    if (frame.has(FLAG.endStream)) this.#endRequest(stream)
+    if (stream.requestEnding) this.#endRequest(stream)
     else this.#creditWindow(stream)
   }
 

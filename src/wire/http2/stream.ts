@@ -23,6 +23,8 @@ export class Stream<Handler extends StreamHandler = StreamHandler> {
 
   /** The peer has sent END_STREAM. */
   requestEnded = false
+  /** The data that is being delivered is the last of the request. */
+  requestEnding = false
   /** Bytes of the request body that are still due, if it has a `content-length`. */
   bytesDue: number | undefined
   /** Bytes received that the peer's window has not been credited for. */

@@ -5,6 +5,7 @@
  */
 
 import { Buffer } from 'node:buffer'
+import { ByteCollector } from '../../base/byte-collector.ts'
 import { isAscii } from '../../base/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
@@ -117,7 +118,7 @@ class PairReader<Header> {
   readonly #bodyScanner: ValueScanner
   readonly #limitOf: (header: Header) => number
   #header: Header | undefined
-  #parts: Uint8Array[] = []
+  readonly #parts = new ByteCollector()
   /** Size of the current value so far. Beyond `#limit` it is discarded. */
   #bytes = 0
   #limit = Number.POSITIVE_INFINITY
@@ -143,6 +144,11 @@ class PairReader<Header> {
     return this.#header === undefined && this.#parts.length === 0
   }
 
+  /** The memory that the incomplete message takes. */
+  get heldBytes(): number {
+    return this.#parts.length
+  }
+
   /**
    * @param chunk ownership passes to the reader
    * @throws MsgpackError, after which the stream is unusable
@@ -156,11 +162,11 @@ class PairReader<Header> {
       const part = chunk.subarray(at, end < 0 ? chunk.length : end)
       this.#bytes += part.length
       const skipped = this.#bytes > this.#limit
-      if (skipped) this.#parts = []
-      else this.#parts.push(part)
+      const isWhole = end >= 0 && this.#bytes === part.length && !skipped
+      if (skipped) this.#parts.clear()
+      else if (!isWhole) this.#parts.append(part)
       if (end < 0) return pairs
-      const value = new Reader(this.#parts.length === 1 ? part : Buffer.concat(this.#parts))
-      this.#parts = []
+      const value = new Reader(isWhole ? part : Buffer.concat(this.#parts.takeParts()))
       this.#bytes = 0
       at = end
       if (this.#header === undefined) {

@@ -2,7 +2,9 @@
  * JSON array responses. Most are encoded at once. A long one is encoded in chunks as the client reads them, so a
  * response of any size neither blocks the event loop nor is held in memory in full.
  */
+import { sizeOf } from '../../../base/heap-size.ts'
 import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
+import type { SizedResponse } from '../../../host/http-server/transfers.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { type Depth, inside, jsonArray, lineBreak } from '../../../wire/json/json.ts'
 import { BodyCache } from './cached-body.ts'
@@ -35,7 +37,11 @@ export function listWithMeta<T>(
     head.push(text)
     chars += text.length
   }
-  if (head.length < items.length) return bodyWithMeta(meta, arrayChunks(head, items, encode, depth), consistency)
+  if (head.length < items.length) {
+    const response: SizedResponse = bodyWithMeta(meta, arrayChunks(head, items, encode, depth), consistency)
+    response.sourceBytes = chars + sizeOf(items, 'shared')
+    return response
+  }
   const text = arrayText(head, depth)
   if (chars < CACHED_CHARS_MIN || !Object.isFrozen(items)) return bodyWithMeta(meta, text, consistency)
   return bodyWithMeta(meta, bodyCache.set(items, encode, depth, text), consistency)

@@ -2,6 +2,7 @@
  * Parses the path and query of the request line as Go's net/url does, without losing bytes. KV keys are arbitrary
  * bytes; invalid UTF-8 is preserved as described in base/text.ts. Query parameters keep their order and duplicates.
  */
+import { detached } from '../../../base/heap-size.ts'
 import { bytesFromText, textFromBytes } from '../../../base/text.ts'
 
 /** Matches anything but printable ASCII other than "%". A path without a match needs no decoding. */
@@ -67,7 +68,8 @@ export function parseQuery(query: string): Params | undefined {
     const value = equals < 0 ? '' : unescapePercent(pair.slice(equals + 1), true)
     if (name === undefined || value === undefined) return undefined
     names.push(name)
-    values.push(value)
+    // A value that is cached must not keep the request alive.
+    values.push(detached(value))
   }
   return names.length === 0 ? NO_PARAMS : new Params(names, values)
 }
@@ -81,9 +83,9 @@ export function pathOf(target: string): string {
 
 export type PathError = 'malformed' | 'unprintable'
 
-/** Returns the decoded path, or the reason why it is invalid. */
+/** Returns the decoded path, which does not keep the query alive, or the reason why it is invalid. */
 export function decodePath(raw: string, printableOnly = true): { path: string } | { error: PathError } {
-  if (!NOT_PLAIN.test(raw)) return { path: raw }
+  if (!NOT_PLAIN.test(raw)) return { path: detached(raw) }
   const path = unescapePercent(raw, false)
   if (path === undefined) return { error: 'malformed' }
   return printableOnly && NOT_PRINTABLE.test(path) ? { error: 'unprintable' } : { path }

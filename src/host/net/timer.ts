@@ -1,0 +1,8 @@
+/** A timer for the housekeeping of a listener. It does not keep the process alive. */
+import type { Millis } from '../../base/units.ts'
+
+/** @returns the function that cancels it */
+export function afterUnref(ms: Millis, run: () => void): () => void {
+  const timer = setTimeout(run, ms).unref()
+  return () => clearTimeout(timer)
+}
