@@ -7,7 +7,7 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, table }
 /** A metric is listed under the first subject that matches. */
 const SUBJECTS = (
   [
-    ['Cluster health', /^(autopilot|server|members|backup|limit|version)\b/],
+    ['Cluster health', /^(autopilot|server|members|backup|exception|limit|version)\b/],
     ['Raft', /^raft\./],
     ['Leader tasks', /^(leader|session_ttl)\./],
     ['State store', /^(state|fsm)\./],

@@ -101,3 +101,34 @@ export function drive<In, Out>(
     },
   }
 }
+
+/**
+ * Like `drive`, for a core whose exceptions must stop the process. An input may come from a request, whose handler would
+ * contain them. So the core stops at once, and the exception is thrown again from a tick of its own.
+ */
+export function driveVital<In, Out>(
+  core: Core<In, Out>,
+  host: Pick<Host, 'now' | 'wake' | 'soon'>,
+  perform: (effect: Out) => void,
+): Driven<In> {
+  const driven = drive(core, host, perform)
+  const vital =
+    <A>(run: (argument: A) => void) =>
+    (argument: A) => {
+      try {
+        run(argument)
+      } catch (error) {
+        driven.stop()
+        host.soon(() => {
+          throw error
+        })
+        throw error
+      }
+    }
+  return {
+    send: vital(driven.send),
+    sendNow: vital(driven.sendNow),
+    flush: vital<void>(driven.flush),
+    stop: driven.stop,
+  }
+}

@@ -1,10 +1,12 @@
 /** The gRPC service `ConnectCAService`: the mesh's roots, and the signing of leaf certificates. */
+import { guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { trustDomainOf } from '../../core/mesh/ids.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { serverStream, unary } from '../../serve/grpc/methods.ts'
+import { statusOf } from '../../serve/grpc/status.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { SIGN, WATCH_ROOTS } from '../../wire/grpc/public.ts'
 import { admitRead, type ServiceDeps, stayAuthenticated } from './service-deps.ts'
@@ -55,7 +57,10 @@ export function connectCaMethods(deps: ServiceDeps): GrpcMethods {
         const { value, watchSet } = store.trace(rootsAndConfig)
         const { roots, config: ca } = value
         if (ca === undefined || roots.length === 0) return call.end(UNINITIALIZED)
-        stopRootsWatch = store.watch(watchSet, update)
+        stopRootsWatch = store.watch(
+          watchSet,
+          guarded(update, (error) => call.end(statusOf(error))),
+        )
         publish({
           ActiveRootID: roots.find(({ Active }) => Active)?.ID ?? '',
           TrustDomain: trustDomainOf(ca.ClusterID),

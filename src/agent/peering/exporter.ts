@@ -1,13 +1,13 @@
 /** Runs a stream's exports (core/peering/export.ts) in time slices. The stream pulls resources while it can write. */
 import { type ExportOptions, Exports } from '../../core/peering/export.ts'
-import type { Store } from '../../core/store/store.ts'
+import type { ReaderStore } from '../../core/store/guarded-store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { PeerResource, PeerResourceType } from '../../model/peer-stream.ts'
 import { TimeSlice } from './time-slices.ts'
 
 export interface ExporterDeps extends ExportOptions {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
-  store: Store
+  store: ReaderStore
 }
 
 export interface Exporter {

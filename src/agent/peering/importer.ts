@@ -1,6 +1,6 @@
 /** Runs a stream's imports (core/peering/import.ts) in time slices, and proposes their commands. */
 import { Imports, type Reply } from '../../core/peering/import.ts'
-import type { Store } from '../../core/store/store.ts'
+import type { ReaderStore } from '../../core/store/guarded-store.ts'
 import type { Host } from '../../host/host.ts'
 import { isPemCertificates } from '../../host/x509/pem-certificates.ts'
 import type { PeerResource } from '../../model/peer-stream.ts'
@@ -10,7 +10,7 @@ import { TimeSlice } from './time-slices.ts'
 
 export interface ImporterDeps {
   host: Pick<Host, 'now' | 'soon'>
-  store: Store
+  store: ReaderStore
   replica: Pick<Replica, 'propose' | 'barrier'>
   peering: Peering
   /** Whether all servers store named ports. Without them, an instance keeps its default port. */

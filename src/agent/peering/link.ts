@@ -2,6 +2,7 @@
  * A leader's link to one peer: its stream, its dialer if this cluster dials, and the status that operators see. It lives
  * from the start of the leader's duties, or of the peering, until either ends.
  */
+import { containment } from '../../base/containment.ts'
 import type { Limit, ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,6 +11,7 @@ import type { Millis } from '../../base/units.ts'
 import { dialAddresses } from '../../core/peering/addresses.ts'
 import { LinkStatus } from '../../core/peering/link-status.ts'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
+import { guardedStore } from '../../core/store/guarded-store.ts'
 import { dials } from '../../core/store/peering/peering.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -187,10 +189,17 @@ export class PeerLink {
   }
 
   #run(transport: Transport, address: string): PeerStream {
-    const { host, store, replica, config, keepsPorts, isMixed, log, reportLimit, onChange } = this.#deps
+    const { host, replica, config, keepsPorts, isMixed, log, reportLimit, onChange } = this.#deps
     const [peering, status] = [this.#peering, this.#status]
     this.#replace({ cause: 'lost', message: 'the stream was replaced by a newer one of the same peering' })
+    const contain = containment(host, log)
+    // Commit listeners run in the apply path, which must neither see their exceptions nor end a stream.
+    const store = guardedStore(this.#deps.store, (error) => {
+      contain('peering', error)
+      host.soon(() => stream.abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` }))
+    })
     const stream = runStream({
+      contain,
       ...{ host, transport, remoteId: dials(peering) ? peering.PeerID : '' },
       openExporter: (wake) =>
         openExporter({ host, store, peering, datacenter: config.datacenter, connect: config.connect.enabled }, wake),

@@ -2,12 +2,15 @@
  * Runs one authenticated peering stream: connects the session (core/peering/session.ts) to a gRPC call, the exporter and
  * the importer. Resources are encoded and decoded in time slices. Reading pauses for decoding and for the importer, never for writing.
  */
+
 import { unreachable } from '../../base/assert.ts'
+import { type Contain, guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { PeerSession, type Receipt, type SessionEffect } from '../../core/peering/session.ts'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
 import { drive } from '../../host/drive.ts'
+import { guardedTimers } from '../../host/guards.ts'
 import type { Host } from '../../host/host.ts'
 import {
   type EncodedResource,
@@ -79,9 +82,12 @@ export interface StreamDeps {
   openExporter(wake: () => void): Exporter
   openImporter(events: ImporterEvents): Importer
   observer: StreamObserver
+  contain?: Contain
 }
 
-export function runStream({ host, remoteId, transport, openExporter, openImporter, observer }: StreamDeps): PeerStream {
+export function runStream(deps: StreamDeps): PeerStream {
+  const { remoteId, transport, openExporter, openImporter, observer } = deps
+  const host = guardedTimers(deps.host, fail)
   const session = new PeerSession(host.now(), remoteId)
   const driven = drive(session, host, perform)
   const exporter = openExporter(scheduleExport)
@@ -150,21 +156,18 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
   }
 
   /** A bug that a peer's data triggers must not take the server down. */
-  function guarded(work: () => void): void {
-    try {
-      work()
-    } catch (error) {
-      abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` })
-    }
+  function fail(error: unknown): void {
+    deps.contain?.('peering', error)
+    abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` })
   }
 
   function scheduleExport(): void {
     if (exportScheduled) return
     exportScheduled = true
-    const defer = encoding === undefined ? queueMicrotask : (run: () => void) => host.soon(run)
+    const defer = encoding === undefined ? (run: () => void) => queueMicrotask(guarded(run, fail)) : host.soon
     defer(() => {
       exportScheduled = false
-      guarded(exportChanges)
+      exportChanges()
     })
   }
 
@@ -198,7 +201,7 @@ export function runStream({ host, remoteId, transport, openExporter, openImporte
     readScheduled = true
     host.soon(() => {
       readScheduled = false
-      guarded(read)
+      read()
     })
   }
 

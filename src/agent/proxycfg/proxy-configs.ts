@@ -2,6 +2,7 @@
  * Keeps the configuration of connected proxies current. It finds a proxy's registration, in the local state or the
  * catalog, and runs the generator on a graph of watches that all proxies share (graph.ts).
  */
+import { containment } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { ProxyInput } from '../../core/xds/proxy.ts'
@@ -23,7 +24,7 @@ import { rpcWatches } from './rpc-watch.ts'
 import { CatalogScope, type TokenScope, tokenScopes } from './scopes.ts'
 
 export interface ProxyConfigsDeps {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'random'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'random' | 'metrics'>
   backend: Pick<Backend, 'call' | 'leaf' | 'self' | 'stopping' | 'tokens'>
   resolveToken: ResolveToken
   /** Whether the host supports IPv6. */
@@ -46,7 +47,8 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
   const { host, backend, resolveToken, ipv6, defaultAllow, log } = deps
   const { self } = backend
   const { datacenter, domain, altDomain = '', advertiseAddress } = self
-  const graph = new Graph(host, (error) => log.error('failed to update a proxy', { error: messageOf(error) }))
+  const contain = containment(host, log)
+  const graph = new Graph(host, (error) => contain('proxy', error))
   const loops = makeLoops(host, log, backend.stopping)
   const catalog = new CatalogScope()
   const scopeOf = tokenScopes(resolveToken, loops, catalog)

@@ -19,7 +19,7 @@ import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
 import type { Slices } from '../../core/store/engine/slices.ts'
 import type { Store } from '../../core/store/store.ts'
 import { DiskError } from '../../host/disk/error.ts'
-import { drive } from '../../host/drive.ts'
+import { driveVital } from '../../host/drive.ts'
 import type { Host, LogDisk } from '../../host/host.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -167,7 +167,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
   /** The rest of the first entry in the queue, if it is applied over several ticks. */
   let unfinished: Slices<Result> | undefined
   let observer: ReplicaObserver | undefined
-  const driven = drive<RaftInput, RaftEffect>({ ...raft, take }, host, perform)
+  const driven = driveVital<RaftInput, RaftEffect>({ ...raft, take }, host, perform)
   const restores = new Restores({ host, flush: driven.flush, replace: replaceAll, log })
   transport.start({ step: driven.send, stepNow: driven.sendNow, installed })
 

@@ -3,11 +3,13 @@
  * reads it and hands the connection to that protocol's handler; other connections are logged and closed.
  */
 
+import { containment, type OnException } from '../../base/containment.ts'
 import { codeOf } from '../../base/errno.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
+import { guardedHandler, guardedTimers } from '../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -115,6 +117,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   const { handshakeMs } = deps.limits
   const meters = portMeters(host.metrics)
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
+  const contain = containment(host, log)
   const validators = new Validators()
   const perClient = new Map<string, number>()
   let handlers: ProtocolHandlers | undefined
@@ -189,8 +192,9 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         })
       : isBootstrap
         ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
-            const serve = (duplex: Duplex) => serveCalls(bootstrap, log, duplex, meters, 'bootstrap')
-            secured.open(plainDuplex(secured, from, serve))
+            const serve = (duplex: Duplex) =>
+              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain })
+            secured.open(guardedHandler(plainDuplex(secured, from, serve), closing(secured, from)))
           })
         : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
     handshake.then(
@@ -201,6 +205,13 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     return true
   }
 
+  function closing(conn: Conn, from: string): OnException {
+    return (error) => {
+      contain('connection', error, { conn: `from=${from}` })
+      conn.destroy()
+    }
+  }
+
   function handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
     const { caller, raft, snapshot, grpc } = handlers!
     if (secured === undefined && tls?.rejectsPlaintext) {
@@ -208,11 +219,13 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
       conn.destroy()
       return undefined
     }
-    const serve = (duplex: Duplex) => serveCalls(caller, log, duplex, meters, 'all', reportLimit, validators)
+    const serve = (duplex: Duplex) =>
+      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, reportLimit, validators })
+    const fail = closing(conn, from)
     meters.accepted.add(1)
     switch (byte) {
       case RPC:
-        return plainDuplex(conn, from, serve)
+        return guardedHandler(plainDuplex(conn, from, serve), fail)
       case RAFT:
         if (secured !== undefined && !tls!.mayBeServer(secured)) {
           log.warn('rejected Raft connection: not a server certificate of this datacenter', { conn: `from=${from}` })
@@ -222,20 +235,23 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         meters.raft.add(1)
         return raft(conn)
       case MULTIPLEXED:
-        return makeMux({
-          host,
-          conn,
-          role: 'server',
-          from,
-          serve,
-          reportLimit,
-          closed(error) {
-            if (error !== undefined)
-              log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
-          },
-        }).handler
+        return guardedHandler(
+          makeMux({
+            host: guardedTimers(host, fail),
+            conn,
+            role: 'server',
+            from,
+            serve,
+            reportLimit,
+            closed(error) {
+              if (error !== undefined)
+                log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
+            },
+          }).handler,
+          fail,
+        )
       case SNAPSHOT:
-        return serveSnapshot(host, conn, from, snapshot, log)
+        return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
       case GRPC:
         return grpc(conn)
       default: {

@@ -12,6 +12,8 @@ import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { serveCalls } from './calls.ts'
 
+const DEPS = { log: silentLog, meters: portMeters(NO_METRICS), contain: () => assert.fail('an exception occurred') }
+
 /** @returns the call's error, "" on success; undefined if the stream ends without a response */
 async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10): Promise<string | undefined> {
   const called: string[] = []
@@ -25,15 +27,12 @@ async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10)
   const reader = new ResponseReader()
   return new Promise((done) => {
     const handler = serveCalls(
-      caller,
-      silentLog,
       {
         ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
         write: (response) => done(reader.push(response)[0]!.header.Error),
         end: () => done(undefined),
       },
-      portMeters(NO_METRICS),
-      methods,
+      { ...DEPS, caller, methods },
     )
     const args = { Datacenter: 'dc1', CSR: 'x'.repeat(bytes) }
     handler.data(encodeCall(1, method, (w) => METHOD_CODECS['AutoEncrypt.Sign'].args.write(w, args)))
@@ -64,14 +63,12 @@ test('oversized arguments of an unauthenticated method are rejected without deco
     end: () => assert.fail('the stream was ended'),
   }
   const reported: string[] = []
-  const handler = serveCalls(
+  const handler = serveCalls(duplex, {
+    ...DEPS,
     caller,
-    silentLog,
-    duplex,
-    portMeters(NO_METRICS),
-    'all',
-    ({ name }) => void reported.push(name),
-  )
+    methods: 'all',
+    reportLimit: ({ name }) => void reported.push(name),
+  })
   const login = (bytes: number) => {
     const Auth = { AuthMethod: 'jwt', BearerToken: 'x'.repeat(bytes), Meta: null }
     return encodeCall(1, 'ACL.Login', (w) =>

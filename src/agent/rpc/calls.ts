@@ -3,7 +3,8 @@
  * the response. Closing the stream aborts the call in progress.
  */
 
-import { IGNORE_LIMITS } from '../../base/limits.ts'
+import type { Contain } from '../../base/containment.ts'
+import { IGNORE_LIMITS, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { Cancellation } from '../../model/cancellation.ts'
@@ -40,19 +41,20 @@ const UNSENT_BYTES_MAX = 1 << 20
 /** `authorize` resolves the token of a large request before the rest of it is decoded. */
 export type PortCaller = Caller & { authorize?: Authorize }
 
-/**
- * @param methods `bootstrap` serves only the methods for agents without a certificate, and `all` only the others
- * @param validators if absent, conditional reads are answered in full
- */
-export function serveCalls(
-  caller: PortCaller,
-  log: Log,
-  duplex: Duplex,
-  meters: PortMeters,
-  methods: 'bootstrap' | 'all' = 'all',
-  reportLimit = IGNORE_LIMITS,
-  validators?: Validators,
-): DuplexHandler {
+export interface CallsDeps {
+  caller: PortCaller
+  log: Log
+  meters: PortMeters
+  /** `bootstrap` serves only the methods for agents without a certificate, and `all` only the others. */
+  methods: 'bootstrap' | 'all'
+  contain: Contain
+  reportLimit?: ReportLimit
+  /** If absent, conditional reads are answered in full. */
+  validators?: Validators
+}
+
+export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
+  const { caller, log, meters, methods, contain, reportLimit = IGNORE_LIMITS, validators } = deps
   const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, argumentBytesMax)
   const waiting: Received<CallHeader>[] = []
   let busy = false
@@ -193,7 +195,7 @@ export function serveCalls(
 
   function textOf(error: unknown): string {
     if (error instanceof ConsulError) return error.message
-    log.error('RPC failed', { error: error instanceof Error ? (error.stack ?? error.message) : String(error) })
+    contain('rpc', error, { conn: `from=${duplex.from}` })
     return messageOf(error)
   }
 

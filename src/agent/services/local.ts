@@ -3,6 +3,7 @@
  * the servers, and persists its files in the data directory.
  */
 
+import { containment, guarded } from '../../base/containment.ts'
 import { deepEqual } from '../../base/deep-equal.ts'
 import type { Disposables } from '../../base/disposables.ts'
 import { quoteGo } from '../../base/go-quote.ts'
@@ -18,7 +19,9 @@ import {
 } from '../../core/local/local.ts'
 import { serviceUse } from '../../core/methods/feature-uses.ts'
 import { drive } from '../../host/drive.ts'
+import { guardedCore } from '../../host/guards.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import type { Probe, ProbeResult } from '../../model/check-settings.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -140,7 +143,16 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const aliasQueries = new Map<number, AbortController>()
   let nextTicket = 1
   const files = localFiles(disk, host.log)
-  const driven = drive<LocalInput, LocalEffect>(core, host, perform)
+  const contain = containment(host, host.log)
+  const onException = (error: unknown) => contain('check', error)
+  const driven = drive<LocalInput, LocalEffect>(
+    guardedCore(core, (error, input) => {
+      onException(error)
+      if ('ticket' in input) settle(input.ticket)?.refused(new ConsulError('refused', messageOf(error)))
+    }),
+    host,
+    guarded(perform, onException),
+  )
 
   const watchers = new Set<() => void>()
   let notified = true
@@ -151,7 +163,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     notified = false
     host.soon(() => {
       notified = true
-      for (const run of [...watchers]) run()
+      for (const run of [...watchers]) guarded(run, onException)()
     })
   }
 
@@ -176,7 +188,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       case 'probe': {
         const { attempt } = effect
         const signal = track(attempts, attempt)
-        host.probe(effect.probe, signal).then((result) => {
+        probe(effect.probe, signal).then((result) => {
           if (attempts.delete(attempt)) driven.send({ kind: 'probed', attempt, result })
         })
         return
@@ -226,6 +238,15 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       case 'log':
         ;(effect.part === '' ? host.log : host.log.named(effect.part))[effect.level](effect.message, effect.fields)
         return
+    }
+  }
+
+  async function probe(what: Probe, signal: AbortSignal): Promise<ProbeResult> {
+    try {
+      return await host.probe(what, signal)
+    } catch (error) {
+      onException(error)
+      return { status: 'critical', output: messageOf(error) }
     }
   }
 

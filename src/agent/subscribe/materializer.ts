@@ -274,7 +274,11 @@ export class Materializer {
     if (!this.watched) this.#replaced = false
     if (this.#notifying || !this.watched) return
     this.#notifying = true
-    this.#deps.begin(this.#wakeWaiters())
+    this.#deps.begin(this.#wakeWaiters(), (error) =>
+      this.#deps.log.error('failed to wake blocking queries; they return at their timeout', {
+        error: messageOf(error),
+      }),
+    )
   }
 
   *#wakeWaiters(): Generator<void> {

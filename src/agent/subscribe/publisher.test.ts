@@ -257,3 +257,38 @@ suite('service health subscribers', () => {
     }
   })
 })
+
+suite('an exception', () => {
+  const broken: Authorizer = {
+    all: false,
+    allowed() {
+      throw new RangeError('broken')
+    },
+  }
+  const subject = { topic: SERVICE_HEALTH, service: 'web' } as const
+
+  for (const during of ['a snapshot', 'a change']) {
+    test(`while encoding ${during} ends only that group's subscriptions`, () => {
+      const { publisher, register, settle } = setup()
+      if (during === 'a snapshot') register('a')
+      const [failing, other] = [makePeer(), makePeer()]
+      publisher.subscribe(subject, { authorizer: broken, since: 0 }, failing.self, false)
+      publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, other.self, false)
+      settle()
+      register('b')
+      settle()
+      assert.deepEqual([failing.ended, other.ended], ['2', undefined])
+      assert.match(summarize(other.events()).at(-1)!, /\+b$/)
+    })
+  }
+
+  test('in the commit listener ends the subscriptions, but not the commit', (t) => {
+    const { cluster, publisher, settle } = setup()
+    const peer = makePeer()
+    publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, false)
+    settle()
+    t.mock.method(cluster.store, 'read', () => broken.allowed('key', 'read', ''))
+    const { result } = cluster.store.apply(cluster.store.applied + 1, { type: 'Register', body: aRegistration({ Node: 'a' }) })
+    assert.deepEqual([result.kind, peer.ended], ['done', '2'])
+  })
+})

@@ -2,6 +2,7 @@
  * Publishes service health changes to subscribers, derived from the stream of commits. Services without subscribers
  * cost nothing, and the cost of a commit is proportional to what it changed.
  */
+import { guarded } from '../../base/containment.ts'
 import type { Index, Millis } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { importedAuthorizer } from '../../core/methods/imported.ts'
@@ -16,8 +17,9 @@ import {
 } from '../../core/store/catalog/health-updates.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { statusOf } from '../../serve/grpc/status.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import type { Schedule } from './slices.ts'
+import type { Schedule, Steps } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
 import type { Subscriber } from './subscriber.ts'
 import { SubscriberGroup, type View } from './subscriber-group.ts'
@@ -57,6 +59,26 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
   let offCommit: Cancel | undefined
   let cancelEviction: Cancel | undefined
 
+  function endAll(reason: GrpcError): void {
+    epoch += 1
+    for (const groups of subjects.values()) for (const group of groups.values()) group.end(reason)
+  }
+
+  /** For work that all subjects share: any subscriber may have missed a change. */
+  function failAll(error: unknown): void {
+    endAll(statusOf(error))
+  }
+
+  function failTasks(error: unknown): void {
+    tasks.shift()
+    failAll(error)
+    if (tasks.length > 0) begin(runTasks(), failTasks)
+  }
+
+  function beginFor(group: SubscriberGroup, task: Steps): void {
+    begin(task, (error) => group.end(statusOf(error)))
+  }
+
   function onCommit({ index, changes }: Commit): void {
     const crowded: DeferredNode[] = []
     const updates = store.read((txn) => healthUpdates(txn, changes, subjects, crowded))
@@ -68,14 +90,14 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     for (const [key, changed] of updates) {
       // The subscribers may have left meanwhile.
       for (const group of subjects.get(key)?.values() ?? []) {
-        if (group.enqueue(index, changed)) begin(group.publish())
+        if (group.enqueue(index, changed)) beginFor(group, group.publish())
       }
     }
   }
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
   function serialize(work: () => Iterable<void>): void {
-    if (tasks.push(work) === 1) begin(runTasks())
+    if (tasks.push(work) === 1) begin(runTasks(), failTasks)
   }
 
   function* runTasks(): Generator<void> {
@@ -102,9 +124,14 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
 
   function view(subject: HealthSubject): View {
     const { rows } = store.snapshot()
-    const { index, instances } = healthSnapshot(rows, subject)
-    // Index 0 is reserved for subscribers without a view.
-    return { index: Math.max(1, index), instances, release: () => rows.release() }
+    try {
+      const { index, instances } = healthSnapshot(rows, subject)
+      // Index 0 is reserved for subscribers without a view.
+      return { index: Math.max(1, index), instances, release: () => rows.release() }
+    } catch (error) {
+      rows.release()
+      throw error
+    }
   }
 
   function scheduleEviction(): void {
@@ -119,7 +146,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     if (groups === undefined) {
       groups = new Map()
       subjects.set(key, groups)
-      offCommit ??= store.onCommit(onCommit)
+      offCommit ??= store.onCommit(guarded(onCommit, failAll))
     }
     let group = groups.get(permissionsKey)
     if (group === undefined) {
@@ -146,15 +173,19 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
       let group: SubscriberGroup | undefined
       let unsubscribed = false
       if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-      const join = () => {
+      const joinGroup = () => {
         group = groupOf(key, subject.peer ? importedAuthorizer(authorizer) : authorizer, permissionsKeyOf(authorizer))
         scheduleEviction()
-        return group.join(subscriber, () => view(subject), since)
+        beginFor(
+          group,
+          group.join(subscriber, () => view(subject), since),
+        )
       }
-      if (tasks.length === 0) begin(join())
+      const join = guarded(joinGroup, (error) => subscriber.end(statusOf(error)))
+      if (tasks.length === 0) join()
       else
         serialize(() => {
-          if (!unsubscribed) begin(join())
+          if (!unsubscribed) join()
           return []
         })
       return () => {
@@ -164,10 +195,7 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
       }
     },
 
-    endAll(reason) {
-      epoch += 1
-      for (const groups of subjects.values()) for (const group of groups.values()) group.end(reason)
-    },
+    endAll,
   }
 }
 

@@ -1,4 +1,5 @@
 /** A cooperative scheduler that interleaves long tasks in short time slices, so that none blocks the event loop. */
+import type { OnException } from '../../base/containment.ts'
 import type { Host } from '../../host/host.ts'
 
 /** Length of a time slice. */
@@ -16,11 +17,11 @@ const STEPS_PER_TASK = 16
 /** A task that runs in steps. A step may yield the number of bytes that it sent. */
 export type Steps = Iterator<unknown>
 
-/** Schedules a task, which then runs to completion. */
-export type Schedule = (task: Steps) => void
+/** Schedules a task, which then runs to completion. If a step throws, `onException` ends the task's subscriptions. */
+export type Schedule = (task: Steps, onException: OnException) => void
 
 export function makeSlices(host: Pick<Host, 'now' | 'soon'>): Schedule {
-  const tasks: Steps[] = []
+  const tasks: Task[] = []
 
   function run(): void {
     const until = host.now() + SLICE_MS
@@ -31,7 +32,7 @@ export function makeSlices(host: Pick<Host, 'now' | 'soon'>): Schedule {
       const task = tasks.shift()!
       let done = false
       for (const last = steps + STEPS_PER_TASK; steps < last && !done && hasBudget(); steps++) {
-        const step = task.next()
+        const step = stepOf(task)
         done = step.done === true
         if (typeof step.value === 'number') sent += step.value
       }
@@ -40,7 +41,21 @@ export function makeSlices(host: Pick<Host, 'now' | 'soon'>): Schedule {
     if (tasks.length > 0) host.soon(run)
   }
 
-  return (task) => {
-    if (tasks.push(task) === 1) host.soon(run)
+  return (steps, onException) => {
+    if (tasks.push({ steps, onException }) === 1) host.soon(run)
+  }
+}
+
+interface Task {
+  steps: Steps
+  onException: OnException
+}
+
+function stepOf({ steps, onException }: Task): IteratorResult<unknown> {
+  try {
+    return steps.next()
+  } catch (error) {
+    onException(error)
+    return { done: true, value: undefined }
   }
 }

@@ -4,6 +4,7 @@
  */
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
 import type { FramedCall } from '../../serve/grpc/call.ts'
+import { statusOf } from '../../serve/grpc/status.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import type { Schedule } from './slices.ts'
 
@@ -49,7 +50,7 @@ export class Subscriber {
   /** Flushes as a time-sliced task, because many subscribers may drain at once after receiving the same snapshot. */
   drained(): void {
     this.#writable = true
-    if (this.#queue.length > 0) this.#begin(this.#flush())
+    if (this.#queue.length > 0) this.#begin(this.#flush(), (error) => this.end(statusOf(error)))
   }
 
   end(reason: GrpcError): void {

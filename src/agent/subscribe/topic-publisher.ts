@@ -4,6 +4,7 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel } from '../../host/host.ts'
+import { statusOf } from '../../serve/grpc/status.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { topicEvent } from '../../wire/grpc/topic-events.ts'
 import type { Access } from './publisher.ts'
@@ -39,11 +40,29 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
 
   const isActive = (subscription: Subscription) => byTopic.get(subscription.topic)?.has(subscription) === true
 
+  function fail(subscription: Subscription, error: unknown): void {
+    remove(subscription)
+    subscription.subscriber.end(statusOf(error))
+  }
+
+  function failTopic(topic: Topic, error: unknown): void {
+    for (const subscription of [...(byTopic.get(topic) ?? [])]) fail(subscription, error)
+  }
+
   function onCommit({ index, changes }: Commit): void {
     for (const topic of byTopic.keys()) {
-      const items = store.read((txn) => topic.updates(txn, changes))
-      if (items.length > 0 && queue.push({ topic, index, items }) === 1) begin(publish())
+      try {
+        const items = store.read((txn) => topic.updates(txn, changes))
+        if (items.length > 0 && queue.push({ topic, index, items }) === 1) begin(publish(), skipUpdate)
+      } catch (error) {
+        failTopic(topic, error)
+      }
     }
+  }
+
+  function skipUpdate(error: unknown): void {
+    failTopic(queue.shift()!.topic, error)
+    if (queue.length > 0) begin(publish(), skipUpdate)
   }
 
   function* publish(): Generator<number> {
@@ -105,7 +124,7 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
       offCommit ??= store.onCommit(onCommit)
       // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
       if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-      begin(sendSnapshot(subscription, since))
+      begin(sendSnapshot(subscription, since), (error) => fail(subscription, error))
       return () => remove(subscription)
     },
     endAll(reason) {

@@ -2,6 +2,7 @@
  * One proxy's ADS stream. It identifies and authorizes the proxy, follows its configuration, and connects the protocol's
  * state machine to the gRPC call. Envoy keeps its configuration while the stream is silent and after it has ended.
  */
+import { guarded } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instrument } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
@@ -78,7 +79,7 @@ export class AdsStream implements CallListener {
     this.#deps = deps
     this.#openedAt = deps.host.now()
     this.#stopToken = watchToken(deps.host, deps.resolveToken, call.token, {
-      resolved: (authorizer, provisional) => this.#onPermissions(authorizer, provisional),
+      resolved: guarded((authorizer, provisional) => this.#onPermissions(authorizer, provisional), this.#fail),
       suspended: () => {
         this.#suspended = true
       },
@@ -169,8 +170,11 @@ export class AdsStream implements CallListener {
     if (this.#stopWatch !== undefined || this.#proxy === undefined || this.#suspended || this.#ended) return
     this.#deps.log.debug('proxy connected', this.#fields({ envoy_version: this.#proxy.envoyVersion }))
     this.#stopWatch = this.#deps.configs.watch(this.#proxy, {
-      registration: (service) => (service === undefined ? this.#onUnregistered() : this.#onRegistered(service)),
-      resources: (resources) => this.#onResources(resources),
+      registration: guarded(
+        (service) => (service === undefined ? this.#onUnregistered() : this.#onRegistered(service)),
+        this.#fail,
+      ),
+      resources: guarded((resources) => this.#onResources(resources), this.#fail),
       failed: (error) => this.#refuse(error),
     })
   }
@@ -217,10 +221,12 @@ export class AdsStream implements CallListener {
     this.#applyLatest()
   }
 
-  readonly #applyLatest = (): void => {
+  readonly #fail = (error: unknown): void => this.#end(statusOf(error))
+
+  readonly #applyLatest = guarded(() => {
     this.#session.update(this.#latest!)
     this.#flush()
-  }
+  }, this.#fail)
 
   #flush(): void {
     while (this.#writable && !this.#suspended && !this.#ended) {

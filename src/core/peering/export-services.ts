@@ -17,9 +17,9 @@ import type { PeeringServiceMeta } from '../../model/service.ts'
 import type { Change, ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { destinationOf, fold, nodePrefix, serviceKey } from '../store/engine/tables.ts'
+import type { ReaderStore } from '../store/guarded-store.ts'
 import { CHAIN_KINDS, entriesOf } from '../store/mesh/chain-entries.ts'
 import { dependentsOf } from '../store/mesh/config-index.ts'
-import type { Store } from '../store/store.ts'
 import {
   chainNameOf,
   exportedInstance,
@@ -74,7 +74,7 @@ interface Sent {
 type Job = Slices<PeerResource | undefined>
 
 export class ServiceExports {
-  readonly #store: Store
+  readonly #store: ReaderStore
   readonly #options: ExportOptions
   readonly #changed: () => void
   readonly #cancels: (() => void)[]
@@ -96,7 +96,7 @@ export class ServiceExports {
   #listNotBefore: Instant = 0
 
   /** @param changed called during a commit or restore that may have changed an export */
-  constructor(store: Store, options: ExportOptions, changed: () => void) {
+  constructor(store: ReaderStore, options: ExportOptions, changed: () => void) {
     this.#store = store
     this.#options = options
     this.#changed = changed

@@ -4,8 +4,8 @@ import type { Instant } from '../../base/units.ts'
 import type { PeerResource, PeerResourceType } from '../../model/peer-stream.ts'
 import type { Peering } from '../../model/peering.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
+import type { ReaderStore } from '../store/guarded-store.ts'
 import { activePeering } from '../store/peering/peering.ts'
-import type { Store } from '../store/store.ts'
 import { advertisedAddresses } from './addresses.ts'
 import { exportedTrustBundle } from './export-reads.ts'
 import { type ExportOptions, ServiceExports } from './export-services.ts'
@@ -21,14 +21,14 @@ interface WatchedResource {
 }
 
 export class Exports {
-  readonly #store: Store
+  readonly #store: ReaderStore
   readonly #options: ExportOptions
   readonly #changed: () => void
   readonly #watched = new Map<PeerResourceType, WatchedResource>()
   readonly services: ServiceExports
 
   /** @param changed called during a commit or restore that may have changed an export */
-  constructor(store: Store, options: ExportOptions, changed: () => void) {
+  constructor(store: ReaderStore, options: ExportOptions, changed: () => void) {
     this.#store = store
     this.#options = options
     this.#changed = changed

@@ -13,11 +13,11 @@ import { deepEqual, sameCheck, sameNode, sameService } from '../store/catalog/sa
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { collectRows, SliceCounter } from '../store/engine/slices.ts'
 import { fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
+import type { ReaderStore } from '../store/guarded-store.ts'
 import { isLeftOutOfTerminatingWildcard } from '../store/mesh/gateway-services.ts'
 import { addressOf, keepsVirtualIp, lacksVirtualIps, VIRTUAL_TAG, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import { releaseVirtualIps } from '../store/peering/release-virtual-ip.ts'
-import type { Store } from '../store/store.ts'
 import {
   IN_FLIGHT_BYTES_MAX,
   IN_FLIGHT_MAX,
@@ -71,7 +71,7 @@ type Registration = Proposal & { command: { type: 'Register' } }
 const leftoverKey = (kind: Leftover['kind'], name: string) => `${kind}\0${fold(name)}`
 
 export class CatalogImport {
-  readonly #store: Store
+  readonly #store: ReaderStore
   readonly #inFlight: InFlight
   readonly #options: CatalogImportOptions
   readonly #peer: string
@@ -81,7 +81,7 @@ export class CatalogImport {
   readonly #waiting = new Map<string, Leftover>()
   #unsubscribe: (() => void) | undefined
 
-  constructor(store: Store, inFlight: InFlight, options: CatalogImportOptions) {
+  constructor(store: ReaderStore, inFlight: InFlight, options: CatalogImportOptions) {
     this.#store = store
     this.#inFlight = inFlight
     this.#options = options

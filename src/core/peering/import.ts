@@ -8,8 +8,8 @@ import type { PeerResource } from '../../model/peer-stream.ts'
 import type { Peering, PeeringTrustBundle } from '../../model/peering.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
+import type { ReaderStore } from '../store/guarded-store.ts'
 import { activePeering } from '../store/peering/peering.ts'
-import type { Store } from '../store/store.ts'
 import { CatalogImport } from './import-catalog.ts'
 import { addressesUpdate, bundleFormatError, bundleUpdate, type ControlUpdate } from './import-control.ts'
 import { IN_FLIGHT_BYTES_MAX, IN_FLIGHT_MAX, InFlight, type Plan, type Proposal, WAIT } from './import-in-flight.ts'
@@ -54,7 +54,7 @@ interface Job {
 }
 
 export class Imports {
-  readonly #store: Store
+  readonly #store: ReaderStore
   readonly #options: ImportOptions
   readonly #inFlight = new InFlight()
   readonly #catalog: CatalogImport
@@ -69,7 +69,7 @@ export class Imports {
   #contestedBundle: PeeringTrustBundle | undefined
 
   /** The first `step` must wait until all earlier proposals for this peering are applied. */
-  constructor(store: Store, options: ImportOptions) {
+  constructor(store: ReaderStore, options: ImportOptions) {
     const { peering, keepsPorts, isMixed, bytesMax = PEER_BYTES_MAX } = options
     this.#store = store
     this.#options = options

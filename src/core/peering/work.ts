@@ -1,7 +1,7 @@
 /** Helpers for the exporter's and importer's work in time slices. */
 import type { ReadTxn } from '../store/engine/rows.ts'
 import type { Slices } from '../store/engine/slices.ts'
-import type { Store } from '../store/store.ts'
+import type { ReaderStore } from '../store/guarded-store.ts'
 
 /** A FIFO queue that holds each key once. Adding a queued key keeps its position. */
 export class WorkQueue<T> {
@@ -36,7 +36,7 @@ export class WorkQueue<T> {
 }
 
 /** Runs a read on the current state. If one slice is not enough, it starts again on a snapshot. */
-export function* readInSlices<T>(store: Store, read: (txn: ReadTxn) => Slices<T>): Slices<T> {
+export function* readInSlices<T>(store: ReaderStore, read: (txn: ReadTxn) => Slices<T>): Slices<T> {
   const first = store.read((txn) => read(txn).next())
   if (first.done === true) return first.value
   const { rows } = store.snapshot()

@@ -2,8 +2,10 @@
  * The entrance of a gRPC server. It loads the server's code with the first connection, since most agents never get one,
  * and starts connections a few at a time, since hundreds may arrive at once.
  */
+import { containment } from '../../base/containment.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { guardedHandler } from '../../host/guards.ts'
 import type { ConnHandler, Host } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import type { GrpcServer, GrpcServerOptions } from './server.ts'
@@ -26,12 +28,13 @@ export function makePacer(host: Pick<Host, 'soon'>): (task: () => void) => void 
 
 /** @param loadOptions called once, with the first connection */
 export function lazyGrpcServer(
-  host: Pick<Host, 'soon'>,
+  host: Pick<Host, 'now' | 'soon' | 'metrics'>,
   log: Log,
   loadOptions: () => Promise<Omit<GrpcServerOptions, 'log'>>,
 ): GrpcServer {
   const pace = makePacer(host)
   let server: GrpcServer | undefined
+  const contain = containment(host, log)
   let stopped = false
   const load = lazyModule(async () => {
     const [{ makeGrpcServer }, options] = await Promise.all([import('./server.ts'), loadOptions()])
@@ -47,7 +50,10 @@ export function lazyGrpcServer(
       function start(loaded: GrpcServer): void {
         if (stopped) return conn.destroy()
         conn.resume()
-        handler = loaded.accept(conn)
+        handler = guardedHandler(loaded.accept(conn), (error) => {
+          contain('connection', error, { client: conn.remote.host })
+          conn.destroy()
+        })
         for (const event of buffered.splice(0)) event(handler)
       }
       conn.pause()

@@ -1,4 +1,5 @@
 /** Builds gRPC methods that take one request message: unary ones and server streams. */
+import { guarded } from '../../base/containment.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { decode, encode, type Message } from '../../wire/protobuf/protobuf.ts'
@@ -66,10 +67,17 @@ export function serverStream<Request, Response>(
       sent = latest
       writable = call.send(sent)
     }
-    const close = await watch(decode(request, message), call, (value) => {
-      latest = encode(response, value)
-      flush()
-    })
+    const close = await watch(
+      decode(request, message),
+      call,
+      guarded(
+        (value) => {
+          latest = encode(response, value)
+          flush()
+        },
+        (error) => call.end(statusOf(error)),
+      ),
+    )
     return {
       close,
       drain() {
@@ -89,15 +97,16 @@ export function oneRequest<Call extends ServerCall = ServerCall>(
     messageBytesMax,
     open(call) {
       let started: Promise<ResponseListener | undefined> | undefined
+      const fail = (error: unknown) => void call.end(statusOf(error))
       return {
         message(bytes) {
-          started ??= Promise.resolve(start(call, bytes)).catch((error: unknown) => void call.end(statusOf(error)))
+          started ??= Promise.resolve(start(call, bytes)).catch(fail)
         },
         halfClose() {
           if (started === undefined) call.end(NO_MESSAGE)
         },
-        drain: () => void started?.then((listener) => listener?.drain()),
-        close: () => void started?.then((listener) => listener?.close()),
+        drain: () => void started?.then((listener) => listener?.drain()).catch(fail),
+        close: () => void started?.then((listener) => listener?.close()).catch(fail),
       }
     },
   }

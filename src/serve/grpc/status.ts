@@ -20,11 +20,15 @@ const STATUSES: Partial<Record<ErrorCode, number>> = {
   'not-built': GRPC.unimplemented,
 }
 
-/** @param fallback the status of an error that has none of its own */
+/**
+ * @param fallback the status of an error that has none of its own
+ * @returns for a bug, a status with the exception as its `cause`, which the call that ends with it reports
+ */
 export function statusOf(error: unknown, fallback: number = GRPC.unknown): GrpcError {
   if (error instanceof GrpcError) return error
   if (error instanceof ProtobufError) return new GrpcError(GRPC.invalidArgument, error.message)
-  return new GrpcError((error instanceof ConsulError && STATUSES[error.code]) || fallback, messageOf(error))
+  if (error instanceof ConsulError) return new GrpcError(STATUSES[error.code] ?? fallback, error.message)
+  return Object.assign(new GrpcError(fallback, messageOf(error)), { cause: error })
 }
 
 /** Whether an error is an operating failure, as opposed to a bug. */
