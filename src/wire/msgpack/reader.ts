@@ -1,11 +1,10 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
 import { Buffer } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
-import { STORED_NESTING_MAX } from '../../model/request-limits.ts'
 import { BAD, FIXED, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 
-/** Maximum nesting depth of untyped values, unless the reader has `ReadLimits`. */
-export const DEPTH_MAX = STORED_NESTING_MAX
+/** Maximum nesting depth of untyped values without `ReadLimits`: `STORED_NESTING_MAX` of model/request-limits.ts. */
+export const DEPTH_MAX = 1100
 /**
  * Decoding budget: a message may decode to this many struct fields, plus one per input byte. Real messages include
  * their field names and stay far below the budget. A malicious list of empty structs, one byte each, exceeds it.
