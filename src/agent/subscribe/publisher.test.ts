@@ -288,7 +288,10 @@ suite('an exception', () => {
     publisher.subscribe(subject, { authorizer: allowAll, since: 0 }, peer.self, false)
     settle()
     t.mock.method(cluster.store, 'read', () => broken.allowed('key', 'read', ''))
-    const { result } = cluster.store.apply(cluster.store.applied + 1, { type: 'Register', body: aRegistration({ Node: 'a' }) })
+    const { result } = cluster.store.apply(cluster.store.applied + 1, {
+      type: 'Register',
+      body: aRegistration({ Node: 'a' }),
+    })
     assert.deepEqual([result.kind, peer.ended], ['done', '2'])
   })
 })
