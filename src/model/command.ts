@@ -31,7 +31,7 @@ import type { PreparedQueryRequest } from './prepared-query.ts'
 import type { ResourceRequest } from './resource.ts'
 import type { SessionRequest } from './session.ts'
 import type { SystemMetadataRequest } from './system-metadata.ts'
-import type { TxnRequest, TxnResponse } from './txn.ts'
+import type { TxnOutcome, TxnRequest } from './txn.ts'
 import type { ServiceVirtualIp } from './virtual-ip.ts'
 
 export const COMMAND_NUMBERS = {
@@ -145,6 +145,6 @@ export type Result =
   | { kind: 'bool'; value: boolean }
   | { kind: 'text'; value: string }
   /** If the response has errors, nothing was changed. */
-  | { kind: 'txn'; response: TxnResponse }
+  | ({ kind: 'txn' } & TxnOutcome)
   | { kind: 'number'; value: number }
   | { kind: 'failed'; message: string }

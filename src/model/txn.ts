@@ -66,7 +66,7 @@ export interface TxnOp {
 
 export const NO_TXN_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
-/** Maximum number of operations in a transaction, enforced by the HTTP API. */
+/** Maximum number of operations in a transaction that a client sends. */
 export const TXN_OPS_MAX = 128
 
 export interface TxnRequest extends WriteRequest, ToDatacenter {
@@ -75,6 +75,8 @@ export interface TxnRequest extends WriteRequest, ToDatacenter {
   WantIndex?: boolean
   /** In the log only: the leader's reading of the expiry clock. */
   ExpiryClock?: ClockMs
+  /** Set after decoding, on the server where a caller waits for the results. Others apply only the writes. */
+  awaited?: true
 }
 
 export interface TxnReadRequest extends QueryOptions, ToDatacenter {
@@ -87,6 +89,46 @@ export interface TxnResult {
   Node: Node | null
   Service: NodeService | null
   Check: HealthCheck | null
+}
+
+/** A KV entry without its value. */
+export interface EntryHead {
+  entry: DirEntry
+  valueBytes: number
+}
+
+/** The KV entries, by `byteKey`. Reading a head does not copy the value. */
+export interface Entries {
+  get(key: string): DirEntry | undefined
+  head(key: string): EntryHead | undefined
+  heads(prefix: string): Iterable<EntryHead>
+}
+
+/** Entries that later writes do not affect. */
+export interface PinnedEntries extends Entries {
+  /** Idempotent. */
+  release(): void
+}
+
+/** A read of one existing key or of a tree, not yet performed, with the entries as its operation saw them. */
+export interface DeferredRead {
+  key: string
+  isTree: boolean
+  entries: PinnedEntries
+}
+
+export type TxnPart = TxnResult | DeferredRead
+
+/** A transaction that has run. Its receiver must call `releaseReads`. */
+export interface TxnOutcome {
+  /** Without the results of deferred reads. */
+  response: TxnResponse
+  /** If there are deferred reads: they and the other results, in the order of their operations. */
+  parts?: TxnPart[]
+}
+
+export function releaseReads(parts: readonly TxnPart[] = []): void {
+  for (const part of parts) if ('entries' in part) part.entries.release()
 }
 
 export interface TxnError {

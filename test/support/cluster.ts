@@ -6,6 +6,7 @@
 import { seededRandom } from '../../src/base/random.ts'
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
 import { methods } from '../../src/core/methods/index.ts'
+import { PendingWork } from '../../src/core/methods/pending-work.ts'
 import {
   type Env,
   type Failover,
@@ -103,18 +104,27 @@ export function makeCluster(options: { applied?: number } = {}): TestCluster {
         )
         // Add the query metadata as the dispatcher does. A remote reply brings its own.
         const meta = { Index: 0, LastContact: 0, KnownLeader: true }
-        return { ...meta, ...(finish<M>(found, cluster) as object) } as Reply<M>
+        return { ...meta, ...(finish<M>(drained(found), cluster) as object) } as Reply<M>
       }
       if (definition.kind === 'handler') throw new Error(`${method} is a handler, which this cluster cannot run`)
       const proposed = proposal(method, args, authorizer)
       if ('response' in proposed) return proposed.response
+      if (proposed.check !== undefined) store.read(proposed.check).drain()
+      if (proposed.command.type === 'Txn') proposed.command.body.awaited = true
       const { result, index } = apply(proposed.command)
       if (result.kind === 'failed')
         throw new ConsulError('refused', `${(definition as Write<M>).errorPrefix ?? ''}${result.message}`)
-      return proposed.done ?? (definition as Write<M>).reply(result, proposed.command, index, authorizer, store, args)
+      return (
+        proposed.done ??
+        drained((definition as Write<M>).reply(result, proposed.command, index, authorizer, store, args))
+      )
     },
   }
   return cluster
+}
+
+function drained<T>(found: T | PendingWork<T>): T {
+  return found instanceof PendingWork ? found.drain() : found
 }
 
 /** Runs the remote part of a query against the fake datacenters. */

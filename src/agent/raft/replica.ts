@@ -32,7 +32,7 @@ import { type CommandDecoder, startEntry, UnreadableEntry } from './apply.ts'
 import { freesSpace } from './frees-space.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
 import type { Transport } from './transport.ts'
-import { diskFull, type Outcome, Waiters } from './waiters.ts'
+import { awaitedDecoder, diskFull, type Outcome, Waiters } from './waiters.ts'
 import { writeErrorLogger } from './write-errors.ts'
 
 /** Time slice for applying entries before yielding to the event loop. */
@@ -137,6 +137,7 @@ export interface ReplicaDeps {
 export function makeReplica(deps: ReplicaDeps): Replica {
   const { host, raft, disk, store, chunks, transport, log } = deps
   const waiters = new Waiters()
+  const awaited = awaitedDecoder(deps.reading)
   const listeners: ((change: RoleChange) => void)[] = []
   const replacedListeners: (() => void)[] = []
   let current: RoleChange = { leading: false, term: 0, leader: null }
@@ -360,7 +361,8 @@ export function makeReplica(deps: ReplicaDeps): Replica {
 
   /** @returns false if the entry needs another tick */
   function apply(entry: Entry): boolean {
-    let outcome = unfinished ?? startEntry(store, chunks, entry, applyMeter, deps.reading)
+    const decoder = waiters.awaits(entry) ? awaited : deps.reading
+    let outcome = unfinished ?? startEntry(store, chunks, entry, applyMeter, decoder)
     if (outcome !== undefined && !('kind' in outcome)) {
       const step = outcome.next()
       unfinished = step.done === true ? undefined : outcome

@@ -7,6 +7,8 @@ import type { Index, Term } from '../../base/units.ts'
 import type { Entry, RefusalReason } from '../../core/raft/messages.ts'
 import type { Result } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
+import { releaseReads } from '../../model/txn.ts'
+import { type CommandDecoder, DEFAULT_DECODER } from './apply.ts'
 
 export interface Outcome {
   index: Index
@@ -36,6 +38,18 @@ const ERROR_BY_REASON: Record<RefusalReason, (diskError: string) => ConsulError>
   invalid: () => new ConsulError('refused', 'the Raft configuration cannot be changed now'),
 }
 
+/** Wraps a decoder for entries that a caller waits for: their transactions also perform their reads. */
+export function awaitedDecoder({ decode, knows }: CommandDecoder = DEFAULT_DECODER): CommandDecoder {
+  return {
+    knows,
+    decode(data) {
+      const command = decode(data)
+      if (command.type === 'Txn') command.body.awaited = true
+      return command
+    },
+  }
+}
+
 export class Waiters {
   #tickets = new Map<number, Waiter>()
   #byIndex = new Map<Index, { term: Term; ticket: number }>()
@@ -54,7 +68,9 @@ export class Waiters {
   }
 
   resolved(ticket: number, outcome: Outcome = { index: 0, result: DONE }): void {
-    this.#take(ticket)?.resolve(outcome)
+    const waiter = this.#take(ticket)
+    if (waiter !== undefined) waiter.resolve(outcome)
+    else if (outcome.result.kind === 'txn') releaseReads(outcome.result.parts)
   }
 
   /**
@@ -64,6 +80,11 @@ export class Waiters {
   refused(ticket: number, reason: RefusalReason, message: string | undefined, diskError: string): void {
     const error = message === undefined ? ERROR_BY_REASON[reason](diskError) : new ConsulError('refused', message)
     this.#take(ticket)?.reject(error)
+  }
+
+  /** Whether a caller waits for this entry's result. */
+  awaits({ index, term }: Entry): boolean {
+    return this.#byIndex.get(index)?.term === term
   }
 
   applied({ index, term }: Entry, result: Result | undefined): void {

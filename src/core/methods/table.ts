@@ -17,6 +17,7 @@ import type { Authorizer } from '../acl/authorizer.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { drain, type Slices } from '../store/engine/slices.ts'
 import type { Store } from '../store/store.ts'
+import type { PendingWork } from './pending-work.ts'
 
 /** The leader's inputs to a write that are not part of the replicated state. */
 export interface Env {
@@ -89,6 +90,8 @@ export interface Proposal {
   command: Command
   /** Called as soon as the command is proposed. `outcome` settles once it is applied or has failed. */
   onProposed?(outcome: Promise<unknown>): void
+  /** Validation that needs time slices. It throws `ConsulError` to reject the request; otherwise `propose` runs again. */
+  check?(txn: ReadTxn): PendingWork<void>
 }
 
 export type Write<M extends Method> = {
@@ -126,7 +129,7 @@ export type Write<M extends Method> = {
     authorizer: Authorizer,
     state: Pick<Store, 'read'>,
     args: Args<M>,
-  ): Reply<M>
+  ): Reply<M> | PendingWork<Reply<M>>
 }
 
 /** Inputs of a non-blocking query besides the state. */
@@ -161,8 +164,13 @@ export type NonBlockingRead<M extends Method> = {
   kind: 'once'
   /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
-  /** Throws `ConsulError` to reject the request. A returned failover runs after the transaction has ended. */
-  run(txn: ReadTxn, args: Args<M>, authorizer: Authorizer, context: QueryContext): FoundOnce<M> | Failover<M>
+  /** Throws `ConsulError` to reject the request. A returned failover or pending work runs after the transaction has ended. */
+  run(
+    txn: ReadTxn,
+    args: Args<M>,
+    authorizer: Authorizer,
+    context: QueryContext,
+  ): FoundOnce<M> | Failover<M> | PendingWork<FoundOnce<M>>
 }
 
 /** Implemented by a handler in the agent, such as Status.*, Catalog.ListDatacenters or Session.Renew. */

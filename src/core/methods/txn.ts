@@ -10,13 +10,23 @@ import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { IntentionRequest } from '../../model/intention.ts'
-import type { TxnError, TxnKVOp, TxnOp, TxnResponse, TxnResult } from '../../model/txn.ts'
+import {
+  releaseReads,
+  TXN_OPS_MAX,
+  type TxnApplyResponse,
+  type TxnError,
+  type TxnKVOp,
+  type TxnOp,
+  type TxnPart,
+  type TxnResult,
+} from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { requireStoredPermission } from '../acl/denied.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
+import type { Slices } from '../store/engine/slices.ts'
 import { sessionGet } from '../store/kv/session.ts'
 import { intentionById } from '../store/mesh/intention.ts'
-import { readTxn } from '../store/txn.ts'
+import { previewReads, readTxn } from '../store/txn.ts'
 import { authorizeService } from './catalog.ts'
 import {
   authorizeCheckSet,
@@ -31,9 +41,14 @@ import {
 import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { txnProposal, validateExpireAfter } from './kv-expiry.ts'
+import { PendingWork } from './pending-work.ts'
 import { authorizeIntentions } from './stored-names.ts'
-import type { Env, MethodTable } from './table.ts'
+import type { Env, FoundOnce, MethodTable } from './table.ts'
+import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './txn-results.ts'
 import { isDelete } from './write-scope.ts'
+
+/** After the commit it is too late to refuse, so there is room for the transaction's own writes and concurrent ones. */
+const COMMITTED_BYTES_MAX = 8 * REPEATED_BYTES_MAX
 
 export const txnMethods = {
   'Txn.Apply': {
@@ -44,12 +59,29 @@ export const txnMethods = {
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
-      return txnProposal(txn, args, ops, env)
+      const proposal = txnProposal(txn, args, ops, env)
+      const reads = ops.filter(isRead)
+      if (reads.length < 2) return proposal
+      return { ...proposal, check: (current) => measureReads(current, reads, authorizer) }
     },
-    reply(result, _command, index, authorizer, state, { WantIndex }) {
+    reply(result, _command, index, authorizer, state, { Ops, WantIndex }) {
       if (result.kind !== 'txn') throw refused(`unexpected return type ${result.kind}`)
-      const response = state.read((txn) => visible(txn, result.response, authorizer))
-      return WantIndex && response.Errors === null ? { ...response, AppliedIndex: index } : response
+      const { response, parts = response.Results } = result
+      if (parts === null) return response
+      const extension = WantIndex ? { AppliedIndex: index } : {}
+      const visibleParts = state.read((txn) => visible(txn, parts, authorizer))
+      if (!Ops?.some(isRead)) return { Results: visibleParts as TxnResult[], Errors: null, ...extension }
+      function* collect(): Slices<TxnApplyResponse> {
+        const collector = new ResultCollector(authorizer, COMMITTED_BYTES_MAX)
+        try {
+          yield* collector.run(visibleParts, 'collect')
+        } catch (error) {
+          if (!(error instanceof RepeatedResults)) throw error
+          throw refused(`The transaction was committed at index ${index}. ${error.message}`)
+        }
+        return { Results: collector.results, Errors: null, ...extension }
+      }
+      return new PendingWork(collect(), () => releaseReads(parts))
     },
   },
 
@@ -58,11 +90,18 @@ export const txnMethods = {
     run(txn, args, authorizer, context) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, context)
       if (errors.length > 0) return { Results: null, Errors: errors }
-      const all = readTxn(txn, ops)
-      const visibleRows = visible(txn, all, authorizer)
-      return isAuthenticated(args.Token) && visibleRows.Results?.length !== all.Results?.length
-        ? { ...visibleRows, ResultsFilteredByACLs: true }
-        : visibleRows
+      const { response, parts = response.Results } = readTxn(txn, ops)
+      if (parts === null) return response
+      const visibleParts = visible(txn, parts, authorizer)
+      const hidesRows = visibleParts.length < parts.length
+      function* collect(): Slices<FoundOnce<'Txn.Read'>> {
+        const collector = new ResultCollector(authorizer, REPEATED_BYTES_MAX)
+        yield* collector.run(visibleParts, 'collect')
+        const found = { Results: collector.results, Errors: null }
+        const isFlagged = (hidesRows || collector.filtered) && isAuthenticated(args.Token)
+        return isFlagged ? { ...found, ResultsFilteredByACLs: true } : found
+      }
+      return new PendingWork(collect(), () => releaseReads(parts))
     },
   },
 } satisfies Partial<MethodTable>
@@ -76,6 +115,11 @@ function prepare(
   authorizer: Authorizer,
   env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
+  if (requested.length > TXN_OPS_MAX)
+    throw new ConsulError(
+      'too-large',
+      `Transaction contains too many operations (${requested.length} > ${TXN_OPS_MAX})`,
+    )
   const errors: TxnError[] = []
   const ops = requested.map((op, index) => {
     try {
@@ -165,9 +209,20 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
-function visible(txn: ReadTxn, response: TxnResponse, authorizer: Authorizer): TxnResponse {
-  if (authorizer.all || response.Results === null) return response
-  return { ...response, Results: response.Results.filter((result) => mayRead(txn, result, authorizer)) }
+function isRead({ KV, Node, Service, Check }: TxnOp): boolean {
+  return (KV ?? Node ?? Service ?? Check)?.Verb.startsWith('get') === true
+}
+
+/** Refuses a write whose results would be too large, while nothing is committed yet. */
+function measureReads(txn: ReadTxn, reads: readonly TxnOp[], authorizer: Authorizer): PendingWork<void> {
+  const parts = previewReads(txn, reads)
+  const collector = new ResultCollector(authorizer, REPEATED_BYTES_MAX)
+  return new PendingWork(collector.run(visible(txn, parts, authorizer), 'measure'), () => releaseReads(parts))
+}
+
+/** Deferred reads are filtered when they are performed. */
+function visible(txn: ReadTxn, parts: TxnPart[], authorizer: Authorizer): TxnPart[] {
+  return authorizer.all ? parts : parts.filter((part) => 'entries' in part || mayRead(txn, part, authorizer))
 }
 
 function mayRead(txn: ReadTxn, { KV, Node, Service, Check }: TxnResult, local: Authorizer): boolean {

@@ -1,9 +1,20 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import type { TxnCatalogVerb, TxnKVVerb, TxnOp, TxnResponse } from '../../model/txn.ts'
+import {
+  releaseReads,
+  type TxnCatalogVerb,
+  type TxnKVVerb,
+  type TxnOp,
+  type TxnOutcome,
+  type TxnResponse,
+} from '../../model/txn.ts'
+import { allowAll } from '../acl/authorizer.ts'
+import { REPEATED_BYTES_MAX, ResultCollector } from '../methods/txn-results.ts'
 import { memoryRows } from './engine/memory.ts'
+import { drain } from './engine/slices.ts'
 import { TABLE_NAMES } from './engine/tables.ts'
+import { PackedEntries } from './kv/packed-entries.ts'
 import { makeStore, type Store } from './store.ts'
 import { sampleCheck, sampleEntry, sampleNode, sampleService, sampleSession } from './testing/samples.ts'
 import { readTxn } from './txn.ts'
@@ -36,9 +47,17 @@ function emptyStore(): Store {
 }
 
 function run(store: Store, ...Ops: TxnOp[]): TxnResponse {
-  const { result } = store.apply(store.applied + 1, { type: 'Txn', body: { Ops } })
-  assert.equal(result.kind, 'txn')
-  return (result as { response: TxnResponse }).response
+  const { result } = store.apply(store.applied + 1, { type: 'Txn', body: { Ops, awaited: true } })
+  assert.ok(result.kind === 'txn')
+  return performReads(result)
+}
+
+function performReads({ response, parts }: TxnOutcome): TxnResponse {
+  if (parts === undefined) return response
+  const collector = new ResultCollector(allowAll, REPEATED_BYTES_MAX)
+  drain(collector.run(parts, 'collect'))
+  releaseReads(parts)
+  return { Results: collector.results, Errors: null }
 }
 
 /** Returns the errors as "operation index: message". */
@@ -181,17 +200,60 @@ suite('transactions', () => {
   test('a read-only transaction rejects writes', () => {
     const store = emptyStore()
     run(store, kv('set', 'a', { Value: bytes('1') }))
-    const found = store.read((txn) => readTxn(txn, [kv('get', 'a'), kv('check-index', 'a', { ModifyIndex: 10 })]))
+    const found = performReads(
+      store.read((txn) => readTxn(txn, [kv('get', 'a'), kv('check-index', 'a', { ModifyIndex: 10 })])),
+    )
     assert.deepEqual(
       found.Results!.map(({ KV }) => KV!.Value),
       [bytes('1'), null],
     )
-    const refused = store.read((txn) => readTxn(txn, [kv('set', 'a'), kv('delete', 'a'), kv('get', 'b')]))
+    const refused = store.read((txn) => readTxn(txn, [kv('set', 'a'), kv('delete', 'a'), kv('get', 'b')])).response
     assert.deepEqual(errorsOf(refused), [
       '0: cannot insert in read-only transaction',
       '1: cannot insert in read-only transaction',
       `2: key "b" doesn't exist`,
     ])
+  })
+})
+
+suite('the cost of applying', () => {
+  test('reads copy no value and pin nothing where nobody waits for them', (t) => {
+    const store = emptyStore()
+    run(store, kv('set', 'a', { Value: bytes('1') }))
+    const spies = (['get', 'under', 'heads', 'pin'] as const).map((name) =>
+      t.mock.method(PackedEntries.prototype, name),
+    )
+    const reads = ['get', 'get-or-empty', 'get-tree', 'check-index'].map((verb) => kv(verb, 'a', { ModifyIndex: 10 }))
+    const { result } = store.apply(11, { type: 'Txn', body: { Ops: [node('set', 'n'), ...reads] } })
+    assert.ok(result.kind === 'txn' && result.response.Errors === null && result.parts === undefined)
+    for (const { mock } of spies) assert.equal(mock.callCount(), 0)
+  })
+
+  test('a deferred read sees the state at its operation, whatever is written later', () => {
+    const store = emptyStore()
+    const set = (key: string, value: string) => kv('set', key, { Value: bytes(value) })
+    const tree = kv('get-tree', 'a')
+    run(store, set('a', '0'))
+    const Ops = [tree, set('a', '1'), set('ab', '2'), tree, kv('delete-tree', 'a'), tree, set('a', '3'), kv('get', 'a')]
+    const { result } = store.apply(11, { type: 'Txn', body: { Ops, awaited: true } })
+    run(store, set('a', '4'), set('ac', '5'))
+    assert.ok(result.kind === 'txn')
+    const values = performReads(result).Results!.map(({ KV }) => `${KV!.Key}=${Buffer.from(KV!.Value ?? [])}`)
+    assert.deepEqual(values, ['a=0', 'a=', 'ab=', 'a=1', 'ab=2', 'a=', 'a=3'])
+  })
+
+  test('many node checks visit the services of their node once', (t) => {
+    const store = emptyStore()
+    run(store, node('set', 'n'), service('set', 'n', 'web'))
+    const Checks = ['a', 'b', 'c'].map((id) => sampleCheck('n', id))
+    const prefix = store.read((txn) => t.mock.method(txn, 'prefix'))
+    store.apply(11, { type: 'Register', body: { Node: 'n', Address: '', SkipNodeUpdate: true, Checks } })
+    run(store, ...Checks.map(({ CheckID }) => check('delete', 'n', CheckID)))
+    assert.equal(prefix.mock.calls.filter((call) => call.arguments[0] === 'services').length, 2)
+    assert.equal(
+      store.read((txn) => txn.tableIndex('service.web')),
+      12,
+    )
   })
 })
 

@@ -1,6 +1,7 @@
 /**
  * Applies transactions. Operations run in order and see the effects of earlier ones. If any fails, the store rolls all
- * of them back, and the response lists every failure. Source: Consul's agent/consul/state/txn.go.
+ * of them back, and the response lists every failure. Reads of keys are deferred, so that applying a
+ * transaction costs no more than its writes. Source: Consul's agent/consul/state/txn.go.
  */
 
 import { quoteGo } from '../../base/go-flags.ts'
@@ -11,17 +12,20 @@ import type { Result } from '../../model/command.ts'
 import type { IntentionRequest } from '../../model/intention.ts'
 import type { DirEntry } from '../../model/kv.ts'
 import type { Imported } from '../../model/query.ts'
-import type {
-  TxnCheckOp,
-  TxnError,
-  TxnKVOp,
-  TxnNodeOp,
-  TxnOp,
-  TxnRequest,
-  TxnResponse,
-  TxnResult,
-  TxnServiceOp,
-  TxnSessionOp,
+import {
+  type PinnedEntries,
+  releaseReads,
+  type TxnCheckOp,
+  type TxnError,
+  type TxnKVOp,
+  type TxnNodeOp,
+  type TxnOp,
+  type TxnOutcome,
+  type TxnPart,
+  type TxnRequest,
+  type TxnResult,
+  type TxnServiceOp,
+  type TxnSessionOp,
 } from '../../model/txn.ts'
 import {
   deleteNode,
@@ -31,7 +35,7 @@ import {
   hasCaseMismatchedCheck,
   nodeById,
 } from './catalog/catalog.ts'
-import { deleteCheck, ensureCheck } from './catalog/health.ts'
+import { deleteCheck, ensureCheck, type RaisedNodes } from './catalog/health.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { setTableIndex } from './engine/table-indexes.ts'
 import { checkKey, kvKey, nodeKey, serviceKey, sessionKey } from './engine/tables.ts'
@@ -50,12 +54,18 @@ class OpError {
 
 export function applyTxn(txn: WriteTxn, index: Index, body: TxnRequest): Result {
   if (body.ExpiryClock !== undefined) setExpiryClock(txn, body.ExpiryClock)
-  return { kind: 'txn', response: runAll(body.Ops ?? [], (op) => run({ read: txn, write: txn, index }, op)) }
+  const pins = body.awaited && {}
+  return { kind: 'txn', ...runAll({ read: txn, write: txn, index, pins, raisedNodes: new Set() }, body.Ops ?? []) }
 }
 
 /** Runs a read-only transaction. */
-export function readTxn(txn: ReadTxn, ops: readonly TxnOp[]): TxnResponse {
-  return runAll(ops, (op) => run({ read: txn, write: undefined, index: 0 }, op))
+export function readTxn(txn: ReadTxn, ops: readonly TxnOp[]): TxnOutcome {
+  return runAll(readOnly(txn), ops)
+}
+
+/** What these reads would return now, leaving out those that would fail. The caller must release them. */
+export function previewReads(txn: ReadTxn, ops: readonly TxnOp[]): TxnPart[] {
+  return runOps(readOnly(txn), ops).parts
 }
 
 /** State shared by the operations of one transaction. */
@@ -63,31 +73,49 @@ interface TxnContext {
   read: ReadTxn
   write: WriteTxn | undefined
   index: Index
+  /** The entries since the last write, if a read has pinned them. Undefined if nobody waits for the results. */
+  pins: { current?: PinnedEntries | undefined } | undefined
+  raisedNodes: RaisedNodes
 }
 
-function runAll(ops: readonly TxnOp[], one: (op: TxnOp) => TxnResult[]): TxnResponse {
-  const results: TxnResult[] = []
+function readOnly(read: ReadTxn): TxnContext {
+  return { read, write: undefined, index: 0, pins: {}, raisedNodes: new Set() }
+}
+
+function runAll(context: TxnContext, ops: readonly TxnOp[]): TxnOutcome {
+  const { parts, errors } = runOps(context, ops)
+  if (errors.length > 0) {
+    releaseReads(parts)
+    return { response: { Results: null, Errors: errors } }
+  }
+  const Results = parts.filter((part): part is TxnResult => !('entries' in part))
+  const response = { Results, Errors: null }
+  return Results.length === parts.length ? { response } : { response, parts }
+}
+
+function runOps(context: TxnContext, ops: readonly TxnOp[]): { parts: TxnPart[]; errors: TxnError[] } {
+  const parts: TxnPart[] = []
   const errors: TxnError[] = []
   // A touch and the put after it are one operation of the request.
   let at = 0
   for (const op of ops) {
     const isTouch = op.KV?.Touch === true
     try {
-      const found = errors.at(-1)?.OpIndex === at ? NO_RESULTS : one(op)
-      if (!isTouch) for (const result of found) results.push(result)
+      const found = errors.at(-1)?.OpIndex === at ? NO_RESULTS : run(context, op)
+      if (!isTouch) for (const part of found) parts.push(part)
     } catch (error) {
       if (!(error instanceof OpError)) throw error
       errors.push({ OpIndex: at, What: error.what })
     }
     if (!isTouch) at += 1
   }
-  return errors.length > 0 ? { Results: null, Errors: errors } : { Results: results, Errors: null }
+  return { parts, errors }
 }
 
 const NO_RESULTS: TxnResult[] = []
 const EMPTY_RESULT: TxnResult = { KV: null, Node: null, Service: null, Check: null }
 
-function run(context: TxnContext, op: TxnOp): TxnResult[] {
+function run(context: TxnContext, op: TxnOp): TxnPart[] {
   if (op.KV !== null) return runKV(context, op.KV)
   if (op.Intention !== null) return runIntention(context, op.Intention)
   if (op.Node !== null) return runNode(contextFor(context, op.Node.Node), op.Node)
@@ -99,14 +127,15 @@ function run(context: TxnContext, op: TxnOp): TxnResult[] {
 
 /** Scopes the context to the catalog that the row belongs to: the local one or a peer's. */
 function contextFor(context: TxnContext, { PeerName }: Imported): TxnContext {
-  const { read, write, index } = context
+  const { read, write } = context
   if (!PeerName) return context
-  return { read: catalogOf(read, PeerName), write: write && writableCatalogOf(write, PeerName), index }
+  return { ...context, read: catalogOf(read, PeerName), write: write && writableCatalogOf(write, PeerName) }
 }
 
 /** @throws OpError in a read-only transaction */
-function writer({ write }: TxnContext): WriteTxn {
+function writer({ write, pins }: TxnContext): WriteTxn {
   if (write === undefined) throw new OpError('cannot insert in read-only transaction')
+  if (pins !== undefined) pins.current = undefined
   return write
 }
 
@@ -118,7 +147,7 @@ function throwIfError(error: string | undefined): void {
   if (error !== undefined) throw new OpError(error)
 }
 
-function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnResult[] {
+function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnPart[] {
   const { index, read } = context
   const { Key } = DirEnt
   const name = quoteGo(Key)
@@ -147,14 +176,14 @@ function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnResult[] {
     case 'delete-tree':
       kvDeleteTree(writer(context), index, Key)
       return NO_RESULTS
-    case 'get': {
-      const entry = entryAt(read, Key, `key ${name} doesn't exist`)
-      return [{ ...EMPTY_RESULT, KV: entry }]
-    }
+    case 'get':
+      entryAt(read, Key, `key ${name} doesn't exist`)
+      return deferRead(context, Key, false)
     case 'get-or-empty':
-      return [{ ...EMPTY_RESULT, KV: read.get('kvs', kvKey(Key)) ?? { ...DirEnt, Value: null } }]
+      if (read.entries().head(kvKey(Key)) !== undefined) return deferRead(context, Key, false)
+      return resultOf('KV', { ...DirEnt, Value: null })
     case 'get-tree':
-      return Array.from(read.prefix('kvs', kvKey(Key)), (entry) => ({ ...EMPTY_RESULT, KV: entry }))
+      return deferRead(context, Key, true)
     case 'check-session': {
       const { Session } = entryAt(read, Key, `failed to check session, key ${name} doesn't exist`)
       requireThat(
@@ -172,15 +201,22 @@ function runKV(context: TxnContext, { Verb, DirEnt }: TxnKVOp): TxnResult[] {
       return writeResult(read, Key)
     }
     case 'check-not-exists':
-      requireThat(read.get('kvs', kvKey(Key)) === undefined, `key ${name} exists`)
+      requireThat(read.entries().head(kvKey(Key)) === undefined, `key ${name} exists`)
       return NO_RESULTS
     default:
       throw new OpError(`unknown KV verb ${quoteGo(String(Verb))}`)
   }
 }
 
+function deferRead({ read, pins }: TxnContext, key: string, isTree: boolean): TxnPart[] {
+  if (pins === undefined) return NO_RESULTS
+  pins.current ??= read.entries().pin()
+  return [{ key: kvKey(key), isTree, entries: pins.current }]
+}
+
+/** The entry without its value. */
 function entryAt(read: ReadTxn, key: string, errorMessage: string): DirEntry {
-  const entry = read.get('kvs', kvKey(key))
+  const entry = read.entries().head(kvKey(key))?.entry
   if (entry === undefined) throw new OpError(errorMessage)
   return entry
 }
@@ -192,8 +228,7 @@ function requireSuccess(result: Result, errorMessage: string): void {
 
 /** The result of a write: the entry without its value, which the caller already has. */
 function writeResult(read: ReadTxn, key: string): TxnResult[] {
-  const entry = read.get('kvs', kvKey(key))
-  return entry === undefined ? NO_RESULTS : [{ ...EMPTY_RESULT, KV: { ...entry, Value: null } }]
+  return resultOf('KV', read.entries().head(kvKey(key))?.entry)
 }
 
 /** The check-and-set condition. An `expected` index of 0 means that the row must not exist. */
@@ -274,7 +309,7 @@ function runService(context: TxnContext, { Verb, Node, Service }: TxnServiceOp):
 }
 
 function runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): TxnResult[] {
-  const { index, read } = context
+  const { index, read, raisedNodes } = context
   const key = checkKey(Check.Node, Check.CheckID)
   const before = read.get('checks', key)
   const name = `check ${quoteGo(Check.CheckID)} on node ${quoteGo(Check.Node)}`
@@ -283,19 +318,19 @@ function runCheck(context: TxnContext, { Verb, Check }: TxnCheckOp): TxnResult[]
       if (before === undefined) throw new OpError(`${name} doesn't exist`)
       return resultOf('Check', before)
     case 'set':
-      throwIfError(ensureCheck(writer(context), index, Check))
+      throwIfError(ensureCheck(writer(context), index, Check, raisedNodes))
       return resultOf('Check', read.get('checks', key))
     case 'cas':
       requireThat(isUnchanged(before, Check.ModifyIndex), `failed to set ${name}, index is stale`)
       // Consul ignores the error of an invalid check here, and all servers must apply the entry identically.
-      ensureCheck(writer(context), index, Check)
+      ensureCheck(writer(context), index, Check, raisedNodes)
       return resultOf('Check', read.get('checks', key))
     case 'delete':
-      deleteCheck(writer(context), index, Check.Node, Check.CheckID)
+      deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
       return NO_RESULTS
     case 'delete-cas':
       requireThat(before?.ModifyIndex === Check.ModifyIndex, `failed to delete ${name}, index is stale`)
-      deleteCheck(writer(context), index, Check.Node, Check.CheckID)
+      deleteCheck(writer(context), index, Check.Node, Check.CheckID, raisedNodes)
       return NO_RESULTS
     default:
       throw new OpError(`unknown Check verb ${quoteGo(String(Verb))}`)

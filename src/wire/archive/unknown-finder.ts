@@ -1,5 +1,6 @@
 /** Scans a snapshot's state for data that this version does not know, without storing anything. */
 import type { WriteTxn } from '../../core/store/engine/rows.ts'
+import { PackedEntries } from '../../core/store/kv/packed-entries.ts'
 import { History } from '../../core/store/kv-history/history.ts'
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'
@@ -8,6 +9,7 @@ const discardingTxn: WriteTxn = {
   get: () => undefined,
   prefix: () => [],
   highestUnder: () => undefined,
+  entries: () => new PackedEntries(),
   by: () => [],
   tableIndex: () => 0,
   history: () => new History(),

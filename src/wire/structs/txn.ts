@@ -36,7 +36,7 @@ const txnOp = struct<TxnOp>({
   Session: pointer(struct<TxnSessionOp>({ Verb: textOf<'delete'>(), Session: session })),
 })
 
-export const txnRequest = struct<TxnRequest>({
+export const txnRequest = struct<Omit<TxnRequest, 'awaited'>>({
   ...WRITE_REQUEST,
   Ops: list(txnOp),
   WantIndex: sparse(bool),

@@ -29,7 +29,7 @@ import { destroySession, sessionsOfNode } from '../kv/session.ts'
 import { addInstanceToGateways, removeInstanceFromGateways } from '../mesh/gateway-services.ts'
 import { freeVirtualIp, withVirtualIps } from '../mesh/virtual-ip.ts'
 import { writableCatalogOf } from '../peering/imported.ts'
-import { deleteCheck, ensureCheck, raiseServicesOfNode } from './health.ts'
+import { deleteCheck, ensureCheck, type RaisedNodes, raiseServicesOfNode } from './health.ts'
 import { metadataError } from './metadata.ts'
 import { changesNode, matchesRegistration, nodeOf, sameNode, sameService, storedWeights } from './same.ts'
 import {
@@ -94,10 +94,11 @@ function register(txn: WriteTxn, index: Index, body: RegisterRequest): string | 
     if (error !== undefined) return `failed inserting service: ${error}`
   }
   const checks = body.Checks ?? []
+  const raised: RaisedNodes = new Set()
   for (const check of body.Check ? [body.Check, ...checks] : checks) {
     if (nodeKey(check.Node) !== nodeKey(body.Node))
       return `check node "${check.Node}" does not match node "${body.Node}"`
-    const error = ensureCheck(txn, index, check)
+    const error = ensureCheck(txn, index, check, raised)
     if (error !== undefined) return `failed inserting check: ${error} on node "${check.Node}"`
   }
   return undefined

@@ -13,12 +13,20 @@ import { destroySession, sessionsOfCheck } from '../kv/session.ts'
 import { sameCheck } from './same.ts'
 import { kindIndexKey, raiseServiceIndexes, serviceIndexKey } from './service-indexes.ts'
 
+/** The nodes whose services a command has raised already. Without it, many node checks would each visit them all. */
+export type RaisedNodes = Set<string>
+
 /**
  * Inserts or updates a check. An unchanged check raises no index, but a critical one invalidates its sessions even if
  * it was already critical.
  * @returns an error message, or undefined on success
  */
-export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): string | undefined {
+export function ensureCheck(
+  txn: WriteTxn,
+  index: Index,
+  wanted: HealthCheck,
+  raised?: RaisedNodes,
+): string | undefined {
   const key = checkKey(wanted.Node, wanted.CheckID)
   const before = txn.get('checks', key)
   if (txn.get('nodes', nodeKey(wanted.Node)) === undefined) return 'Missing node registration'
@@ -36,7 +44,7 @@ export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): s
   const isSame = before !== undefined && sameCheck(before, check)
   if (!isSame) {
     if (service !== undefined) raiseServiceIndexes(txn, index, service.Service)
-    else raiseServicesOfNode(txn, index, wanted.Node)
+    else raiseOnce(txn, index, wanted, raised)
   }
   if (check.Status === 'critical') destroySessions(txn, index, check)
   if (isSame) return undefined
@@ -46,12 +54,18 @@ export function ensureCheck(txn: WriteTxn, index: Index, wanted: HealthCheck): s
 }
 
 /** Removes a check, if it exists, and invalidates its sessions. */
-export function deleteCheck(txn: WriteTxn, index: Index, nodeName: string, checkId: string): void {
+export function deleteCheck(
+  txn: WriteTxn,
+  index: Index,
+  nodeName: string,
+  checkId: string,
+  raised?: RaisedNodes,
+): void {
   const key = checkKey(nodeName, checkId)
   const check = txn.get('checks', key)
   if (check === undefined) return
   if (check.ServiceID === '') {
-    raiseServicesOfNode(txn, index, check.Node)
+    raiseOnce(txn, index, check, raised)
     raiseTableIndex(txn, 'services', index)
   } else {
     raiseTableIndex(txn, serviceIndexKey(check.ServiceName), index)
@@ -66,6 +80,14 @@ export function deleteCheck(txn: WriteTxn, index: Index, nodeName: string, check
 /** Raises the index of every service on a node, since node-level changes affect them all. */
 export function raiseServicesOfNode(txn: WriteTxn, index: Index, nodeName: string): void {
   for (const row of txn.prefix('services', nodePrefix(nodeName))) raiseServiceIndexes(txn, index, row.Service)
+}
+
+/** A service that the command adds later raises its own indexes. */
+function raiseOnce(txn: WriteTxn, index: Index, { PeerName = '', Node }: HealthCheck, raised?: RaisedNodes): void {
+  const key = `${PeerName}\0${nodeKey(Node)}`
+  if (raised?.has(key)) return
+  raised?.add(key)
+  raiseServicesOfNode(txn, index, Node)
 }
 
 function destroySessions(txn: WriteTxn, index: Index, check: HealthCheck): void {

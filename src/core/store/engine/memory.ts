@@ -11,6 +11,7 @@ import { History, type HistoryView } from '../kv-history/history.ts'
 import { ObjectRows, type RowMap, type RowMapView } from './row-map.ts'
 import type {
   Change,
+  EntriesView,
   Freeze,
   Indexes,
   IndexName,
@@ -67,6 +68,10 @@ class Reader<H extends HistoryView> implements ReadTxn {
 
   highestUnder(prefix: string, known: number, table: 'kvs' | 'tombstones' = 'kvs'): number | undefined {
     return this.tables[table].highestUnder?.(prefix, known)
+  }
+
+  entries(): EntriesView {
+    return this.tables.kvs as RowMapViews['kvs'] & EntriesView
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {

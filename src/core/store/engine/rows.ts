@@ -22,6 +22,7 @@ import type { Resource } from '../../../model/resource.ts'
 import type { Session } from '../../../model/session.ts'
 import type { UnknownRecord } from '../../../model/snapshot.ts'
 import type { SystemMetadata } from '../../../model/system-metadata.ts'
+import type { Entries, PinnedEntries } from '../../../model/txn.ts'
 import type { FreeVirtualIp, ServiceVirtualIp } from '../../../model/virtual-ip.ts'
 import type { History, HistoryView } from '../kv-history/history.ts'
 
@@ -155,12 +156,19 @@ export interface ReadTxn {
    * @param table `tombstones` for the Index of the tombstones instead
    */
   highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined
+  /** The KV table, for reads that need no values or that outlast this transaction. They are not watched. */
+  entries(): EntriesView
   /** Rows whose index key starts with `prefix`, in index order. */
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */
   tableIndex(name: string): number
   /** The KV history. It is not a table: it has no watches, and its changes are neither listed nor rolled back. */
   history(): HistoryView
+}
+
+export interface EntriesView extends Entries {
+  /** Takes constant time, and is allowed inside a write. */
+  pin(): PinnedEntries
 }
 
 export interface WriteTxn extends ReadTxn {

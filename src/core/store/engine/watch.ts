@@ -4,7 +4,7 @@
  * watchers, and zero when there are none.
  */
 import type { HistoryView } from '../kv-history/history.ts'
-import type { Change, DeletedRange, Indexes, IndexName, ReadTxn, TableName, Tables } from './rows.ts'
+import type { Change, DeletedRange, EntriesView, Indexes, IndexName, ReadTxn, TableName, Tables } from './rows.ts'
 import { tableIndexKey } from './tables.ts'
 
 /**
@@ -49,6 +49,10 @@ export class TracingTxn implements ReadTxn {
   highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined {
     this.watchSet.prefixes.add(`kvs\0${prefix}`)
     return this.txn.highestUnder(prefix, known, table)
+  }
+
+  entries(): EntriesView {
+    return this.txn.entries()
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {

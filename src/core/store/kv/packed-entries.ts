@@ -16,10 +16,11 @@ import { assert } from '../../../base/assert.ts'
 import { type Cursor, OrderedMap, type OrderedSnapshot, type OrderedView } from '../../../base/ordered-map.ts'
 import { byteKey, isAscii, textFromByteKey } from '../../../base/text.ts'
 import type { DirEntry } from '../../../model/kv.ts'
+import type { EntryHead, PinnedEntries } from '../../../model/txn.ts'
 import { hashKey, type Keyed, KeyHash } from '../engine/key-hash.ts'
 import { RetiredRecords } from '../engine/retired.ts'
 import type { RowMap, RowMapSnapshot } from '../engine/row-map.ts'
-import type { DeletedRange } from '../engine/rows.ts'
+import type { DeletedRange, EntriesView } from '../engine/rows.ts'
 import { LatestWrites } from './latest-writes.ts'
 
 const HEADER_BYTES = 44
@@ -73,7 +74,7 @@ const expiryWords = new Uint32Array(expiryDoubles.buffer)
 
 const padded = (bytes: number) => (bytes + 3) & ~3
 
-export class PackedEntries implements RowMap<DirEntry>, Keyed {
+export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   readonly copies = true
   private readonly arena = new Arena()
   private readonly order = new OrderedMap<number>()
@@ -125,6 +126,19 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
 
   under(prefix: string, after?: string): Iterable<DirEntry> {
     return new Entries(this.order, this.reader, prefix, after)
+  }
+
+  head(key: string): EntryHead | undefined {
+    const address = this.find(key)
+    return address < 0 ? undefined : this.reader.head(key, address)
+  }
+
+  heads(prefix: string): Iterable<EntryHead> {
+    return this.reader.heads(this.order, prefix)
+  }
+
+  pin(): PinnedEntries {
+    return this.snapshot()
   }
 
   highestUnder(prefix: string, known: number): number | undefined {
@@ -237,7 +251,7 @@ export class PackedEntries implements RowMap<DirEntry>, Keyed {
     return address
   }
 
-  snapshot(): RowMapSnapshot<DirEntry> {
+  snapshot(): RowMapSnapshot<DirEntry> & EntriesView {
     const view = this.order.snapshot()
     const release = this.retired.open(view)
     return new PackedSnapshot(view, this.reader, this.latest, () => {
@@ -308,7 +322,16 @@ class EntryReader {
     return true
   }
 
-  entry(key: string, address: number): DirEntry {
+  head(key: string, address: number): EntryHead {
+    const length = this.arena.page(address).u32[(this.arena.offset(address) >>> 2) + 8]!
+    return { entry: this.entry(key, address, false), valueBytes: Math.max(0, length - 1) }
+  }
+
+  *heads(view: OrderedView<number>, prefix: string): Generator<EntryHead> {
+    for (const cursor = view.cursor(prefix); cursor.next(); ) yield this.head(cursor.key, cursor.value!)
+  }
+
+  entry(key: string, address: number, withValue = true): DirEntry {
     const page = this.arena.page(address)
     const { u32, f64 } = page
     const at = this.arena.offset(address)
@@ -323,7 +346,7 @@ class EntryReader {
       LockIndex: f64[(at >>> 3) + 2]!,
       Key: u32[(at >>> 2) + 10]! >= ASCII_KEY ? key : textFromByteKey(key),
       Flags: low === 0 && high === 0 ? 0n : (BigInt(high) << 32n) | BigInt(low),
-      Value: length < 0 ? null : this.bytes(page, isExpiring ? rest + EXPIRY_BYTES : rest, length),
+      Value: length < 0 || !withValue ? null : this.bytes(page, isExpiring ? rest + EXPIRY_BYTES : rest, length),
       Session: sessionLength === 0 ? '' : textFromByteKey(readByteKey(page.u8, body, sessionLength)),
       CreateIndex: f64[at >>> 3]!,
       ModifyIndex: f64[(at >>> 3) + 1]!,
@@ -387,11 +410,13 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
   }
 }
 
-class PackedSnapshot implements RowMapSnapshot<DirEntry> {
+class PackedSnapshot implements RowMapSnapshot<DirEntry>, EntriesView {
   private readonly view: OrderedSnapshot<number>
   private readonly reader: EntryReader
   private readonly latest: LatestWrites
-  private onRelease: (() => void) | undefined
+  private readonly onRelease: () => void
+  /** This snapshot and its pins, until each is released. */
+  private readonly holders = new Set<object>([this])
 
   constructor(view: OrderedSnapshot<number>, reader: EntryReader, latest: LatestWrites, onRelease: () => void) {
     this.view = view
@@ -413,9 +438,33 @@ class PackedSnapshot implements RowMapSnapshot<DirEntry> {
     return this.latest.highestUnder(prefix, known, (key) => this.get(key)?.ModifyIndex)
   }
 
+  head(key: string): EntryHead | undefined {
+    const address = this.view.get(key)
+    return address === undefined ? undefined : this.reader.head(key, address)
+  }
+
+  heads(prefix: string): Iterable<EntryHead> {
+    return this.reader.heads(this.view, prefix)
+  }
+
+  pin(): PinnedEntries {
+    const pinned: PinnedEntries = {
+      get: (key) => this.get(key),
+      head: (key) => this.head(key),
+      heads: (prefix) => this.heads(prefix),
+      release: () => this.drop(pinned),
+    }
+    this.holders.add(pinned)
+    return pinned
+  }
+
   release(): void {
+    this.drop(this)
+  }
+
+  private drop(holder: object): void {
+    if (!this.holders.delete(holder) || this.holders.size > 0) return
     this.view.release()
-    this.onRelease?.()
-    this.onRelease = undefined
+    this.onRelease()
   }
 }

@@ -4,7 +4,7 @@
  * Sessions and coordinates are never imported; all other tables are shared. Source: `PeerName` in Consul's
  * agent/consul/state/catalog.go.
  */
-import type { Indexes, IndexName, ReadTxn, TableName, Tables, WriteTxn } from '../engine/rows.ts'
+import type { EntriesView, Indexes, IndexName, ReadTxn, TableName, Tables, WriteTxn } from '../engine/rows.ts'
 import { fold } from '../engine/tables.ts'
 
 type Catalog = 'nodes' | 'services' | 'checks'
@@ -71,6 +71,10 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
 
   highestUnder(prefix: string, known: number, table?: 'kvs' | 'tombstones'): number | undefined {
     return this.txn.highestUnder(prefix, known, table)
+  }
+
+  entries(): EntriesView {
+    return this.txn.entries()
   }
 
   by<I extends IndexName>(index: I, prefix: string): Iterable<Tables[Indexes[I]]> {

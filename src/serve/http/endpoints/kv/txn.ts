@@ -4,7 +4,7 @@
  */
 
 import { quoteGo } from '../../../../base/go-flags.ts'
-import type { HttpResponse } from '../../../../host/host.ts'
+import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
 import type { Node, NodeService } from '../../../../model/catalog.ts'
 import type { HealthCheck } from '../../../../model/health.ts'
 import { isPut } from '../../../../model/kv-expiry.ts'
@@ -19,7 +19,7 @@ import {
   type TxnResult,
 } from '../../../../model/txn.ts'
 import { bytes, exactUint64, list, struct, text, textOf, uint64 } from '../../../../wire/json/decode.ts'
-import { jsonText } from '../../../../wire/json/json.ts'
+import { indentJson, jsonText, lineBreak } from '../../../../wire/json/json.ts'
 import { bareCheckJson, bareServiceJson, kvJson, nodeJson } from '../../../../wire/json/rows.ts'
 import { readJson } from '../../decode/json-body.ts'
 import { checkOf, nodeOf, serviceOf, txnCheck, txnNode, txnService } from '../../decode/txn-bodies.ts'
@@ -31,6 +31,10 @@ import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
 
 const LIMIT_DOCS = 'https://www.consul.io/docs/agent/options.html#txn_max_req_len'
+/** Longer results are encoded in chunks of this size, as the client reads them. */
+const CHUNK_CHARS = 256 << 10
+/** The indentation of a result. */
+const RESULT_DEPTH = 2
 
 export async function txn(exchange: Exchange): Promise<HttpResponse> {
   const { ops, writes } = convert(exchange, await decode(exchange))
@@ -43,7 +47,7 @@ export async function txn(exchange: Exchange): Promise<HttpResponse> {
   const WantIndex = isFenced || expires || undefined
   const args = { Datacenter: datacenter(exchange), Token: token(exchange), Ops: ops, WantIndex }
   return exchange.backend.call('Txn.Apply', args).then((reply) => {
-    const response = jsonCompact(exchange, `{${responseJson(reply)}}`, reply.Errors === null ? 200 : 409)
+    const response = txnResponse(exchange, reply, '')
     if (isFenced) withFencingToken(response, reply.AppliedIndex)
     if (!expires) return response
     return confirmExpiry(response, { written: reply.Errors === null, hasIndex: reply.AppliedIndex !== undefined })
@@ -172,8 +176,7 @@ function kvOf({ context }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnO
 
 function readResponse(exchange: Exchange, reply: TxnReadResponse): HttpResponse {
   const { KnownLeader, LastContact } = reply
-  const body = `{${responseJson(reply)},${metaFields(reply, '')}}`
-  const response = jsonCompact(exchange, body, reply.Errors === null ? 200 : 409)
+  const response = txnResponse(exchange, reply, `,${metaFields(reply, '')}`)
   response.headers.push(
     'X-Consul-Knownleader',
     String(KnownLeader),
@@ -183,13 +186,35 @@ function readResponse(exchange: Exchange, reply: TxnReadResponse): HttpResponse 
   return response
 }
 
-function responseJson({ Results, Errors }: TxnResponse): string {
-  const results = Results === null ? 'null' : `[${Results.map(resultJson).join(',')}]`
-  const errors =
-    Errors === null
-      ? 'null'
-      : `[${Errors.map(({ OpIndex, What }) => `{"OpIndex":${OpIndex},"What":${jsonText(What)}}`).join(',')}]`
-  return `"Results":${results},"Errors":${errors}`
+/** @param moreFields compact JSON of further fields, with a leading comma */
+function txnResponse(exchange: Exchange, { Results, Errors }: TxnResponse, moreFields: string): HttpResponse {
+  const errors = Errors?.map(({ OpIndex, What }) => `{"OpIndex":${OpIndex},"What":${jsonText(What)}}`)
+  const withResults = (results: string) => {
+    const body = `{"Results":${results},"Errors":${errors === undefined ? 'null' : `[${errors.join(',')}]`}${moreFields}}`
+    return jsonCompact(exchange, body, errors === undefined ? 200 : 409)
+  }
+  if (Results === null) return withResults('null')
+  const head: string[] = []
+  for (let chars = 0; head.length < Results.length && chars < CHUNK_CHARS; chars += head.at(-1)!.length)
+    head.push(resultJson(Results[head.length]!))
+  if (head.length === Results.length) return withResults(`[${head.join(',')}]`)
+  const frame = withResults('[0]')
+  return { ...frame, body: resultChunks(frame.body as string, Results, exchange.depth >= 0) }
+}
+
+/** @param frame the body, whose first `0` stands for the results */
+function* resultChunks(frame: string, results: readonly TxnResult[], pretty: boolean): Generator<string> & BodyChunks {
+  const placeholder = frame.indexOf('0')
+  const separator = pretty ? `,${lineBreak(RESULT_DEPTH)}` : ','
+  let chunk = frame.slice(0, placeholder)
+  for (const [i, result] of results.entries()) {
+    const text = resultJson(result)
+    chunk += (i === 0 ? '' : separator) + (pretty ? indentJson(text, RESULT_DEPTH) : text)
+    if (chunk.length < CHUNK_CHARS) continue
+    yield chunk
+    chunk = ''
+  }
+  yield chunk + frame.slice(placeholder + 1)
 }
 
 function resultJson({ KV, Node, Service, Check }: TxnResult): string {
