@@ -5,6 +5,7 @@
  */
 
 import { startActivity } from '../base/activity.ts'
+import { containment } from '../base/containment.ts'
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
 import {
@@ -85,10 +86,28 @@ function plausible(counts: Counts): boolean {
 
 export function makeDns(backend: Backend, options: DnsOptions): Dns {
   const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
+  const contain = containment({ now: () => backend.now(), metrics: backend.registry }, backend.log)
   let waiting = 0
   const names = backend.registry.sample('dns.domain_query', { node: backend.self.nodeName })
   const staleReplies = backend.registry.counter('dns.stale_queries')
   const addresses = backend.registry.sample('dns.ptr_query', { node: backend.self.nodeName })
+
+  /** Never throws or rejects. */
+  function handleOrFail(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
+    try {
+      const response = handle(bytes, network, clientIp)
+      return response instanceof Promise ? response.catch((error: unknown) => serverFailure(bytes, error)) : response
+    } catch (error) {
+      return serverFailure(bytes, error)
+    }
+  }
+
+  /** Uses only the header, since the exception may come from the rest of the query. */
+  function serverFailure(bytes: Uint8Array, error: unknown): Uint8Array | undefined {
+    contain('dns', error)
+    const header = decodeHeader(bytes)
+    return header && errorResponse(header.id, replyFlags(header.flags), RCODE.serverFailure, [])
+  }
 
   function handle(bytes: Uint8Array, network: Network, clientIp: string): DnsReply {
     startActivity(() => ({ name: 'DNS query', from: clientIp }))
@@ -279,11 +298,10 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
 
   function internalError(request: Message, error: unknown): Uint8Array {
     const [question] = request.questions
-    backend.log.error('failed to answer DNS query', {
-      name: question?.name,
-      type: question?.type,
-      error: String(error),
-    })
+    const fields = { name: question?.name, type: question?.type }
+    if (error instanceof ConsulError)
+      backend.log.error('failed to answer DNS query', { ...fields, error: String(error) })
+    else contain('dns', error, fields)
     const message: Message = {
       id: request.id,
       flags: replyFlags(request.flags) | FLAG.authoritative | RCODE.serverFailure,
@@ -297,8 +315,8 @@ export function makeDns(backend: Backend, options: DnsOptions): Dns {
   }
 
   return {
-    udp: (message, clientIp = '') => handle(message, 'udp', clientIp),
-    tcp: (message, clientIp = '') => handle(message, 'tcp', clientIp),
+    udp: (message, clientIp = '') => handleOrFail(message, 'udp', clientIp),
+    tcp: (message, clientIp = '') => handleOrFail(message, 'tcp', clientIp),
   }
 }
 

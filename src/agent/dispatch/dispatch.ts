@@ -3,11 +3,13 @@
  * the leader (leader-calls.ts), token resolution, consistency (freshness.ts), reading (local-reads.ts), and proposing to
  * Raft. The methods themselves are defined in core/methods.
  */
+
 import { startActivity } from '../../base/activity.ts'
 import type { Log } from '../../base/log.ts'
 import type { Instant } from '../../base/units.ts'
 import { requirePermission } from '../../core/acl/denied.ts'
 import { requestUse } from '../../core/methods/feature-uses.ts'
+import { PendingWork } from '../../core/methods/pending-work.ts'
 import type { Env, MethodTable, Write } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
@@ -20,6 +22,7 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
 import type { FeatureGate } from './feature-gate.ts'
+import { finishWork } from './finish-work.ts'
 import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
 import type { KvRestores } from './kv-restore.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
@@ -138,6 +141,7 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     args: Args<M>,
     context: CallContext,
     waitingSince?: Instant,
+    isChecked = false,
   ): Promise<Reply<M>> {
     const found = resolveRequestToken(args)
     const { authorizer } = found instanceof Promise ? await found : found
@@ -146,18 +150,23 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
     startActivity(context.activity)
     const proposal = store.read((txn) => definition.propose(txn, args, authorizer, env))
     if ('response' in proposal) return proposal.response
+    if (proposal.check !== undefined && !isChecked) {
+      await finishWork(host, store.read(proposal.check))
+      return writeNow(definition, args, context, waitingSince, true)
+    }
     const conflict = deps.pendingWrites?.conflict(proposal.command) ?? deps.kvRestores?.conflict(proposal.command)
     if (conflict !== undefined) {
       const since = waitingSince ?? host.now()
       if (host.now() - since > config.rpcHoldTimeout) throw new ConsulError('refused', CONTENDED)
       await conflict
-      return writeNow(definition, args, context, since)
+      return writeNow(definition, args, context, since, isChecked)
     }
     const outcome = replica.propose(proposal.command, authorizer.accessor)
     proposal.onProposed?.(outcome)
     const { index, result } = await outcome
     if (result.kind === 'failed') throw new ConsulError('refused', (definition.errorPrefix ?? '') + result.message)
-    return proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
+    const reply = proposal.done ?? definition.reply(result, proposal.command, index, authorizer, store, args)
+    return reply instanceof PendingWork ? finishWork(host, reply) : reply
   }
 
   /** Counts only known datacenters: the name comes from the caller and becomes a metric label. */

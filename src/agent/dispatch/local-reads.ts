@@ -2,9 +2,11 @@
  * Runs read methods against this thread's state store, once routing has decided that it may serve them: confirms
  * leadership if necessary, resolves the token, blocks, and sets the query metadata.
  */
+
 import { startActivity } from '../../base/activity.ts'
 import { type Index, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
+import { PendingWork } from '../../core/methods/pending-work.ts'
 import {
   type FoundOnce,
   isFailover,
@@ -20,6 +22,7 @@ import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resol
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { callTargets } from './failover.ts'
+import { finishWork } from './finish-work.ts'
 import type { Freshness } from './freshness.ts'
 import { makeReads } from './reads.ts'
 import { timed } from './timed.ts'
@@ -180,7 +183,8 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
   ): Promise<Reply<M>> {
     meters.query.add(1)
     if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
-    const found = await runOnce(definition, args)
+    const started = await runOnce(definition, args)
+    const found = started instanceof PendingWork ? await finishWork(host, started, context.signal) : started
     if (!isFailover<M>(found)) return freshness.withContact<M>(found)
     const { failoverTargets, isFinal } = found
     const callTarget = (target: number, signal: CancelSignal) =>
@@ -204,7 +208,8 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     peek(method, definition, args) {
       if (definition.kind === 'once') {
         const start = host.now()
-        const found = runOnceNow(definition, args)
+        const started = runOnceNow(definition, args)
+        const found = started instanceof PendingWork ? started.peek() : started
         if (found === undefined || isFailover<typeof method>(found)) return undefined
         meters.readTimer(method)?.add(host.now() - start)
         return freshness.withContact<typeof method>(found)

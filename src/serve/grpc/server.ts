@@ -3,6 +3,7 @@
  * connections that a listener has accepted and secured. One timer sweeps all connections, so an idle call costs only
  * memory. Compression is not supported.
  */
+import { containment } from '../../base/containment.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
@@ -51,6 +52,7 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
   const owner: ConnectionOwner = {
     ...{ host, limits, meters, observe, log },
     reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
+    contain: containment(host, log),
     requestBytes: 0,
     methodAt(path) {
       if (stopping !== undefined) throw STOPPING

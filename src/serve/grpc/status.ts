@@ -31,11 +31,6 @@ export function statusOf(error: unknown, fallback: number = GRPC.unknown): GrpcE
   return Object.assign(new GrpcError(fallback, messageOf(error)), { cause: error })
 }
 
-/** Whether an error is an operating failure, as opposed to a bug. */
-export function isExpected(error: unknown): boolean {
-  return error instanceof GrpcError || error instanceof ProtobufError || error instanceof ConsulError
-}
-
 const UNIT_MS: Record<string, number> = { H: 3_600_000, M: 60_000, S: 1_000, m: 1, u: 1e-3, n: 1e-6 }
 
 /** Parses a `grpc-timeout` header. @throws GrpcError */

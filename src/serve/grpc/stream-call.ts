@@ -1,8 +1,9 @@
 /** One gRPC call on an HTTP/2 stream: message framing, flow control, the deadline and the final status. */
+
 import { type Activity, startActivity } from '../../base/activity.ts'
+import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
-import { messageOf } from '../../base/message-of.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { frameParts, GRPC, GrpcError, MessageReader, messageHeader } from '../../wire/grpc/frames.ts'
@@ -12,7 +13,7 @@ import type { ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { CallListener, FramedCall, GrpcMethod, ServerCall } from './call.ts'
 import { GRPC_LIMITS, type GrpcLimits } from './limits.ts'
-import { isExpected, parseTimeout, statusOf } from './status.ts'
+import { parseTimeout, statusOf } from './status.ts'
 
 /** `send` reports backpressure from this many unsent bytes. */
 const HIGH_WATER_BYTES = 64 << 10
@@ -44,6 +45,7 @@ export interface ServerState {
   readonly observe: CallObserver | undefined
   readonly log: Log
   readonly reportLimit: ReportLimit
+  readonly contain: Contain
   /** @throws GrpcError if the method is not served */
   methodAt(path: string): GrpcMethod<FramedCall>
   /** The size of all incomplete request messages. */
@@ -158,6 +160,7 @@ export class StreamCall implements FramedCall, StreamHandler {
   }
 
   end(error?: GrpcError): void {
+    if (error?.cause !== undefined) this.#owner.server.contain('grpc', error.cause, { method: this.path })
     if (this.#ended) return
     this.#error = error
     this.#release(error?.status ?? GRPC.ok)
@@ -275,9 +278,6 @@ export class StreamCall implements FramedCall, StreamHandler {
   }
 
   #fail(error: unknown): void {
-    if (!isExpected(error)) {
-      this.#owner.server.log.error('gRPC method failed', { method: this.path, error: messageOf(error) })
-    }
     this.end(statusOf(error))
   }
 

@@ -21,6 +21,7 @@ import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body
 import { compressedBody } from './framework/cached-body.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
+import { exceptionReporter, reportingChunks } from './framework/exceptions.ts'
 import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
 import { requestToken } from './framework/options.ts'
 import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery, pathOf } from './framework/params.ts'
@@ -112,6 +113,7 @@ const KEY_PAGE = /^(?!\/v1\/).*\/kv\//
 
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
   const log = backend.log.named('http')
+  const reportException = exceptionReporter(backend)
   const router = makeRouter(ROUTES)
   const timer = makeTimers(backend.registry)
   const context: HttpContext = {
@@ -147,6 +149,20 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   return handle
 
   function handle(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
+    try {
+      return routeRequest(request)
+    } catch (error) {
+      return internalError(error)
+    }
+  }
+
+  /** For an exception outside an endpoint's handler. */
+  function internalError(error: unknown): HttpResponse {
+    reportException(error)
+    return plain(500, failureOf(error).text)
+  }
+
+  function routeRequest(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
     const { url } = request
     const queryStart = url.indexOf('?')
     const decoded = decodePath(pathOf(queryStart < 0 ? url : url.slice(0, queryStart)), printableOnly)
@@ -282,7 +298,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     // A client disconnect or an agent shutdown is not an error.
     if ((status >= 500 || status === 403) && !exchange.disconnected && !isShuttingDown(error))
       logRequestError(exchange, text)
-    if (unexpected) log.error('Unexpected failure', { error: error instanceof Error ? error.stack : String(error) })
+    if (unexpected) reportException(error)
     const response = plain(status, text)
     if (exchange.metaOnFailure) pushMeta(response.headers, NO_META)
     if (exchange.missOnFailure) response.headers.push('X-Cache', 'MISS')
@@ -315,8 +331,16 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     start: Instant,
     response: HttpResponse,
   ): HttpResponse | Promise<HttpResponse> {
-    const result = finalize(request, response)
-    if (result instanceof Promise) return result.finally(() => record(request, route, start))
+    const { body } = response
+    if (typeof body === 'object' && !(body instanceof Uint8Array) && Symbol.iterator in body)
+      response.body = reportingChunks(body, reportException)
+    let result: HttpResponse | Promise<HttpResponse>
+    try {
+      result = finalize(request, response)
+    } catch (error) {
+      result = internalError(error)
+    }
+    if (result instanceof Promise) return result.catch(internalError).finally(() => record(request, route, start))
     record(request, route, start)
     return result
   }

@@ -8,9 +8,11 @@
  * end the rest; a failed read is retried with backoff. The event's ID holds the position of every read, from which a
  * reconnecting client resumes.
  */
+
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { Route } from '../../framework/endpoint.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'
+import { exceptionReporter } from '../../framework/exceptions.ts'
 import { type Exchange, type Handler, isFiltered } from '../../framework/exchange.ts'
 import { requestToken } from '../../framework/options.ts'
 import { cleanPath, decodePath } from '../../framework/params.ts'
@@ -68,8 +70,12 @@ async function followMany(exchange: Exchange, streaming: readonly Route[]): Prom
     // The send buffer is full: disconnect the slow client. It gets the current state when it reconnects.
     if (!stream.push(`id: ${id}\ndata: ${data}\n\n`)) stream.end()
   }
-  for (const at of reads.keys()) void followOne(exchange, stream, reads[at]!, (...event) => emit(at, ...event))
-  void sendKeepalives(exchange, stream)
+  const fail = (error: unknown) => {
+    exceptionReporter(exchange.backend)(error)
+    stream.end()
+  }
+  for (const at of reads.keys()) followOne(exchange, stream, reads[at]!, (...event) => emit(at, ...event)).catch(fail)
+  sendKeepalives(exchange, stream).catch(fail)
   // If the token is invalid from the start, the reads fail but the stream stays open: ending it would make clients
   // reconnect in a loop.
   let wasValid = false

@@ -1,0 +1,75 @@
+/** Small requests that would cost a server far more than their size, sent through a client agent under default deny. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { NESTING_MAX, REQUEST_LIMITS } from '../../../src/model/request-limits.ts'
+import { type SecuredAgent, secured } from '../../support/secured.ts'
+
+const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
+
+suite('expensive requests', { timeout: 180_000 }, () => {
+  const cluster = secured()
+  let server: SecuredAgent
+  let client: SecuredAgent
+  let narrow = ''
+
+  before(async () => {
+    server = await cluster.start({ kind: 'ours', name: 'server', server: true })
+    client = await cluster.start({ kind: 'ours', name: 'client', lan: [server] })
+    await cluster.until('the client', async () => (await client.request('GET', '/v1/acl/token/self')).status === 200)
+    await client.must('PUT', '/v1/acl/policy', { Name: 'own', Rules: 'key_prefix "own" { policy = "write" }' })
+    const token = { Policies: [{ Name: 'own' }] }
+    narrow = (await client.must<{ SecretID: string }>('PUT', '/v1/acl/token', token)).SecretID
+  })
+  after(() => cluster.stop())
+
+  test('the deepest accepted value is streamed to a client agent, and a deeper one is refused', async () => {
+    const register = (Config: unknown) => {
+      const Service = { Kind: 'connect-proxy', Service: 'p', Port: 1, Proxy: { DestinationServiceName: 'web', Config } }
+      return client.request('PUT', '/v1/catalog/register', { Node: 'n', Address: '10.0.0.1', Service })
+    }
+    // The body, the service and the proxy are three levels.
+    const Config = nested(NESTING_MAX - 3)
+    assert.equal((await register(Config)).status, 200)
+    const { body, headers } = await client.request('GET', '/v1/health/connect/web?index=1')
+    assert.equal(headers['x-consul-query-backend'], 'streaming')
+    assert.deepEqual(JSON.parse(body)[0].Service.Proxy.Config, Config)
+    const refused = await register({ Config })
+    assert.deepEqual([refused.status, refused.body], [400, 'Request decode failed: exceeded max depth of 64 levels'])
+  })
+
+  test('many checks are refused by their number or their token, and their copies of tags are limited', async () => {
+    const register = (count: number, token?: string, Tags: string[] = []) => {
+      const Checks = Array.from({ length: count }, (_, n) => ({ Name: `c${n}`, ServiceID: 'db' }))
+      const body = { Node: 'many', Address: '10.0.0.2', Service: { Service: 'db', Tags }, Checks }
+      return client.request('PUT', '/v1/catalog/register', body, token)
+    }
+    const tooMany = await register(REQUEST_LIMITS.objects, '')
+    assert.deepEqual([tooMany.status, tooMany.body], [413, 'Request body too large: it has more than 8192 objects'])
+    assert.equal((await register(3000, '')).status, 403)
+    assert.equal((await register(3000)).status, 200)
+    assert.match((await register(1000, undefined, ['x'.repeat(100_000)])).body, /Registration too large/)
+  })
+
+  test('a transaction returns large trees whole, nothing that is unreadable, and no unbounded repeats', async () => {
+    const value = 'x'.repeat(300_000)
+    for (let n = 0; n < 5; n++) await client.must('PUT', `/v1/kv/big/${n}`, value)
+    const set = { KV: { Verb: 'set', Key: 'own' } }
+    const tree = { KV: { Verb: 'get-tree', Key: 'big/' } }
+    const trees = Array(127).fill(tree)
+    type Response = { Results: { KV: { Key: string; Value: string | null } }[] }
+    const keysOf = async (ops: unknown[], token: string) =>
+      (await client.must<Response>('PUT', '/v1/txn', ops, token)).Results.map(({ KV }) => KV.Key)
+
+    assert.equal((await server.request('PUT', '/v1/txn', [set, ...trees])).status, 413)
+    assert.equal((await server.request('GET', '/v1/kv/own')).status, 404)
+    assert.deepEqual(await keysOf(trees, ''), [])
+    assert.deepEqual(await keysOf([set, ...trees], narrow), ['own'])
+    for (const ops of [[tree], [set, tree]]) {
+      const { Results } = await client.must<Response>('PUT', '/v1/txn', ops)
+      const found = Results.filter(({ KV }) => KV.Value === btoa(value))
+      assert.equal(found.length, 5)
+      const { body } = await server.request('PUT', '/v1/txn?pretty', ops)
+      assert.ok(body === `${JSON.stringify(JSON.parse(body), null, 4)}\n`)
+    }
+  })
+})
