@@ -2,6 +2,7 @@
  * Assembles one agent: its identity, data directory, cluster role (server.ts or client.ts) and listeners. Embedders use
  * the `Agent` returned here. Consul's own semantics are implemented in lower layers.
  */
+
 import { close, Disposables, stop as stopPart } from '../base/disposables.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
@@ -22,6 +23,7 @@ import { bindGrpcPorts } from './grpc/ports.ts'
 import { openDns, openHttp } from './listeners.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { findNodeId } from './node-id.ts'
+import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
 import { watchExpiry } from './tls/expiry.ts'
 import { makeHandshakeLog } from './tls/handshake-log.ts'
@@ -130,6 +132,7 @@ export async function startAgentOn(
     grpc.open(audit)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)
+    disposables.defer(logStalls(host, backend))
     node.opened()
     await node.joinAtStart()
     let ready: Promise<void> | undefined

@@ -12,6 +12,7 @@ import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-settings.ts'
 import type { Memory } from './process/memory.ts'
+import type { Stall } from './process/stalls.ts'
 import type { TlsServer } from './tls/options.ts'
 
 export type Cancel = () => void
@@ -518,6 +519,8 @@ export interface Host {
   memory?: Memory
   /** Absent if other threads cannot serve this host's listeners. */
   threads?: Threads
+  /** Reports long pauses of this thread's event loop. Absent in virtual time. */
+  watchStalls?(listener: (stall: Stall) => void): Cancel
   log: Log
   /** The metrics registry of this host. */
   metrics: Metrics

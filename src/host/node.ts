@@ -18,6 +18,7 @@ import { lazyModule } from './process/descriptors.ts'
 import { machineId } from './process/machine-id.ts'
 import { processMemory } from './process/memory.ts'
 import { openProfiler } from './process/profiler.ts'
+import { watchStalls } from './process/stalls.ts'
 import { busyMeter } from './workers/thread.ts'
 
 /** Read once, because the global is an accessor. */
@@ -91,6 +92,7 @@ export function nodeHost(log: Log): Host {
     capture: async (request) => (await import('./process/capture.ts')).captureOutput(request),
     profiler: openProfiler(),
     memory: processMemory,
+    watchStalls,
     ...(hasLibc() && { threads: { usableCores, spareMemoryBytes, idleCpuMs, busyMeter } }),
     hostname,
     uptimeMs: () => uptime() * 1000,

@@ -1,4 +1,5 @@
 /** Runs the pending work of a method to its end, and yields to the event loop between time slices. */
+import { currentActivity, startActivity } from '../../base/activity.ts'
 import type { PendingWork } from '../../core/methods/pending-work.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -11,8 +12,10 @@ export async function finishWork<T>(
   { slices, release }: PendingWork<T>,
   signal?: CancelSignal,
 ): Promise<T> {
+  const activity = currentActivity()
   try {
     for (;;) {
+      startActivity(activity)
       const until = host.now() + SLICE_MS
       do {
         const step = slices.next()

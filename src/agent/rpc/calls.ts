@@ -3,13 +3,14 @@
  * the response. Closing the stream aborts the call in progress.
  */
 
+import { startActivity } from '../../base/activity.ts'
 import type { Contain } from '../../base/containment.ts'
 import { IGNORE_LIMITS, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { QueryMeta } from '../../model/query.ts'
+import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { isBootstrapMethod, isService, type MethodCodec, methodCodec } from '../../wire/rpc/methods.ts'
@@ -113,6 +114,7 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       fail(seq, name, `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`)
       return
     }
+    startActivity(() => ({ name: `RPC ${name}`, from: duplex.from }))
     try {
       const args = readArguments(name as Method, codec.args, body, caller.authorize)
       if (args instanceof Promise) performLater(header, codec, args)
@@ -144,6 +146,8 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
   /** Responds synchronously if possible, so that a fast read allocates no promise. */
   function perform(header: CallHeader, codec: MethodCodec<Method>, args: Args<Method>): void {
     const method = header.ServiceMethod as Method
+    const activity = () => ({ name: `RPC ${method}`, token: (args as QueryOptions).Token ?? '', from: duplex.from })
+    startActivity(activity)
     const peeked = caller.peek(method, args)
     if (peeked !== undefined) {
       respond(header, codec, peeked)
@@ -155,7 +159,8 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       fail(header.Seq, method, textOf(error))
       serveNext()
     }
-    caller.call(method, args, { signal: cancellation }).then((reply) => {
+    caller.call(method, args, { signal: cancellation, activity }).then((reply) => {
+      startActivity(activity)
       try {
         respond(header, codec, reply)
       } catch (error) {

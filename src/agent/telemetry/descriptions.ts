@@ -220,6 +220,7 @@ export const DESCRIPTIONS = {
     'rpc.rate_limit.exceeded': 'RPCs that exceeded limits.request_limits.',
     'rpc.request': 'RPCs received from other agents.',
     'rpc.request_error': 'RPCs from other agents that returned an error.',
+    'runtime.stalls': 'Pauses of the main thread over 500 ms. The log says what ran.',
     'serf.coordinate.rejected': 'Coordinate updates rejected as invalid.',
     'serf.events': 'User events received.',
     'serf.member.failed': 'Members that failed.',

@@ -5,7 +5,6 @@
 import { performance } from 'node:perf_hooks'
 import { type Activity, currentActivity, observeActivities, startActivity } from '../../base/activity.ts'
 import type { Millis } from '../../base/units.ts'
-import type { Cancel } from '../host.ts'
 
 /** Raft's shortest heartbeat timeout is twice this. */
 export const STALL_MS: Millis = 500
@@ -37,7 +36,7 @@ let switchedAt = 0
 let isEndScheduled = false
 
 /** The agents of one process share the timer, which does not keep the process alive. */
-export function watchStalls(listener: (stall: Stall) => void): Cancel {
+export function watchStalls(listener: (stall: Stall) => void): () => void {
   if (listeners.size === 0) {
     period = new Period()
     timer = setInterval(tick, TICK_MS).unref()
