@@ -51,6 +51,18 @@ suite('config entries', () => {
     assert.equal(remove({ ...web, ModifyIndex: 7 }, 'delete-cas'), true)
   })
 
+  test('deleting proxy-defaults under another name leaves the global ones', () => {
+    const { set, remove, get } = cluster()
+    const global = completeEntry({ Kind: 'proxy-defaults', Name: 'global' })
+    set(global)
+    assert.throws(() => remove({ ...global, Name: 'web' }), {
+      message: 'invalid name ("web"), only "global" is supported',
+    })
+    assert.notEqual(get(global), null)
+    assert.equal(remove(global), true)
+    assert.equal(get(global), null)
+  })
+
   test('of unknown kinds can be read, listed and deleted once stored, but not written', () => {
     const { call, apply, set, remove, get } = cluster()
     const limit = {

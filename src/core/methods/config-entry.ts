@@ -1,5 +1,6 @@
 /** RPC methods for config entries. Source: Consul's agent/consul/config_endpoint.go. */
 
+import { quoteGo } from '../../base/go-quote.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import {
   type ConfigEntry,
@@ -101,6 +102,10 @@ export const configEntryMethods = {
       const requested = normalizedEntry(args.Entry)
       rejectUnknownKind(txn, requested.Kind)
       demandWrite(txn, authorizer, requested)
+      // Normalization replaces any name by "global", whose entry the caller did not mean to delete.
+      const { Name } = args.Entry
+      if (requested.Kind === 'proxy-defaults' && Name !== '' && Name !== requested.Name)
+        throw refused(`invalid name (${quoteGo(Name)}), only "global" is supported`)
       const before = effectiveEntry(txn, requested.Kind, requested.Name)
       if (before === undefined) return { response: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
