@@ -11,6 +11,8 @@ import { HttpError } from './errors.ts'
 import type { Exchange } from './exchange.ts'
 import { NO_PARAMS } from './params.ts'
 
+const BEARER = 'bearer '
+
 export { quoteGo }
 
 export type ReadOptions = QueryOptions & ToDatacenter
@@ -48,9 +50,8 @@ export function headerToken(request: Pick<HttpRequest, 'header'>): string {
   if (header !== undefined && header !== '') return header
   const authorization = request.header('authorization')
   if (authorization === undefined) return ''
-  const [scheme, ...rest] = authorization.split(' ')
-  if (rest.length === 0 || scheme!.toLowerCase() !== 'bearer') return ''
-  return rest.join(' ').trim().split(' ')[0]!
+  if (authorization.slice(0, BEARER.length).toLowerCase() !== BEARER) return ''
+  return authorization.slice(BEARER.length).trim().split(' ', 1)[0]!
 }
 
 export function readConsistency(exchange: Exchange, options: QueryOptions): void {
