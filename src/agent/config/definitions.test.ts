@@ -147,3 +147,15 @@ test('a service with Unix sockets, a transparent proxy and a peer upstream', () 
   assert.ok(!('SocketPath' in read({ name: 'web' })))
   assert.throws(() => read({ ...service, proxy: { ...service.proxy, mode: 'odd' } }), /invalid proxy mode: "odd"/)
 })
+
+test('a sidecar that the catalog would refuse causes a warning', () => {
+  const warningsFor = (upstream: object) => {
+    const service = { name: 'web', connect: { sidecar_service: { proxy: { upstreams: [upstream] } } } }
+    return load({
+      args: ['-dev', '-config-file=a.json'],
+      files: { 'a.json': JSON.stringify({ service }) },
+    }).warnings.join()
+  }
+  assert.match(warningsFor({ destination_name: 'db' }), /sidecar of service "web": .*local bind port/s)
+  assert.doesNotMatch(warningsFor({ destination_name: 'db', local_bind_port: 1 }), /sidecar/)
+})

@@ -61,3 +61,10 @@ test('only a server gets the name by which peers verify the servers', () => {
   assert.equal(grant('spiffe://cluster.consul/agent/server/dc/dc1', name).length, 2)
   assert.equal(grant(WEB, 'web.peering.example.com').length, 2)
 })
+
+test('a CSR has exactly one URI', () => {
+  for (const uris of [[], [WEB, WEB.replace('web', 'db')], [WEB, 'https://example.com']]) {
+    const names = uris.map((value) => ({ type: 'url' as const, value }))
+    assert.throws(() => authorizeCsr(names, ALL, 'dc1'), /invalid number of URIs/)
+  }
+})

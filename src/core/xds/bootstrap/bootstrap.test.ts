@@ -125,3 +125,11 @@ test('an invalid key is named, and the token is not', () => {
     assert.throws(() => generate({ config: { [key]: value } }), { message })
   }
 })
+
+test('metrics come from the address that the admin API is bound to', () => {
+  const config = { envoy_prometheus_bind_addr: '0.0.0.0:9102' }
+  const { clusters } = generate({ admin: { host: '10.0.0.9', port: 19005 }, config }).static_resources
+  const { load_assignment } = clusters.find(({ name }: { name: string }) => name === 'self_admin')
+  const { socket_address } = load_assignment.endpoints[0].lb_endpoints[0].endpoint.address
+  assert.deepEqual(socket_address, { address: '10.0.0.9', port_value: 19005 })
+})
