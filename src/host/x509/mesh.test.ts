@@ -73,7 +73,7 @@ suite('a CA', () => {
     const parsed = new X509Certificate(leaf.certificate)
     assert.ok(parsed.checkIssued(new X509Certificate(root.certificate)))
     assert.ok(parsed.checkPrivateKey(createPrivateKey(privateKey)))
-    assert.deepEqual([parsed.subject, parsed.subjectAltName], [undefined, `URI:${id('b.consul').value}`])
+    assert.deepEqual([parsed.subject ?? '', parsed.subjectAltName], ['', `URI:${id('b.consul').value}`])
     assert.deepEqual([leaf.serial, leaf.signerId], ['8', root.keyId])
     assert.deepEqual([leaf.notBefore, leaf.notAfter], [OPTIONS.now - 60_000, OPTIONS.now + 3_540_000])
   })
