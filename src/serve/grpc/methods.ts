@@ -8,6 +8,8 @@ import { statusOf } from './status.ts'
 
 /** Fits any bearer token, CSR or DNS message. */
 const REQUEST_BYTES_MAX = 1 << 20
+/** Counts nested fields too. Only the metadata of a login repeats, with three fields for each pair. */
+const REQUEST_FIELDS_MAX = 8192
 const NO_MESSAGE = new GrpcError(GRPC.invalidArgument, 'the request has no message')
 
 export interface Signature<Request, Response> {
@@ -24,7 +26,7 @@ export function unary<Request, Response>(
   handle: (request: Request, call: ServerCall, signal: CancelSignal) => Promise<Response>,
 ): GrpcMethod {
   return rawUnary(REQUEST_BYTES_MAX, async (call, message, signal) => {
-    call.send(encode(response, await handle(decode(request, message), call, signal)))
+    call.send(encode(response, await handle(decode(request, message, REQUEST_FIELDS_MAX), call, signal)))
   })
 }
 
@@ -68,7 +70,7 @@ export function serverStream<Request, Response>(
       writable = call.send(sent)
     }
     const close = await watch(
-      decode(request, message),
+      decode(request, message, REQUEST_FIELDS_MAX),
       call,
       guarded(
         (value) => {

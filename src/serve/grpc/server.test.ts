@@ -13,7 +13,7 @@ import { FLAG, FRAME } from '../../wire/http2/frames.ts'
 import { message, text } from '../../wire/protobuf/protobuf.ts'
 import type { CallListener, GrpcMethod, ServerCall } from './call.ts'
 import { DEFAULT_LIMITS, type GrpcLimits } from './limits.ts'
-import { serverStream } from './methods.ts'
+import { serverStream, unary } from './methods.ts'
 import { makeGrpcServer } from './server.ts'
 
 const HEAD = ':status=200 content-type=application/grpc'
@@ -24,7 +24,7 @@ function open(id: number, more: h2.Fields = [], path = '/m'): Buffer {
 }
 
 /** Serves `/m`, by default with a method that records its events. */
-function setup(options: { limits?: Partial<GrpcLimits>; open?: GrpcMethod['open']; opening?: Promise<void> } = {}) {
+function setup(options: Partial<GrpcMethod> & { limits?: Partial<GrpcLimits>; opening?: Promise<void> } = {}) {
   const timers = new TimerQueue<{ run?: (() => void) | undefined }>()
   let now = 0
   const host = {
@@ -50,7 +50,7 @@ function setup(options: { limits?: Partial<GrpcLimits>; open?: GrpcMethod['open'
     close: () => void events.push('close'),
   }
   const method: GrpcMethod = {
-    messageBytesMax: 10_000,
+    messageBytesMax: options.messageBytesMax ?? 10_000,
     open(call) {
       calls.push(call)
       return options.open?.(call) ?? options.opening?.then(() => recorder) ?? recorder
@@ -295,6 +295,25 @@ test('a server stream drops repeats, and sends only the latest value after backp
     sizes.reduce((a, b) => a + b),
     8 + 70_009 + 11,
   )
+})
+
+test('a request with too many fields is refused', async () => {
+  const type = message<{ value: string }>({ value: text(1) })
+  const signature = { request: type, response: type }
+  const watch = serverStream(signature, async (_request, call) => {
+    call.end()
+    return () => {}
+  })
+  for (const method of [unary(signature, async (request) => request), watch]) {
+    const { exchange } = setup({ open: method.open, messageBytesMax: method.messageBytesMax }).connect()
+    const send = async (id: number, fields: number) => {
+      const bytes = msg('\n\0'.repeat(fields))
+      const frames = [h2.data(id, bytes.subarray(0, 10_000), false), h2.data(id, bytes.subarray(10_000), true)]
+      return (await exchange(open(id), ...frames)).join('\n')
+    }
+    assert.match(await send(1, 8192), /grpc-status=0/)
+    assert.match(await send(3, 8193), /grpc-status=3 .*too many fields/)
+  }
 })
 
 test('property: messages survive any chunking', () => {
