@@ -9,15 +9,11 @@ import {
   Pkcs10CertificateRequestGenerator,
   SubjectAlternativeNameExtension,
 } from './library.ts'
+import { CSR_CHARS_MAX } from './types.ts'
 
 const SUBJECT_ALTERNATIVE_NAME = '2.5.29.17'
 const EXTENSION_REQUEST = '1.2.840.113549.1.9.14'
 const KINDS = new Set(['dns', 'ip', 'url', 'email'])
-/**
- * Maximum CSR length, enough for a thousand SANs. The PEM parser of @peculiar/x509 overflows the stack on a few
- * megabytes.
- */
-const CSR_CHARS_MAX = 128 << 10
 
 export interface CsrOptions {
   key: KeyObject

@@ -102,3 +102,9 @@ suite('service certificates', () => {
     assert.equal(await quick.readNames({ request }), undefined)
   })
 })
+
+test('the fast path declines a CSR that the library refuses for its length', async () => {
+  const { request } = await mesh.request({ ...SERVICE, names: [{ type: 'dns', value: 'a'.repeat(99_000) }] })
+  assert.equal((await quick.readNames({ request }))?.length, undefined)
+  await assert.rejects(mesh.readNames({ request }), /the CSR is longer than/)
+})

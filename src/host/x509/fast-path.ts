@@ -44,7 +44,14 @@ import { parseDistinguishedName } from './names.ts'
 import { parseCertificate, parseExtensions } from './parse.ts'
 import { rootNames } from './root-names.ts'
 import { parsePublicKey } from './signature.ts'
-import { type CertificateInfo, DRIFT_MS, type Root, type RootOptions, type SignOptions } from './types.ts'
+import {
+  type CertificateInfo,
+  CSR_CHARS_MAX,
+  DRIFT_MS,
+  type Root,
+  type RootOptions,
+  type SignOptions,
+} from './types.ts'
 
 const generate = promisify(generateKeyPair)
 const signAsync = promisify(sign)
@@ -248,6 +255,7 @@ interface ParsedCsr {
 const csrCache = new BoundedCache<Promise<ParsedCsr | undefined>>({ entriesMax: 256 })
 
 function readRequest(text: string): Promise<ParsedCsr | undefined> {
+  if (text.length > CSR_CHARS_MAX) return Promise.resolve(undefined)
   const cached = csrCache.get(text)
   if (cached !== undefined) return cached
   const found = tryParseRequest(text)

@@ -54,3 +54,9 @@ export interface SignOptions {
 
 /** Certificates are backdated by this much to tolerate clock drift. */
 export const DRIFT_MS: Millis = 60_000
+
+/**
+ * Maximum CSR length, enough for a thousand SANs. The PEM parser of @peculiar/x509 overflows the stack on a few
+ * megabytes.
+ */
+export const CSR_CHARS_MAX = 128 << 10
