@@ -25,12 +25,16 @@ export interface Case extends Omit<Growth, 'make'> {
   token: TokenName
   /** Whether an agent that accepts the request may store the part that grows. */
   stores: boolean
+  /** Where it stops growing, even if the request is within its limit. */
+  sizeMax: number
   request(size: number): Value
 }
 
 /** A key of every map. */
 const KEY = 'k'
 const NEVER_STORED = /^(headers|query$|query\.(token|pretty|dc)|Token$|Datacenter$)/
+/** An agent syncs a file for each check that it registers or removes, so thousands of them take minutes of waiting. */
+const LOCAL_CHECKS = { place: /^PUT \/v1\/agent\/service\/register .*\.Checks count$/, countMax: 1000 }
 let salts = 0
 
 /** Hands out the repetitive contents in turn to the fields with one name, so that together they get all of them. */
@@ -57,6 +61,7 @@ export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
     growthsOf(shape, path, dealer).flatMap(({ make, ...growth }) => {
       // An anonymous request is refused before a narrow one, so it gets only the plainest content.
       const tokens: TokenName[] = growth.content === 'run' ? ['narrow'] : ['narrow', 'anonymous']
+      const isLocalChecks = LOCAL_CHECKS.place.test(`${operation.id} ${path.join('.')} ${growth.dimension}`)
       return examplesFor(operation, path, growth).flatMap(([n, example]) =>
         tokens.map((token) => ({
           ...growth,
@@ -65,6 +70,7 @@ export function casesOf(operation: Operation, dealer: ContentDealer): Case[] {
           path,
           token,
           stores: operation.writes && !NEVER_STORED.test(path.join('.')),
+          sizeMax: isLocalChecks ? LOCAL_CHECKS.countMax : Number.POSITIVE_INFINITY,
           request: (size: number) => withValueAt(example, path, make(size, valueAt(example, path), `s${salts++}`)),
         })),
       )

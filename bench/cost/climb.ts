@@ -41,14 +41,14 @@ export class Climb {
 
   /** @returns whether it found something */
   async run(): Promise<boolean> {
-    const { operation, path, dimension } = this.#case
+    const { operation, path, dimension, sizeMax } = this.#case
     const bytesMax = operation.bytesMax(path) * 0.99
     let previous: Step | undefined
     for (let size = FIRST_SIZES[dimension]; ; ) {
       const step = await this.#step(size)
       if (await this.#isTooExpensive(step, previous)) return true
       if (previous !== undefined && (await this.#bisect(previous, step))) return true
-      size = Math.floor(size * Math.min(10, bytesMax / step.bytes))
+      size = Math.min(sizeMax, Math.floor(size * Math.min(10, bytesMax / step.bytes)))
       if (step.outcome.verdict === 'too-large' || size < step.size * 1.2 || size > bytesMax) return false
       previous = step
     }

@@ -88,9 +88,9 @@ export class Search {
     return [...(await this.#screen(before)), ...(await this.#screen(batch.slice(before.length + 1)))]
   }
 
-  async #try({ operation, stores, dimension, content, token, request }: Case): Promise<Outcome> {
+  async #try({ operation, stores, dimension, content, token, sizeMax, request }: Case): Promise<Outcome> {
     const send = (size: number) => this.#session.send(operation.encode(request(size), TOKENS[token]))
-    const size = SCREENING_SIZES[dimension]
+    const size = Math.min(SCREENING_SIZES[dimension], sizeMax / 10)
     let outcome = await send(size)
     if (outcome.verdict !== 'accepted' && (dimension === 'count' || content === 'syntax')) {
       outcome = await send(size / BELOW_LIMIT_DIVISOR)
