@@ -32,6 +32,7 @@ test('large real patterns are within the budget', () => {
     `^(${hosts(700)})$`,
     `(?i)^(${hosts(300)})$`,
     'a'.repeat(10_000),
+    String.raw`(?i)^[\pL\pN._-]{1,253}$`,
     String.raw`(?i)^[\p{L}\d_-]{1,128}$`,
     String.raw`(?i)[\x00-\x{10FFFF}][\x{80}-\x{FFFF}].{0,1000}`,
     String.raw`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.){1,10}[a-z]{2,63}$`,
@@ -86,8 +87,11 @@ function scan(pattern: string, rows: number, length: number): void {
 test('usual patterns match any number of rows, and wide ones are refused', () => {
   scan('(?i)error.*(timeout|refused)', 100_000, 4096)
   scan(`^(${hosts(700)})$`, 100_000, 30)
-  scan(hosts(50), 100_000, 30)
+  scan(hosts(300), 100_000, 40)
+  scan('^[a-z0-9.-]{1,253}$', 100_000, 253)
+  scan('^.{1,512}$', 100_000, 4096)
+  scan('^([a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?[.]){1,10}[a-z]{2,63}$', 100_000, 64)
   scan('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', 100_000, 4096)
   assert.throws(() => scan('(?:.?){1000}[xy]', 1, 4096), MatchBudgetError)
-  assert.throws(() => scan('(?:.?){1000}[xy]', 100, 30), MatchBudgetError)
+  assert.throws(() => scan('(?:.?){1000}[xy]', 100, 300), MatchBudgetError)
 })

@@ -3,8 +3,8 @@ import { type PatternCost, patternCost } from './go-regexp-cost.ts'
 
 /** Longer patterns are invalid. */
 export const PATTERN_LENGTH_MAX = 10_000
-/** For the patterns of one filter, event or template together: about 40 ms. A usual pattern costs 100. */
-export const COMPILE_COST_MAX = 40_000
+/** For the patterns of one filter, event or template together: about 50 ms. A usual pattern costs 100. */
+export const COMPILE_COST_MAX = 50_000
 
 /** @returns an error message if compiling the distinct patterns would cost more than `costMax` */
 export function compileBudgetError(patterns: Iterable<string>, costMax = COMPILE_COST_MAX): string | undefined {
@@ -20,7 +20,8 @@ export function compileBudgetError(patterns: Iterable<string>, costMax = COMPILE
 
 /** A step runs one instruction on one character, in about 25 ns. */
 const STEPS_MAX = 2_000_000
-const STEPS_PER_ROW = 10_000
+/** Estimates count every instruction that may be alive, so an ordinary pattern for host names is charged 60,000. */
+const STEPS_PER_ROW = 250_000
 /** Patterns up to this total width are never refused, however long the texts are. */
 const FREE_WIDTH = 64
 

@@ -223,9 +223,11 @@ class Estimator {
     const size = Math.min(SIZE_MAX, last.size * count + branches)
     this.#group.size -= last.size
     this.#group.width -= last.width
-    // Only an exact number of single characters has a fixed length.
-    this.#fixed &&= branches === 0 && last.size === 1
-    this.#add({ size, width: this.#fixed ? 0 : size })
+    // From a fixed offset, only one copy of a single character is alive at a time, with its branch.
+    const isSingleRun = this.#fixed && last.size === 1
+    // Only an exact number of them has a fixed length.
+    this.#fixed = isSingleRun && branches === 0
+    this.#add({ size, width: this.#fixed ? 0 : isSingleRun ? 2 : size })
     this.#branches += 1
   }
 

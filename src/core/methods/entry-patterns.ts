@@ -4,7 +4,7 @@ import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { filterPatterns } from '../filter/filter.ts'
 
 /** An entry can have thousands of routes. The results are cached, and writing one takes a permission. */
-const ENTRY_COST_MAX = 5 * COMPILE_COST_MAX
+const ENTRY_COST_MAX = 10 * COMPILE_COST_MAX
 
 /** The filters of a resolver must be well-formed. */
 export function patternsError(entry: ConfigEntry): string | undefined {
