@@ -115,11 +115,10 @@ function prepare(
   authorizer: Authorizer,
   env: TxnEnv,
 ): { ops: TxnOp[]; errors: TxnError[] } {
-  if (requested.length > TXN_OPS_MAX)
-    throw new ConsulError(
-      'too-large',
-      `Transaction contains too many operations (${requested.length} > ${TXN_OPS_MAX})`,
-    )
+  // Reads are compared pairwise for overlaps. Writes are bounded by the size of the request.
+  const reads = requested.filter(isRead).length
+  if (reads > TXN_OPS_MAX)
+    throw new ConsulError('too-large', `Transaction contains too many operations (${reads} > ${TXN_OPS_MAX})`)
   const errors: TxnError[] = []
   const ops = requested.map((op, index) => {
     try {
