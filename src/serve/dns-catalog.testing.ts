@@ -182,8 +182,8 @@ export function fakeBackend(catalog: FakeCatalog, style: 'peek' | 'call' = 'peek
     call: async (method, args) => reply(method, args),
     snapshot: () => Promise.reject(new ConsulError('not-built')),
     leaf: () => Promise.reject(new ConsulError('not-built')),
-    // Not used by the DNS handler.
-    self: {} as unknown as Self,
+    // The DNS handler uses only the name, as a label of its metrics.
+    self: { nodeName: 'node' } as Self,
     now: () => 0,
     date: () => 1_600_000_000_000,
     stopping: new AbortController().signal,

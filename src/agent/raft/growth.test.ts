@@ -30,6 +30,7 @@ store.restore(1, (rows) => {
   rows.put('checks', {
     Node: 'n1',
     CheckID: 'c1',
+    Name: 'c1',
     ServiceID: '',
     ServiceName: '',
     Status: 'passing',

@@ -269,7 +269,7 @@ suite('errors', () => {
       () => 'info',
     )
     const handle = makeHttpHandler({
-      self: { dev: false, datacenter: 'dc1' } as never,
+      self: { dev: false, datacenter: 'dc1', nodeName: 'node' } as never,
       log,
       now: () => 0,
       date: () => 0,
@@ -480,7 +480,7 @@ suite('errors', () => {
     )
     const api = makeTestHttpApi()
     const handle = makeHttpHandler({
-      self: { dev: false, datacenter: 'dc1' } as never,
+      self: { dev: false, datacenter: 'dc1', nodeName: 'node' } as never,
       log,
       now: () => 0,
       date: () => 0,

@@ -1,7 +1,7 @@
 /** Native mesh integration: authorized services can connect, and each side knows its peer. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Server } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, suite, test } from 'node:test'
 import { type Consul, connect } from 'proconsul/api'
@@ -15,18 +15,19 @@ suite('the service mesh', { timeout: 120_000 }, () => {
   let consul: Consul
   let web: MeshMember
   let db: MeshMember
+  let server: Server
   before(async () => {
     const { http } = await agent
     consul = connect({ address: http })
     const join = (name: string) => joinMesh(name, { agent: { address: http }, onError })
     ;[web, db] = await Promise.all([join('web'), join('db')])
-    const server = db.createServer((socket) => socket.end(`db to ${socket.peerService}`)).listen(0, '127.0.0.1')
+    server = db.createServer((socket) => socket.end(`db to ${socket.peerService}`)).listen(0, '127.0.0.1')
     await once(server, 'listening')
-    after(() => server.close())
     const { port } = server.address() as AddressInfo
     await consul.agent.registerService({ Name: 'db', Port: port, Address: '127.0.0.1', Connect: { Native: true } })
   })
   after(async () => {
+    server.close()
     await Promise.all([web.leave(), db.leave()])
     await (await agent).stop()
   })

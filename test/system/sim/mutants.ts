@@ -162,7 +162,7 @@ export const LOG_MUTANTS = {
   },
   'tail-unchecked': {
     about: 'a log without its newest segments is accepted as complete',
-    patches: [{ file: 'recover.ts', from: 'if (tail === undefined) return', to: 'return' }],
+    patches: [{ file: 'recover.ts', from: 'if (tail === undefined) {', to: 'if (true) {' }],
   },
   'marker-lags-term': {
     about: 'a new term is acknowledged before the tail marker records it',
