@@ -73,25 +73,3 @@ suite('local: tags set in the catalog under EnableTagOverride', () => {
     assert.equal(agent.catalog.checks.get('app')?.Status, 'passing')
   })
 })
-
-suite('local: a repeated registration', () => {
-  const request = (token = '', Port = 80) =>
-    ({
-      kind: 'register-service',
-      registration: web({ service: service('web', { Port }), checks: [checkRegistration('app', ttl(600))], token }),
-    }) as const
-  const started = () => new Harness().step({ kind: 'start' }).settle()
-
-  test('is sent to the servers only if the service or the token differs', () => {
-    const agent = started().request(request()).settle()
-    assert.equal(agent.request(request()).calls.length, 0)
-    assert.equal(agent.request(request('new')).calls.length, 1)
-    assert.equal(agent.settle().request(request('new', 81)).calls.length, 1)
-  })
-
-  test('is sent again if the first one was denied', () => {
-    const agent = started().request(request())
-    agent.step({ kind: 'failed', id: agent.calls.shift()!.id, code: 'permission-denied', message: 'denied' })
-    assert.ok(agent.request(request()).settle().catalog.checks.has('app'))
-  })
-})

@@ -218,7 +218,7 @@ suite('local: a proxy', () => {
     agent.wake().settle()
     assert.equal(shown(), first)
 
-    agent.request({ kind: 'register-service', registration: { ...proxy, defaults, token: 'new' } }).settle()
+    agent.request({ kind: 'register-service', registration: { ...proxy, defaults } }).settle()
     assert.deepEqual(shown().TaggedAddresses, TaggedAddresses)
     assert.deepEqual(agent.catalog.services.get('web-proxy')!.TaggedAddresses, {})
     agent.request({ kind: 'register-service', registration: web({ service: service('web-proxy') }) })

@@ -8,7 +8,6 @@ import type { NodeService, ServiceAddress } from '../../model/catalog.ts'
 import type { CheckSettings } from '../../model/check-settings.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { HealthCheck } from '../../model/health.ts'
-import { sameData } from './same.ts'
 
 export interface ServiceEntry {
   /** Null if it exists only in the catalog and must be deleted there. Never mutated. */
@@ -70,8 +69,6 @@ export class LocalState {
   shortRestart = true
   /** The next sync must read the catalog before it writes. sync.ts resets it. */
   needsFullSync = false
-  /** The servers denied a write since the last full sync, so an entry that is not dirty may still differ. */
-  hasDenials = false
   readonly #checksByService = new Map<string, Set<string>>()
 
   service(id: string): NodeService | undefined {
@@ -95,9 +92,7 @@ export class LocalState {
     const old = this.services.get(id)
     if (old !== undefined && old.service?.Service !== entry.service?.Service) this.reassignedServices.add(id)
     this.services.set(id, entry)
-    this.redefined = true
-    const isRepeated = this.#isRepeat(old, entry) && sameData(old?.service, entry.service)
-    if (!isRepeated || this.dirtyServices.has(id)) this.touchService(id)
+    this.touchService(id)
   }
 
   setCheck(id: string, entry: CheckEntry): void {
@@ -111,14 +106,8 @@ export class LocalState {
       if (ids === undefined) this.#checksByService.set(service, new Set([id]))
       else ids.add(id)
     }
-    const isRepeated = this.#isRepeat(old, entry) && sameData(old?.check, entry.check)
-    if (!isRepeated || this.dirtyChecks.has(id)) this.touchCheck(id)
+    this.touchCheck(id)
     this.redefined = true
-  }
-
-  /** Some programs register again every few seconds. Without a change, that needs no write on the servers. */
-  #isRepeat<Entry extends ServiceEntry | CheckEntry>(old: Entry | undefined, entry: Entry): boolean {
-    return old !== undefined && !old.deleted && !entry.deleted && old.token === entry.token && !this.hasDenials
   }
 
   touchService(id: string): void {

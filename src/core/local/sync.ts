@@ -278,7 +278,6 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
   }
 
   function compare(now: Instant, { services, checks: found, restored }: Run): void {
-    state.hasDenials = false
     const previous = [...restored.values()]
     recoverExposedPorts(state, previous)
     const serf = restored.get(SERF_HEALTH)
@@ -388,7 +387,6 @@ export function makeSync(context: LocalContext, state: LocalState, checks: Check
    * Handles an ACL denial by marking the entry clean, since retrying before the next full sync would be denied again.
    */
   function blocked(sent: Sent, accessorID: string, error: string): boolean {
-    state.hasDenials = true
     switch (sent.kind) {
       case 'read-restored':
         return true
