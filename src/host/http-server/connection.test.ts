@@ -5,7 +5,8 @@ import { Duplex } from 'node:stream'
 import { suite, test } from 'node:test'
 import type { HttpHandler } from '../host.ts'
 import { BodyBudget } from './body-budget.ts'
-import { HttpConnection, type ListenerState } from './connection.ts'
+import { HttpConnection } from './connection.ts'
+import type { ListenerState } from './listener-state.ts'
 import { httpTransfers } from './transfers.ts'
 
 const TIMEOUT_SWEEPS = 10

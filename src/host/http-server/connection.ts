@@ -1,118 +1,57 @@
 /**
  * One HTTP/1 server connection. Requests are handled sequentially: each goes to the handler when it is complete, and
- * its response is sent before the next request is parsed. This file handles backpressure, discarding of unwanted
- * bodies, and closing. Parsing and serialization are in wire/http.ts.
+ * its response is sent before the next request is parsed. This file sequences them and applies backpressure. Heads are
+ * read in head-reader.ts and bodies in incoming-body.ts; responses are written in response.ts.
  *
  * The hot path is a request without a body and a synchronous handler: it needs no promise or timer, and the response
  * is a single write.
  */
 import { Buffer } from 'node:buffer'
 import type { Socket } from 'node:net'
-import { ByteCollector } from '../../base/byte-collector.ts'
-import type { ReportLimit } from '../../base/limits.ts'
 import { UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
-import {
-  ChunkedReader,
-  HeadError,
-  HeadParser,
-  headEnd,
-  parseRequestLine,
-  REQUEST_TIMEOUT,
-  type RequestHead,
-  TOO_LARGE,
-  TOO_MUCH_MEMORY,
-} from '../../wire/http.ts'
-import type { BodyChunks, HttpHandler, HttpResponse } from '../host.ts'
+import { HeadError, REQUEST_TIMEOUT, type RequestHead, TOO_LARGE, TOO_MUCH_MEMORY } from '../../wire/http.ts'
+import type { BodyChunks, HttpResponse } from '../host.ts'
 import { ReadBuffer } from '../net/read-buffer.ts'
 import { readShared } from '../net/shared-read.ts'
-import type { BodyBudget } from './body-budget.ts'
+import { advanceInBatch, type Batched } from './batch.ts'
 import { BodyStream } from './body-stream.ts'
+import { Closer } from './closer.ts'
+import { firstLineError, HeadReader } from './head-reader.ts'
+import { type BodyOwner, IncomingBody } from './incoming-body.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 import { Request } from './request.ts'
-import { type Framing, sendChunkedHead, sendChunks, sendResponse, supportsChunked, writeInPieces } from './response.ts'
+import {
+  type Framing,
+  internalError,
+  sendChunkedHead,
+  sendChunks,
+  sendRejection,
+  sendResponse,
+  supportsChunked,
+  writeInPieces,
+} from './response.ts'
 import { SocketTransfers } from './socket-transfers.ts'
-import { type HttpTransfers, streamBytes } from './transfers.ts'
-
-/** A connection, as seen by its listener. */
-export interface ServerConnection {
-  /** No request is being received or handled. */
-  isIdle(): boolean
-  /** Closes the connection if it is idle; otherwise it closes after the current response. */
-  closeWhenIdle(): void
-  destroy(): void
-  /**
-   * Ends the current request or response if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
-   * @param headerSweeps timeout for the headers, in sweeps
-   * @param requestSweeps timeout for the entire request, and for a response without progress, in sweeps
-   */
-  expire(headerSweeps: number, requestSweeps: number): void
-}
-
-/** State shared by all connections of a listener. */
-export interface ListenerState {
-  readonly handle: HttpHandler
-  readonly bodyBytesMax: (method: string, url: string) => number
-  readonly connections: Set<ServerConnection>
-  readonly bodyBudget: BodyBudget
-  readonly transfers: HttpTransfers
-  readonly reportLimit: ReportLimit
-  /** Maximum size of the request line and headers. */
-  readonly headBytesMax: number
-  /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */
-  sweeps: number
-  /** The listener is closing: each connection closes after its next response. */
-  closing: boolean
-}
+import { streamBytes } from './transfers.ts'
 
 /** Maximum buffered bytes of pipelined requests; beyond it the socket is paused. */
 const UNREAD_BYTES_MAX = 64 << 10
-/**
- * Maximum bytes of an unwanted body that are drained so that the response gets through. Beyond it the connection is
- * destroyed.
- */
-const DISCARD_BYTES_MAX = 16 << 20
-/** How long a client that has half-closed may wait for its response before it is considered disconnected. */
-const HALF_CLOSED_MS = 500
-/** How long a client gets to read the final response before the connection is destroyed. */
-const LINGER_MS = 500
 /** Maximum pipelined requests handled before yielding to the event loop. */
 const PIPELINED_BATCH_MAX = 50
-/** Maximum connections served before their responses are written, which bounds the delay of the first. */
-const CORKED_CONNECTIONS_MAX = 32
 /** The heap cost of a header's name or value, besides its text. */
 const HEADER_STRING_BYTES = 32
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
-/** State of the request body that is being read. */
-interface Incoming {
-  mode: 'collect' | 'stream' | 'discard'
-  /** Bytes remaining; -1 for a chunked body. */
-  remaining: number
-  chunked: ChunkedReader | undefined
-  /** The body if it has arrived in one read, or else its parts so far. */
-  collected: Uint8Array | ByteCollector | undefined
-  /** The `Content-Length`; -1 for a chunked body. */
-  length: number
-  bytesMax: number
-}
-
-export class HttpConnection implements ServerConnection {
-  /**
-   * The connections that have begun a request in this event loop tick. They are all read, then served, then written to:
-   * alternating between system calls, TLS and handlers evicts each from the CPU's caches.
-   */
-  static #batch: HttpConnection[] = []
-
+export class HttpConnection implements ServerConnection, Batched, BodyOwner {
+  readonly socket: Socket
   readonly #listener: ListenerState
-  readonly #socket: Socket
+  readonly #closer: Closer
   readonly #unread = new ReadBuffer()
-  readonly #parser = new HeadParser()
-  /** Number of unread bytes already searched for the end of the headers. */
-  #scanned = 0
+  readonly #heads = new HeadReader()
   /** The value of `listener.sweeps`, the coarse timeout clock, when the current request began; 0 between requests. */
   #since = 0
   #request: Request | undefined
-  #incoming: Incoming | undefined
+  #incoming: IncomingBody | undefined
   /** The handler has the request, and the response is not fully sent. */
   #responding = false
   /**
@@ -132,10 +71,6 @@ export class HttpConnection implements ServerConnection {
   #halfClosed = false
   /** We have closed our side, or are about to. */
   #ending = false
-  #discarded = 0
-  /** The client may still be sending the current request, so the connection needs a lingering close. */
-  #lingers = false
-  #timer: NodeJS.Timeout | undefined
   /** Undefined until the connection first holds more than a small request or response. */
   #transfers: SocketTransfers | undefined
   readonly #settle = (response: HttpResponse) => this.#reply(response)
@@ -143,7 +78,8 @@ export class HttpConnection implements ServerConnection {
 
   constructor(listener: ListenerState, socket: Socket) {
     this.#listener = listener
-    this.#socket = socket
+    this.socket = socket
+    this.#closer = new Closer(socket)
     listener.connections.add(this)
     readShared(socket, (buffer, length) => this.#onRead(buffer, length))
     socket.on('end', () => this.#halfClose())
@@ -162,18 +98,18 @@ export class HttpConnection implements ServerConnection {
   }
 
   closeWhenIdle(): void {
-    if (this.#since !== 0 && !(this.#ending && this.#socket.writableFinished)) return
-    if (this.#socket.writableLength === 0) this.destroy()
+    if (this.#since !== 0 && !(this.#ending && this.socket.writableFinished)) return
+    if (this.socket.writableLength === 0) this.destroy()
     // The client is still reading the last response.
     else if (!this.#ending) this.#close()
   }
 
   destroy(): void {
-    this.#socket.destroy()
+    this.socket.destroy()
   }
 
   expire(headerSweeps: number, requestSweeps: number): void {
-    if (this.#socket.writableLength > 0 && this.#held().unreadSweeps(this.#listener.sweeps) > requestSweeps) {
+    if (this.socket.writableLength > 0 && this.#held().unreadSweeps(this.#listener.sweeps) > requestSweeps) {
       this.#report('responseTimeout')
       return this.destroy()
     }
@@ -189,7 +125,7 @@ export class HttpConnection implements ServerConnection {
 
   /** Sends `response` and closes without parsing any input. */
   rejectWith(response: string): void {
-    this.#socket.write(response, 'latin1')
+    this.socket.write(response, 'latin1')
     this.#end()
   }
 
@@ -198,7 +134,7 @@ export class HttpConnection implements ServerConnection {
   }
 
   #held(): SocketTransfers {
-    this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.#socket, () => this.#shedRequest())
+    this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.socket, () => this.#shedRequest())
     return this.#transfers
   }
 
@@ -216,49 +152,38 @@ export class HttpConnection implements ServerConnection {
   }
 
   #onRead(buffer: Buffer, length: number): void {
-    if (this.#ending) return this.#discard(length)
+    if (this.#ending) return this.#closer.onDiscarded(length)
     const wasIdle = this.#since === 0
     // Only a request's first read comes from Node's pool: each retained slice would keep a whole pool alive.
     const chunk = wasIdle ? Buffer.allocUnsafe(length) : Buffer.allocUnsafeSlow(length)
     buffer.copy(chunk, 0, 0, length)
     this.#unread.append(chunk)
     // Further reads are processed at once, so that backpressure applies to them.
-    if (!wasIdle) return this.#advance()
+    if (!wasIdle) return this.advance()
     this.#since = this.#listener.sweeps
-    if (HttpConnection.#batch.push(this) === 1) setImmediate(HttpConnection.#advanceBatch)
-  }
-
-  static #advanceBatch(): void {
-    const batch = HttpConnection.#batch
-    HttpConnection.#batch = []
-    for (let at = 0; at < batch.length; at += CORKED_CONNECTIONS_MAX) {
-      const group = batch.slice(at, at + CORKED_CONNECTIONS_MAX)
-      for (const connection of group) connection.#socket.cork()
-      for (const connection of group) connection.#advance()
-      for (const connection of group) connection.#socket.uncork()
-    }
+    advanceInBatch(this)
   }
 
   /** Processes as much of the buffered input as possible. */
-  #advance(): void {
+  advance(): void {
     if (this.#advancing || this.#yielding) return
     this.#advancing = true
     let corked = false
     let handled = 0
-    while (!this.#ending && !this.#socket.destroyed) {
+    while (!this.#ending && !this.socket.destroyed) {
       if (this.#incoming !== undefined) {
         if (!this.#readBody(this.#incoming)) break
       } else if (this.#responding || this.#needsDrain || !this.#readHead()) break
       else if (!corked && this.#unread.bytes.length > 0) {
         // Pipelined requests: coalesce their responses.
         corked = true
-        this.#socket.cork()
+        this.socket.cork()
       } else if (++handled === PIPELINED_BATCH_MAX) {
         this.#yield()
         break
       }
     }
-    if (corked) this.#socket.uncork()
+    if (corked) this.socket.uncork()
     this.#advancing = false
     this.#updateBackpressure()
   }
@@ -267,7 +192,7 @@ export class HttpConnection implements ServerConnection {
     this.#yielding = true
     setImmediate(() => {
       this.#yielding = false
-      this.#advance()
+      this.advance()
     })
   }
 
@@ -277,8 +202,8 @@ export class HttpConnection implements ServerConnection {
     const hold = ((full && busy) || this.#bodyMustWait()) && !this.#ending
     if (hold === this.#paused) return
     this.#paused = hold
-    if (hold) this.#socket.pause()
-    else this.#socket.resume()
+    if (hold) this.socket.pause()
+    else this.socket.resume()
   }
 
   #streamIsFull(): boolean {
@@ -291,89 +216,75 @@ export class HttpConnection implements ServerConnection {
 
   /** @returns false if more input is needed */
   #readHead(): boolean {
-    const unread = this.#unread.bytes
-    if (unread.length === 0 && !this.#halfClosed) return false
-    const end = headEnd(unread, this.#scanned)
-    const { headBytesMax } = this.#listener
-    if (end < 0 || end > headBytesMax) {
-      this.#scanned = Math.max(0, unread.length - 2)
-      if (unread.length > headBytesMax) this.#reject(TOO_LARGE)
-      else if (this.#halfClosed) this.#close()
-      else if (unread.length > 0) this.#checkFirstLine()
-      if (unread.length > UNCOUNTED_BYTES_MAX && !this.#ending) this.#held().holdHead(unread.buffer.byteLength)
-      return false
-    }
-    const head = this.#parser.parse(unread.toString('latin1', 0, end))
-    this.#unread.consume(end)
-    this.#scanned = 0
-    if (head instanceof HeadError) this.#reject(head)
+    if (this.#unread.bytes.length === 0 && !this.#halfClosed) return false
+    const head = this.#heads.read(this.#unread, this.#listener.headBytesMax)
+    if (head === undefined) this.#onIncompleteHead()
+    else if (head instanceof HeadError) this.#reject(head)
     else {
-      if (end > UNCOUNTED_BYTES_MAX) this.#held().holdHead(end + HEADER_STRING_BYTES * head.headers.length)
+      const { headBytes } = this.#heads
+      if (headBytes > UNCOUNTED_BYTES_MAX) this.#held().holdHead(headBytes + HEADER_STRING_BYTES * head.headers.length)
       if (!this.#ending) this.#begin(head)
     }
-    return true
+    return head !== undefined
   }
 
-  /** Rejects a client that speaks another protocol right away, without waiting for complete headers. */
-  #checkFirstLine(): void {
+  #onIncompleteHead(): void {
+    if (this.#halfClosed) return this.#close()
     const unread = this.#unread.bytes
-    const lf = unread.indexOf(10)
-    if (lf < 0) return
-    const line = parseRequestLine(unread.toString('latin1', 0, lf + 1))
-    if (line instanceof HeadError) this.#reject(line)
+    const error = firstLineError(unread)
+    if (error !== undefined) this.#reject(error)
+    else if (unread.length > UNCOUNTED_BYTES_MAX) this.#held().holdHead(unread.buffer.byteLength)
   }
 
   #begin(head: RequestHead): void {
-    const request = new Request(head, this.#socket)
+    const request = new Request(head, this.socket)
     this.#request = request
     this.#persistent = head.persistent
-    this.#discarded = 0
-    this.#lingers = false
+    this.#closer.onRequest()
     if (head.length === 0 && head.expect !== 'other') return this.#dispatch(request)
 
     const bytesMax = this.#listener.bodyBytesMax(head.method, head.url)
     if (head.expect === 'other' || (head.expect === 'continue' && head.length > bytesMax)) {
       // The client may or may not send the body now, so the connection cannot be reused.
       this.#persistent = false
-      this.#lingers = true
+      this.#closer.lingers = true
       request.tooLarge = head.length > bytesMax
       if (request.tooLarge) this.#report('bodySize')
       if (head.expect === 'continue') return this.#dispatch(request)
       this.#responding = true
       return this.#reply({ status: 417, headers: [] })
     }
-    if (head.expect === 'continue') this.#socket.write(CONTINUE, 'latin1')
-    const chunked = head.length < 0 ? new ChunkedReader() : undefined
-    const { length } = head
-    const incoming: Incoming = { mode: 'collect', remaining: length, chunked, collected: undefined, length, bytesMax }
+    if (head.expect === 'continue') this.socket.write(CONTINUE, 'latin1')
+    const incoming = new IncomingBody(this, head.length, bytesMax)
     this.#incoming = incoming
-    if (bytesMax === Number.POSITIVE_INFINITY) {
-      incoming.mode = 'stream'
+    if (incoming.mode === 'stream') {
       request.chunks = new BodyStream(() => this.#updateBackpressure())
       this.#dispatch(request)
-    } else if (head.length > bytesMax) this.#rejectBody(request, incoming)
+    } else if (incoming.mode === 'discard') this.onTooLarge()
   }
 
-  /** Responds immediately and discards the rest of the body. */
-  #rejectBody(request: Request, incoming: Incoming): void {
-    incoming.mode = 'discard'
-    incoming.collected = undefined
+  /** Responds immediately, while the rest of the body is discarded. */
+  onTooLarge(): void {
+    const request = this.#request!
     this.#releaseRequest()
     request.tooLarge = true
     this.#report('bodySize')
     this.#dispatch(request)
   }
 
+  onStreamed(data: Buffer): void {
+    // A streamed body has no size or total time limit; it times out only when it stalls.
+    this.#since = this.#listener.sweeps
+    this.#request!.chunks!.push(data)
+  }
+
+  onDiscarded(bytes: number): void {
+    this.#closer.onDiscarded(bytes)
+  }
+
   /** @returns whether the body is complete */
-  #readBody(incoming: Incoming): boolean {
-    const unread = this.#unread.bytes
-    const { chunked } = incoming
-    let end: number | undefined
-    if (chunked === undefined) {
-      end = Math.min(incoming.remaining, unread.length)
-      incoming.remaining -= end
-      if (end > 0) this.#onBodyData(incoming, end === unread.length ? unread : unread.subarray(0, end))
-    } else end = chunked.read(unread, (data) => this.#onBodyData(incoming, data))
+  #readBody(incoming: IncomingBody): boolean {
+    const end = incoming.read(this.#unread.bytes)
     if (incoming.mode === 'collect') this.#holdBody(incoming)
     if (this.#ending) return false
     if (end === undefined) {
@@ -381,7 +292,7 @@ export class HttpConnection implements ServerConnection {
       return true
     }
     this.#unread.consume(end)
-    if (chunked === undefined ? incoming.remaining > 0 : !chunked.done) {
+    if (!incoming.isComplete) {
       if (this.#halfClosed) this.#onTruncatedBody(incoming)
       return false
     }
@@ -390,40 +301,20 @@ export class HttpConnection implements ServerConnection {
     if (request === undefined) this.#idleOrClose()
     else if (incoming.mode === 'stream') request.chunks!.end()
     else if (incoming.mode === 'collect') {
-      const { collected = request.body } = incoming
-      request.body = collected instanceof ByteCollector ? Buffer.concat(collected.takeParts()) : collected
+      request.body = incoming.take() ?? request.body
       this.#dispatch(request)
     }
     return true
   }
 
-  #onBodyData(incoming: Incoming, data: Buffer): void {
-    if (incoming.mode === 'stream') {
-      // A streamed body has no size or total time limit; it times out only when it stalls.
-      this.#since = this.#listener.sweeps
-      return this.#request!.chunks!.push(data)
-    }
-    if (incoming.mode === 'discard') {
-      this.#lingers = true
-      return this.#discard(data.length)
-    }
-    if ((incoming.collected?.length ?? 0) + data.length > incoming.bytesMax) this.#rejectBody(this.#request!, incoming)
-    else if (data.length === incoming.length) incoming.collected = data
-    else {
-      if (!(incoming.collected instanceof ByteCollector)) incoming.collected = new ByteCollector()
-      incoming.collected.append(data)
-    }
-  }
-
-  #holdBody({ collected, length }: Incoming): void {
-    const bytes = collected?.length ?? 0
-    if (bytes <= UNCOUNTED_BYTES_MAX) return
-    this.#listener.bodyBudget.hold(this, bytes, length)
-    this.#held().holdBody(bytes)
+  #holdBody({ collectedBytes, length }: IncomingBody): void {
+    if (collectedBytes <= UNCOUNTED_BYTES_MAX) return
+    this.#listener.bodyBudget.hold(this, collectedBytes, length)
+    this.#held().holdBody(collectedBytes)
   }
 
   /** Handles malformed chunked encoding. The framing is lost, so the connection cannot be reused. */
-  #onMalformedBody({ mode }: Incoming): void {
+  #onMalformedBody({ mode }: IncomingBody): void {
     this.#incoming = undefined
     this.#releaseRequest()
     this.#persistent = false
@@ -436,11 +327,6 @@ export class HttpConnection implements ServerConnection {
     this.#reply({ status: 500, headers, body: 'malformed chunked encoding' })
   }
 
-  #discard(bytes: number): void {
-    this.#discarded += bytes
-    if (this.#discarded > DISCARD_BYTES_MAX) this.destroy()
-  }
-
   #dispatch(request: Request): void {
     this.#responding = true
     let result: HttpResponse | Promise<HttpResponse>
@@ -450,28 +336,28 @@ export class HttpConnection implements ServerConnection {
       result = internalError()
     }
     if (result instanceof Promise) {
-      if (this.#halfClosed) this.#startHalfCloseTimer()
+      if (this.#halfClosed) this.#closer.startHalfCloseTimer()
       result.then(this.#settle, this.#onHandlerError)
     } else this.#reply(result)
   }
 
   #reply(response: HttpResponse): void {
     const request = this.#request
-    if (request === undefined || this.#socket.destroyed) return
+    if (request === undefined || this.socket.destroyed) return
     if (response.close || this.#listener.closing) this.#persistent = false
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array)) this.#replyInChunks(request, response, body)
     else {
-      const large = sendResponse(this.#socket, this.#framing(request), response, body)
+      const large = sendResponse(this.socket, this.#framing(request), response, body)
       if (large === undefined) return this.#finish()
       this.#beginSending(large.length)
-      void writeInPieces(this.#socket, large).then(() => this.#finish())
+      void writeInPieces(this.socket, large).then(() => this.#finish())
     }
   }
 
   #beginSending(heldBytes: number): void {
     this.#sending = true
-    clearTimeout(this.#timer)
+    this.#closer.cancelTimer()
     this.#held().holdResponse(heldBytes)
   }
 
@@ -487,13 +373,13 @@ export class HttpConnection implements ServerConnection {
     if (!supportsChunked(request)) this.#persistent = false
     const framing = this.#framing(request)
     if (request.method === 'HEAD') {
-      sendChunkedHead(this.#socket, framing, response)
+      sendChunkedHead(this.socket, framing, response)
       request.abort()
       return this.#finish()
     }
     const heldBytes = streamBytes(response)
     if (!response.live) this.#beginSending(heldBytes)
-    sendChunks(this.#socket, framing, response, chunks, (bytes) => this.#held().holdResponse(heldBytes + bytes)).then(
+    sendChunks(this.socket, framing, response, chunks, (bytes) => this.#held().holdResponse(heldBytes + bytes)).then(
       () => this.#finish(),
       () => this.destroy(),
     )
@@ -503,62 +389,56 @@ export class HttpConnection implements ServerConnection {
     if (!this.#needsDrain) return
     this.#needsDrain = false
     this.#transfers?.holdResponse(0)
-    this.#advance()
+    this.advance()
   }
 
   /** Called when the response has been sent. */
   #finish(): void {
-    if (this.#socket.destroyed) return
+    if (this.socket.destroyed) return
     this.#responding = false
     this.#sending = false
     this.#request = undefined
     this.#releaseRequest()
     // Before the socket is ended, after which it no longer reports this.
-    if (this.#socket.writableNeedDrain) {
+    if (this.socket.writableNeedDrain) {
       this.#needsDrain = true
-      this.#held().holdResponse(this.#socket.writableLength)
+      this.#held().holdResponse(this.socket.writableLength)
     } else this.#transfers?.holdResponse(0)
-    if (this.#halfClosed) clearTimeout(this.#timer)
+    if (this.#halfClosed) this.#closer.cancelTimer()
     if (this.#incoming === undefined) this.#idleOrClose()
     else if (this.#halfClosed) this.#end()
-    else this.#incoming.mode = 'discard'
-    this.#advance()
+    else this.#incoming.discard()
+    this.advance()
   }
 
   /** Goes idle until the next request, or closes after the last one. */
   #idleOrClose(): void {
     const over = !this.#persistent || (this.#halfClosed && this.#unread.bytes.length === 0)
-    if (over) return this.#lingers || this.#unread.bytes.length > 0 ? this.#end() : this.#close()
+    if (over) return this.#closer.lingers || this.#unread.bytes.length > 0 ? this.#end() : this.#close()
     if (this.#unread.bytes.length > 0) this.#since = this.#listener.sweeps
     else this.#since = 0
   }
 
   #report(limit: keyof typeof HTTP_LIMITS): void {
-    this.#listener.reportLimit(HTTP_LIMITS[limit], { client: this.#socket.remoteAddress })
+    this.#listener.reportLimit(HTTP_LIMITS[limit], { client: this.socket.remoteAddress })
   }
 
-  #reject({ status, text }: HeadError): void {
-    if (status === TOO_LARGE.status) this.#report('headerSize')
-    const headers = 'Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n'
-    this.#socket.write(`HTTP/1.1 ${status}\r\n${headers}${text}`, 'latin1')
+  #reject(error: HeadError): void {
+    if (error.status === TOO_LARGE.status) this.#report('headerSize')
+    sendRejection(this.socket, error)
     this.#end()
   }
 
-  /**
-   * Lingering close: half-closes, then discards input until the client closes too or `LINGER_MS` has passed. Closing
-   * earlier would make the kernel reset the connection, and the client could lose the response (RFC 9112 section 9.6).
-   */
+  /** Closes while the client may still be sending. */
   #end(): void {
     this.#stop()
-    this.#socket.end(() => {
-      if (!this.#socket.destroyed) this.#timer = setTimeout(() => this.destroy(), LINGER_MS)
-    })
+    this.#closer.linger()
   }
 
   /** Closes after the final response, when the client is not known to be sending. */
   #close(): void {
     this.#stop()
-    this.#socket.destroySoon()
+    this.socket.destroySoon()
   }
 
   #stop(): void {
@@ -572,24 +452,20 @@ export class HttpConnection implements ServerConnection {
   #halfClose(): void {
     this.#halfClosed = true
     if (this.#incoming !== undefined) this.#onTruncatedBody(this.#incoming)
-    if (!this.#responding) this.#advance()
-    else if (!this.#sending) this.#startHalfCloseTimer()
+    if (!this.#responding) this.advance()
+    else if (!this.#sending) this.#closer.startHalfCloseTimer()
   }
 
   /**
    * The body was truncated by a half-close. Destroys the connection, unless the body was being discarded and a response
    * is in progress.
    */
-  #onTruncatedBody({ mode }: Incoming): void {
+  #onTruncatedBody({ mode }: IncomingBody): void {
     if (mode !== 'discard' || !this.#responding) this.destroy()
   }
 
-  #startHalfCloseTimer(): void {
-    this.#timer = setTimeout(() => this.destroy(), HALF_CLOSED_MS)
-  }
-
   #onClose(): void {
-    clearTimeout(this.#timer)
+    this.#closer.cancelTimer()
     this.#listener.connections.delete(this)
     this.#unread.clear()
     this.#incoming = undefined
@@ -601,9 +477,4 @@ export class HttpConnection implements ServerConnection {
     request.abort()
     this.#request = undefined
   }
-}
-
-/** Returns a new object each time, because the headers may be appended to. */
-function internalError(): HttpResponse {
-  return { status: 500, headers: [] }
 }

@@ -8,8 +8,9 @@ import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpLimits } from '../host.ts'
 import { BODY_BUDGET_BYTES, BodyBudget } from './body-budget.ts'
-import { HttpConnection, type ListenerState } from './connection.ts'
+import { HttpConnection } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { ListenerState } from './listener-state.ts'
 import { httpTransfers } from './transfers.ts'
 
 /** Timeouts for receiving the headers and the entire request. */

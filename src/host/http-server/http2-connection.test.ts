@@ -24,8 +24,8 @@ import { ERROR } from '../../wire/http2/errors.ts'
 import { FRAME, SETTING } from '../../wire/http2/frames.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
 import { BodyBudget } from './body-budget.ts'
-import type { ListenerState } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
+import type { ListenerState } from './listener-state.ts'
 import { httpTransfers } from './transfers.ts'
 
 const HEADER_SWEEPS = 2

@@ -14,9 +14,9 @@ import type { Stream } from '../../wire/http2/stream.ts'
 import type { Address } from '../host.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
-import type { ListenerState, ServerConnection } from './connection.ts'
 import { Exchange, type ExchangeOwner } from './http2-exchange.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 
 /** Maximum concurrent streams per connection, as in Go's server. */
 const STREAMS_MAX = 250

@@ -13,8 +13,9 @@ import type { ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
 import { BodyStream } from './body-stream.ts'
-import type { ListenerState } from './connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { ListenerState } from './listener-state.ts'
+import { internalError } from './response.ts'
 import { streamBytes } from './transfers.ts'
 
 const NO_BODY = new Uint8Array(0)
@@ -321,8 +322,4 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     this.#abortListeners = undefined
     for (const run of listeners ?? []) run()
   }
-}
-
-function internalError(): HttpResponse {
-  return { status: 500, headers: [] }
 }

@@ -6,9 +6,10 @@ import type { Socket } from 'node:net'
 import type { TLSSocket } from 'node:tls'
 import type { SecureHttp } from '../host.ts'
 import { unmapPeer } from '../net/wildcard.ts'
-import { HttpConnection, type ListenerState, type ServerConnection } from './connection.ts'
+import { HttpConnection } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
 import { HTTP_LIMITS } from './limits.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 
 /** The first byte of a TLS handshake record. */
 const HANDSHAKE = 0x16

@@ -4,7 +4,7 @@
  */
 import { Buffer } from 'node:buffer'
 import type { Socket } from 'node:net'
-import { dateHeader, responseHead } from '../../wire/http.ts'
+import { dateHeader, type HeadError, responseHead } from '../../wire/http.ts'
 import type { BodyChunks, HttpResponse } from '../host.ts'
 
 /** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
@@ -54,6 +54,17 @@ export function sendResponse(
     socket.uncork()
   }
   return undefined
+}
+
+/** Responds to a request that does not reach the handler. The connection must be closed afterwards. */
+export function sendRejection(socket: Socket, { status, text }: HeadError): void {
+  const headers = 'Content-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n'
+  socket.write(`HTTP/1.1 ${status}\r\n${headers}${text}`, 'latin1')
+}
+
+/** Returns a new object each time, because the headers may be appended to. */
+export function internalError(): HttpResponse {
+  return { status: 500, headers: [] }
 }
 
 /** Resolves when the bytes are written or the client has disconnected. */

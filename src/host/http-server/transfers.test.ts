@@ -6,7 +6,8 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import type { HttpHandler } from '../host.ts'
 import { BodyBudget } from './body-budget.ts'
-import { HttpConnection, type ListenerState } from './connection.ts'
+import { HttpConnection } from './connection.ts'
+import type { ListenerState } from './listener-state.ts'
 import { httpTransfers } from './transfers.ts'
 
 const MB = 1 << 20

@@ -1,0 +1,36 @@
+/** What a listener (connections.ts) and its HTTP/1 and HTTP/2 connections know of each other. */
+import type { ReportLimit } from '../../base/limits.ts'
+import type { HttpHandler } from '../host.ts'
+import type { BodyBudget } from './body-budget.ts'
+import type { HttpTransfers } from './transfers.ts'
+
+/** A connection, as seen by its listener. */
+export interface ServerConnection {
+  /** No request is being received or handled. */
+  isIdle(): boolean
+  /** Closes the connection if it is idle; otherwise it closes after the current response. */
+  closeWhenIdle(): void
+  destroy(): void
+  /**
+   * Ends the current request or response if it has timed out. Time is counted in sweeps, the listener's periodic timeout checks.
+   * @param headerSweeps timeout for the headers, in sweeps
+   * @param requestSweeps timeout for the entire request, and for a response without progress, in sweeps
+   */
+  expire(headerSweeps: number, requestSweeps: number): void
+}
+
+/** State shared by all connections of a listener. */
+export interface ListenerState {
+  readonly handle: HttpHandler
+  readonly bodyBytesMax: (method: string, url: string) => number
+  readonly connections: Set<ServerConnection>
+  readonly bodyBudget: BodyBudget
+  readonly transfers: HttpTransfers
+  readonly reportLimit: ReportLimit
+  /** Maximum size of the request line and headers. */
+  readonly headBytesMax: number
+  /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */
+  sweeps: number
+  /** The listener is closing: each connection closes after its next response. */
+  closing: boolean
+}
