@@ -413,6 +413,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
 
   /** Goes idle until the next request, or closes after the last one. */
   #idleOrClose(): void {
+    if (this.#listener.closing) this.#persistent = false
     const over = !this.#persistent || (this.#halfClosed && this.#unread.bytes.length === 0)
     if (over) return this.#closer.lingers || this.#unread.bytes.length > 0 ? this.#end() : this.#close()
     if (this.#unread.bytes.length > 0) this.#since = this.#listener.sweeps
