@@ -3,6 +3,7 @@
  * same on servers and client agents.
  */
 
+import { containment } from '../base/containment.ts'
 import type { Disposables } from '../base/disposables.ts'
 import { joinHostPort, socketPath } from '../base/host-port.ts'
 import { type Limit, limitReporter } from '../base/limits.ts'
@@ -71,6 +72,7 @@ export async function openHttp(
     headBytesMax: config.http.maxHeaderBytes,
     socket: config.http.socket,
     reportLimit: limitReporter(host),
+    contain: containment(host, host.log),
     ...(workers && { handOver: workers.handOver('HTTP') }),
   }
   const secured = {

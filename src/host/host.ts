@@ -4,6 +4,7 @@
  */
 
 import type { Socket } from 'node:net'
+import type { Contain } from '../base/containment.ts'
 import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Log } from '../base/log.ts'
 import type { Metrics } from '../base/metrics.ts'
@@ -171,6 +172,8 @@ export interface HttpLimits {
    * @returns whether it was taken
    */
   handOver?(socket: Socket, release: () => void): boolean
+  /** Reports an exception that has ended a connection. If absent, the exception is thrown on. */
+  contain?: Contain
   reportLimit?: ReportLimit
 }
 

@@ -4,6 +4,7 @@
  */
 
 import { CACHES } from '../../base/cache-budget.ts'
+import { containment } from '../../base/containment.ts'
 import { limitReporter } from '../../base/limits.ts'
 import { makeLog } from '../../base/log.ts'
 import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
@@ -126,7 +127,8 @@ export async function runWorker(data: WorkerData): Promise<void> {
 
   const handshakeLog = makeHandshakeLog(host)
   let tlsServer: TlsServer | undefined
-  const limits = { headBytesMax: config.http.maxHeaderBytes, heldBytesMax: data.bodyBudgetBytes, reportLimit }
+  const contain = containment(host, host.log)
+  const limits = { headBytesMax: config.http.maxHeaderBytes, heldBytesMax: data.bodyBudgetBytes, reportLimit, contain }
   const secure = { server: () => tlsServer!, handshakeMs: config.tls.httpsHandshakeMs }
   const http = await openConnections(bodyBytesMax(httpOptions), handle, limits)
   const https = makeTlsServer && (await openConnections(bodyBytesMax(httpOptions), handle, { ...limits, secure }))

@@ -21,6 +21,7 @@ function connection(bytesMax: number, handle: HttpHandler) {
     transfers: httpTransfers(() => {}),
     headBytesMax: 1000,
     reportLimit() {},
+    contain: (_, error) => assert.ifError(error),
     sweeps: 1,
     closing: false,
   }

@@ -73,8 +73,8 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
   #ending = false
   /** Undefined until the connection first holds more than a small request or response. */
   #transfers: SocketTransfers | undefined
-  readonly #settle = (response: HttpResponse) => this.#reply(response)
-  readonly #onHandlerError = () => this.#reply(internalError())
+  readonly #settle = (response: HttpResponse) => this.#guard(this.#reply, response)
+  readonly #onHandlerError = () => this.#settle(internalError())
 
   constructor(listener: ListenerState, socket: Socket) {
     this.#listener = listener
@@ -82,11 +82,11 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#closer = new Closer(socket)
     listener.connections.add(this)
     readShared(socket, (buffer, length) => this.#onRead(buffer, length))
-    socket.on('end', () => this.#halfClose())
-    socket.on('drain', () => this.#drained())
+    socket.on('end', () => this.#guard(this.#halfClose))
+    socket.on('drain', () => this.#guard(this.#drained))
     // The error itself does not matter: `close` follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.#onClose())
+    socket.on('close', () => this.#guard(this.#onClose))
   }
 
   get client(): string {
@@ -133,6 +133,23 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#updateBackpressure()
   }
 
+  /** Runs the method that handles an event. An exception ends only this connection. */
+  #guard(method: () => void): void
+  #guard<T>(method: (argument: T) => void, argument: T): void
+  #guard(method: (argument?: unknown) => void, argument?: unknown): void {
+    try {
+      method.call(this, argument)
+    } catch (error) {
+      this.#fail(error)
+    }
+  }
+
+  #fail(error: unknown): void {
+    const client = this.socket.remoteAddress
+    this.destroy()
+    this.#listener.contain('connection', error, { client })
+  }
+
   #held(): SocketTransfers {
     this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.socket, () => this.#shedRequest())
     return this.#transfers
@@ -166,7 +183,10 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
 
   /** Processes as much of the buffered input as possible. */
   advance(): void {
-    if (this.#advancing || this.#yielding) return
+    if (!this.#advancing && !this.#yielding) this.#guard(this.#process)
+  }
+
+  #process(): void {
     this.#advancing = true
     let corked = false
     let handled = 0
@@ -351,7 +371,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
       const large = sendResponse(this.socket, this.#framing(request), response, body)
       if (large === undefined) return this.#finish()
       this.#beginSending(large.length)
-      void writeInPieces(this.socket, large).then(() => this.#finish())
+      this.#finishAfter(writeInPieces(this.socket, large))
     }
   }
 
@@ -365,10 +385,6 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     return { method, minor, persistent: this.#persistent }
   }
 
-  /**
-   * The status is already sent when the body generator runs. If it fails, the connection is destroyed, so that the
-   * client cannot mistake a truncated body for a complete one.
-   */
   #replyInChunks(request: Request, response: HttpResponse, chunks: BodyChunks): void {
     if (!supportsChunked(request)) this.#persistent = false
     const framing = this.#framing(request)
@@ -379,10 +395,12 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     }
     const heldBytes = streamBytes(response)
     if (!response.live) this.#beginSending(heldBytes)
-    sendChunks(this.socket, framing, response, chunks, (bytes) => this.#held().holdResponse(heldBytes + bytes)).then(
-      () => this.#finish(),
-      () => this.destroy(),
-    )
+    const onUnsent = (bytes: number) => this.#held().holdResponse(heldBytes + bytes)
+    this.#finishAfter(sendChunks(this.socket, framing, response, chunks, onUnsent))
+  }
+
+  #finishAfter(sending: Promise<void>): void {
+    sending.then(() => this.#finish()).catch((error: unknown) => this.#fail(error))
   }
 
   #drained(): void {

@@ -39,11 +39,12 @@ export async function openConnections(
   handle: HttpHandler,
   limits: HttpLimits,
 ): Promise<Connections> {
-  const { reportLimit = IGNORE_LIMITS, secure } = limits
+  const { reportLimit = IGNORE_LIMITS, contain = rethrow, secure } = limits
   const largeBodyBytes = Math.min(limits.heldBytesMax ?? BODY_BUDGET_BYTES, TRANSFER_LIMITS.requestBytes / 2)
   const listener: ListenerState = {
     handle,
     reportLimit,
+    contain,
     bodyBytesMax,
     connections: new Set(),
     bodyBudget: new BodyBudget(largeBodyBytes, () => reportLimit(HTTP_LIMITS.bodyMemory)),
@@ -91,6 +92,10 @@ export async function openConnections(
       clearInterval(sweep)
     },
   }
+}
+
+function rethrow(_: unknown, error: unknown): never {
+  throw error
 }
 
 /** Sweeps for timed-out requests periodically, so a timeout fires up to one interval late. */

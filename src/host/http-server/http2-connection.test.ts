@@ -63,6 +63,7 @@ async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new Bod
     transfers: httpTransfers(({ name }) => void reported.push(name), limits, after),
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),
+    contain: (_, error) => assert.ifError(error),
     sweeps: 1,
     closing: false,
   }

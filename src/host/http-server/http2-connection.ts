@@ -5,6 +5,7 @@
  * All output of one event loop tick leaves in one write, and the next write waits for it.
  */
 import type { Socket } from 'node:net'
+import { guarded } from '../../base/containment.ts'
 import type { Transfer } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 import { type ConnectionError, ERROR } from '../../wire/http2/errors.ts'
@@ -48,7 +49,13 @@ let scheduled: Http2Connection[] = []
 function flushScheduled(): void {
   const connections = scheduled
   scheduled = []
-  for (const connection of connections) connection.flush()
+  for (const connection of connections) {
+    try {
+      connection.flush()
+    } catch (error) {
+      connection.fail(error)
+    }
+  }
 }
 
 export class Http2Connection implements ServerConnection, SessionHandler<Exchange>, ExchangeOwner {
@@ -85,10 +92,17 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     this.#headerBlock = { client, movedBytes: () => this.session.pendingHeaderBytes, shed: () => this.#shedHeaders() }
     this.#responses = { client, movedBytes: () => this.session.sentDataBytes, shed: () => this.#shedResponses() }
     listener.connections.add(this)
-    readShared(socket, (buffer, length) => this.#onRead(buffer, length))
+    const fail = (error: unknown) => this.fail(error)
+    readShared(
+      socket,
+      guarded((buffer, length) => this.#onRead(buffer, length), fail),
+    )
     // The error itself does not matter: `close` follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.#onClose())
+    socket.on(
+      'close',
+      guarded(() => this.#onClose(), fail),
+    )
     closeWithPeer(socket)
     this.scheduleFlush()
   }
@@ -104,6 +118,11 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
 
   destroy(): void {
     this.#socket.destroy()
+  }
+
+  fail(error: unknown): void {
+    this.destroy()
+    this.listener.contain('connection', error, { client: this.remote.host })
   }
 
   expire(headerSweeps: number, requestSweeps: number): void {
@@ -190,7 +209,7 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   }
 
   #onRead(buffer: Buffer, length: number): void {
-    if (this.#endedAt !== 0) return
+    if (this.#endedAt !== 0 || this.#socket.destroyed) return
     const chunk = Buffer.allocUnsafe(length)
     buffer.copy(chunk, 0, 0, length)
     this.session.append(chunk)

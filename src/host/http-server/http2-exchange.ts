@@ -15,7 +15,7 @@ import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
 import { BodyStream } from './body-stream.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import type { ListenerState } from './listener-state.ts'
-import { internalError } from './response.ts'
+import { internalError, untilFailure } from './response.ts'
 import { streamBytes } from './transfers.ts'
 
 const NO_BODY = new Uint8Array(0)
@@ -35,6 +35,8 @@ export interface ExchangeOwner {
   /** Must follow every call to the session that may produce output. */
   scheduleFlush(): void
   closeWhenIdle(): void
+  /** Ends the connection after an exception, since the state of its header compression is then unknown. */
+  fail(error: unknown): void
 }
 
 /** State of the request body that is being read. */
@@ -262,7 +264,11 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
 
   #settle(response: HttpResponse): void {
     this.#owner.runningHandlers -= 1
-    this.#reply(response)
+    try {
+      this.#reply(response)
+    } catch (error) {
+      this.#owner.fail(error)
+    }
   }
 
   #reply(response: HttpResponse): void {
@@ -296,7 +302,7 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     const stream = this.#stream
     const owner = this.#owner
     try {
-      for await (const chunk of chunks) {
+      for await (const chunk of untilFailure(chunks, () => owner.session.reset(stream, ERROR.cancel))) {
         if (stream.closed) return
         this.#write(typeof chunk === 'string' ? Buffer.from(chunk) : chunk, heldBytes)
         owner.scheduleFlush()
@@ -309,8 +315,8 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
         owner.scheduleFlush()
       }
       owner.session.end(stream)
-    } catch {
-      owner.session.reset(stream, ERROR.cancel)
+    } catch (error) {
+      owner.fail(error)
     }
     owner.scheduleFlush()
   }

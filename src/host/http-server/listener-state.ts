@@ -1,4 +1,5 @@
 /** What a listener (connections.ts) and its HTTP/1 and HTTP/2 connections know of each other. */
+import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { HttpHandler } from '../host.ts'
 import type { BodyBudget } from './body-budget.ts'
@@ -27,6 +28,7 @@ export interface ListenerState {
   readonly bodyBudget: BodyBudget
   readonly transfers: HttpTransfers
   readonly reportLimit: ReportLimit
+  readonly contain: Contain
   /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
   /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */

@@ -101,7 +101,8 @@ function chunkedHead(framing: Framing, { status, headers }: HttpResponse): strin
 }
 
 /**
- * Resolves when the body is written or the client has disconnected. Rejects if the chunk iterator throws.
+ * Resolves when the body is written or the client has disconnected. If the chunk iterator throws, the connection is
+ * destroyed, so that the client cannot mistake a truncated body for a complete one.
  * @param onUnsent called with the size of a chunk that has to wait for the client, and with 0 once it has left
  */
 export async function sendChunks(
@@ -117,7 +118,7 @@ export async function sendChunks(
     socket.write(prefix, 'latin1')
     prefix = ''
   }
-  for await (const chunk of chunks) {
+  for await (const chunk of untilFailure(chunks, () => socket.destroy())) {
     if (socket.destroyed) return
     const bytes = typeof chunk === 'string' ? Buffer.from(chunk) : chunk
     // An empty chunk would terminate the body.
@@ -142,8 +143,18 @@ export async function sendChunks(
     await new Promise<void>((resolve) => setImmediate(resolve))
     if (socket.destroyed) return
   }
+  if (socket.destroyed) return
   if (framed) prefix += '0\r\n\r\n'
   if (prefix !== '') socket.write(prefix, 'latin1')
+}
+
+/** Separates the failures of a body's source, such as a lost server, from exceptions of the code that sends it. */
+export async function* untilFailure(chunks: BodyChunks, onFailure: () => void): AsyncGenerator<string | Uint8Array> {
+  try {
+    for await (const chunk of chunks) yield chunk
+  } catch {
+    onFailure()
+  }
 }
 
 /** Resolves when the socket is writable again, or closed. */

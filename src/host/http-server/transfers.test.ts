@@ -72,6 +72,7 @@ function listen(handle: HttpHandler) {
     connections: new Set(),
     bodyBudget: new BodyBudget(),
     headBytesMax: MB,
+    contain: (_, error) => assert.ifError(error),
     sweeps: 1,
     closing: false,
   }
