@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
-import { Duplex } from 'node:stream'
+import { Duplex, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
@@ -34,7 +34,7 @@ const RESPONSES: Record<string, () => HttpResponse | Promise<HttpResponse>> = {
   '/at-once': () => unwritable(),
   '/later': async () => unwritable(),
   '/streamed': () => unwritable(['a']),
-  '/chunk': () => ({ status: 200, headers: [], body: [UNWRITABLE_CHUNK] }),
+  '/chunk': () => ({ status: 200, headers: [], body: Readable.from([UNWRITABLE_CHUNK]) }),
 }
 
 function listen(protocol: 'HTTP/1' | 'HTTP/2') {
