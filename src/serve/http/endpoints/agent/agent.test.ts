@@ -71,6 +71,29 @@ suite('the agent endpoints', () => {
     }
   })
 
+  test('authorize a sidecar with its own token, and its service with the token of the request', async () => {
+    const writable: Record<string, string[]> = {
+      app: ['web'],
+      proxy: ['web', 'web-sidecar-proxy'],
+      other: ['web-sidecar-proxy'],
+    }
+    const api = makeTestHttpApi({
+      authorize: (token) => ({ all: false, allowed: (_resource, _access, name) => !!writable[token]?.includes(name) }),
+    })
+    const register = async (caller: string, Token: string) => {
+      const body = JSON.stringify({ Name: 'web', Port: 80, Connect: { SidecarService: { Token } } })
+      const headers = { 'X-Consul-Token': caller }
+      return (await api.request('PUT', '/v1/agent/service/register', { body, headers })).status
+    }
+    assert.equal(await register('app', ''), 403)
+    assert.equal(await register('proxy', 'app'), 403)
+    assert.equal(await register('proxy', 'other'), 403)
+    assert.equal(await register('other', 'proxy'), 403)
+    assert.deepEqual(api.backend.self.services(), [])
+    assert.equal(await register('app', 'proxy'), 200)
+    assert.equal(api.backend.self.services().length, 2)
+  })
+
   test('enable and disable service and node maintenance', async () => {
     const api = makeTestHttpApi()
     await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })

@@ -166,15 +166,19 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
     services: backend.self.services().map(({ service }) => service),
     sidecarPorts: backend.self.sidecarPorts,
   })
-  const can = await authorizer(exchange)
+  const [registration, sidecar] = registrations
+  const caller = await authorizer(exchange)
+  // A `sidecar_service` may have a token of its own.
+  const sidecarOwner =
+    sidecar === undefined || sidecar.token === registration!.token ? caller : await backend.authorize(sidecar.token)
   const authorize = () => {
     for (const each of registrations) {
+      const can = each === sidecar ? sidecarOwner : caller
       authorizeServiceRegistration(can, backend.self, each)
       if (!context.acl.envoyOverridesUnrestricted) authorizeLocalOverrides(can, backend.self, each.service)
     }
   }
   authorize()
-  const [registration, sidecar] = registrations
   await backend.self.registerService(registration!, sidecar, authorize)
   return done()
 }
