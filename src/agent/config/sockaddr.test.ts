@@ -48,6 +48,22 @@ const GOOD: Record<string, string> = {
   '{{ GetPrivateInterfaces | include "type" "ip" | attr "address" }}': '10.0.0.9',
   '{{ GetPublicInterfaces | attr "address" }}': '203.0.114.7',
   '{{ GetAllInterfaces | include "name" "none" | attr "address" }}': '',
+  '{{ GetAllInterfaces | unique "name" | join "name" " " }}': 'docker0 lo eth0 eth1 eth1.100 eth1',
+  '{{ GetDefaultInterfaces | math "mask" "0" | unique "address" | join "address" " " }}': '0.0.0.0 ::',
+  '{{ GetDefaultInterfaces | math "address" "+256" | join "address" " " }}': '10.0.1.10 10.0.1.9 fd00::109',
+  '{{ GetDefaultInterfaces | math "address" "-10" | join "address" " " }}':
+    '10.0.0.0 9.255.255.255 fcff:ffff:ffff:ffff:ffff:ffff:ffff:ffff',
+  '{{ GetDefaultInterfaces | math "network" "+257" | join "address" " " }}': '10.0.0.10 10.0.0.1 fd00::101',
+  '{{ GetDefaultInterfaces | math "network" "-2" | join "address" " " }}':
+    '10.0.0.10 10.0.0.254 fd00::ffff:ffff:ffff:fffe',
+  '{{ GetDefaultInterfaces | math "mask" "29" | join "string" " " }}': '10.0.0.8/29 10.0.0.8/24 fd00::/29',
+  '{{ GetAllInterfaces | attr "network" }}/{{ GetAllInterfaces | attr "mask_bits" }}': '172.17.0.0/16',
+  '{{ GetAllInterfaces | attr "netmask" }} {{ GetAllInterfaces | attr "broadcast" }}': '255.255.0.0 172.17.255.255',
+  '{{ GetAllInterfaces | include "size" "24" | attr "address" }}': '10.0.0.9',
+  '{{ GetAllInterfaces | offset -2 | attr "name" }}': 'eth1.100',
+  '{{ GetAllInterfaces | include "network" "172.16.0.0/12|192.168.0.0/16" | join "name" " " }}': 'docker0 eth1.100',
+  '{{ GetAllInterfaces | exclude "rfc" "1918|4193|4291" | include "type" "ipv4|ipv6" | join "name" " " }}':
+    'lo lo eth0 eth0',
 }
 
 const BAD: Record<string, RegExp> = {
@@ -58,7 +74,11 @@ const BAD: Record<string, RegExp> = {
   '{{ GetAllInterfaces }}': /yields a list of interfaces/,
   '{{ GetPrivateIP | attr "address" }}': /cannot apply a filter to an address/,
   '{{ GetAllInterfaces | include "network" "10.0.0.0" | attr "address" }}': /"10.0.0.0" is not a valid network/,
-  '{{ GetAllInterfaces | include "size" "8" | attr "address" }}': /cannot be selected by "size"/,
+  '{{ GetAllInterfaces | include "port" "8" | attr "address" }}': /cannot be selected by "port"/,
+  '{{ GetAllInterfaces | unique "type" | attr "address" }}': /unique requires "address" or "name"/,
+  '{{ GetAllInterfaces | math "address" "1" | attr "address" }}': /requires an integer with a sign/,
+  '{{ GetAllInterfaces | math "mask" "33" | attr "address" }}': /from 0 to 32 for 172.17.0.1/,
+  '{{ GetAllInterfaces | math "port" "+1" | attr "address" }}': /unknown math operation "port"/,
   '{{ GetAllInterfaces | include "rfc" "1" | attr "address" }}': /unknown RFC 1:/,
   '{{ GetAllInterfaces | include "name" "(" | attr "address" }}': /error parsing regexp/,
   '{{ GetAllInterfaces | limit x | attr "address" }}': /limit requires a non-negative integer/,

@@ -5,17 +5,9 @@
  */
 import { BlockList, isIP } from 'node:net'
 import { quoteGo } from '../../base/go-flags.ts'
+import { attribute, type Interface, TemplateError, withMath } from './sockaddr-values.ts'
 
-export interface Interface {
-  name: string
-  address: string
-  family: 4 | 6
-  internal: boolean
-  /** Network prefix length; 0 if unknown. */
-  prefixLength?: number
-  /** Whether the default route uses this interface. */
-  defaultRoute?: boolean
-}
+export type { Interface } from './sockaddr-values.ts'
 
 /**
  * @returns the text with all templates expanded, or an error. A template without a match expands to "" and sets
@@ -44,7 +36,6 @@ export function expandTemplate(
   }
 }
 
-class TemplateError extends Error {}
 class NothingFound extends TemplateError {}
 
 const TEMPLATE = /\{\{(.*?)(\}\}|$)/gs
@@ -94,8 +85,8 @@ function stageOf([name, ...args]: string[]): Stage {
 
 const UNSUPPORTED =
   'unsupported template: only GetPrivateIP, GetPrivateIPs, GetPublicIP, GetPublicIPs, GetInterfaceIP "name", GetInterfaceIPs "name", and ' +
-  'GetAllInterfaces, GetDefaultInterfaces, GetPrivateInterfaces and GetPublicInterfaces with include, exclude, sort, limit, offset, attr and ' +
-  'join are supported'
+  'GetAllInterfaces, GetDefaultInterfaces, GetPrivateInterfaces and GetPublicInterfaces with include, exclude, sort, unique, limit, offset, ' +
+  'math, attr and join are supported'
 
 function sourceOf({ name, args }: Stage, interfaces: readonly Interface[]): readonly Interface[] | string {
   const useful = outwardFirst(interfaces.filter(isForwardable))
@@ -145,10 +136,14 @@ function filtered({ name, args }: Stage, list: readonly Interface[]): readonly I
     }
     case 'sort':
       return sorted(list, one)
+    case 'unique':
+      return withoutRepeats(list, one)
+    case 'math':
+      return list.map((each) => withMath(each, one, other))
     case 'limit':
       return list.slice(0, parseCount(name, one))
     case 'offset':
-      return list.slice(parseCount(name, one))
+      return list.slice(one.startsWith('-') ? -parseCount(name, one.slice(1)) : parseCount(name, one))
     case 'attr':
       return list[0] === undefined ? '' : attribute(list[0], one)
     case 'join':
@@ -166,20 +161,17 @@ function selector(what: string, value: string): (one: Interface) => boolean {
       const pattern = expression(value)
       return (one) => pattern.test(one[field])
     }
-    case 'network': {
-      const list = networks(value)
-      return (one) => list.check(one.address, familyOf(one))
-    }
-    case 'rfc': {
-      const list = RFCS[value]
-      if (list === undefined)
-        throw new TemplateError(`unknown RFC ${value}: must be one of ${Object.keys(RFCS).join(', ')}`)
-      return (one) => list.check(one.address, familyOf(one))
+    case 'network':
+      return withinAny(value.split('|').map(networks))
+    case 'rfc':
+    case 'rfcs':
+      return withinAny(value.split('|').map(networksOfRfc))
+    case 'size': {
+      const bits = parseCount(field, value)
+      return ({ prefixLength }) => prefixLength === bits
     }
     case 'type': {
-      const families: Record<string, number[]> = { ip: [4, 6], ipv4: [4], ipv6: [6] }
-      const wanted = families[value.toLowerCase()]
-      if (wanted === undefined) throw new TemplateError(`unknown type ${quoteGo(value)}: must be ip, ipv4 or ipv6`)
+      const wanted = value.split('|').flatMap(familiesOfType)
       return ({ family }) => wanted.includes(family)
     }
     case 'flag':
@@ -194,6 +186,31 @@ function selector(what: string, value: string): (one: Interface) => boolean {
     default:
       throw new TemplateError(`interfaces cannot be selected by ${quoteGo(what)}`)
   }
+}
+
+function withinAny(lists: readonly BlockList[]): (one: Interface) => boolean {
+  return (one) => lists.some((list) => list.check(one.address, familyOf(one)))
+}
+
+function networksOfRfc(rfc: string): BlockList {
+  const list = RFCS[rfc]
+  if (list === undefined) throw new TemplateError(`unknown RFC ${rfc}: must be one of ${Object.keys(RFCS).join(', ')}`)
+  return list
+}
+
+function familiesOfType(type: string): number[] {
+  const families: Record<string, number[]> = { ip: [4, 6], ipv4: [4], ipv6: [6] }
+  const wanted = families[type.toLowerCase()]
+  if (wanted === undefined) throw new TemplateError(`unknown type ${quoteGo(type)}: must be ip, ipv4 or ipv6`)
+  return wanted
+}
+
+/** Compares neighbors only, as go-sockaddr does: the list is meant to be sorted. */
+function withoutRepeats(list: readonly Interface[], by: string): Interface[] {
+  const field = by.toLowerCase()
+  if (field !== 'address' && field !== 'name') throw new TemplateError('unique requires "address" or "name"')
+  const keys = list.map((one) => attribute(one, field === 'address' ? 'string' : field))
+  return list.filter((_one, at) => keys[at] !== keys[at - 1])
 }
 
 /** Tests for interface flags. `up` is always true, because the interface list contains only interfaces that are up. */
@@ -239,12 +256,6 @@ function byAddress(a: Interface, b: Interface): number {
       .join('.'),
   )
   return a.family - b.family || (one! < other! ? -1 : Number(one! > other!))
-}
-
-function attribute(one: Interface, name: string): string {
-  if (name === 'address' || name === 'name') return one[name]
-  if (name === 'type') return one.family === 4 ? 'IPv4' : 'IPv6'
-  throw new TemplateError(`unsupported attribute ${quoteGo(name)}: must be address, name or type`)
 }
 
 function joined(list: readonly Interface[], name: string, separator: string): string {
