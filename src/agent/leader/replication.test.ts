@@ -95,6 +95,58 @@ suite('config entry replication', () => {
     duty.stop()
   })
 
+  const speaking = (Protocol: string, ...names: string[]) =>
+    names.map((name) => ({ ...entry(name), Protocol, Destination: null, ModifyIndex: 9 }))
+  const splitter = (Name: string, ...services: string[]) => ({
+    Kind: 'service-splitter',
+    Name,
+    Splits: services.map((Service) => ({ Service, Weight: 100 / services.length, ServiceSubset: '', Namespace: '' })),
+  })
+  const ingress = (Protocol: string) => ({
+    Kind: 'ingress-gateway',
+    Name: 'edge',
+    Listeners: [{ Port: 80, Protocol, Services: [{ Name: 'a', Hosts: null }] }],
+    ModifyIndex: 9,
+  })
+  const protocols = (entries: ConfigEntry[]) =>
+    entries.flatMap((each) => (each.Kind === 'service-defaults' ? each.Protocol : []))
+
+  test('changes the protocol of services that a splitter joins, and rewrites no other entry', async () => {
+    const { duty, answer, entries, records } = setup()
+    const same = [splitter('a', 'a', 'b'), ...speaking('http', 'c', 'd'), splitter('c', 'c', 'd')]
+    duty.start()
+    await answer([], { Entries: [...speaking('http', 'a', 'b'), ...same] })
+    const unrelated = entries().at(-1)
+    await answer([], { Index: 9, Entries: [...speaking('grpc', 'a', 'b'), ...same] })
+    assert.deepEqual(records, [])
+    assert.deepEqual(protocols(entries()), ['grpc', 'grpc', 'http', 'http'])
+    assert.equal(entries().length, 6)
+    assert.equal(entries().at(-1), unrelated)
+    duty.stop()
+  })
+
+  test('changes the protocol of a service together with that of its ingress listener', async () => {
+    const { duty, answer, entries, records } = setup()
+    duty.start()
+    await answer([], { Entries: [ingress('http'), ...speaking('http', 'a')] })
+    await answer([], { Index: 9, Entries: [ingress('grpc'), ...speaking('grpc', 'a')] })
+    assert.deepEqual(records, [])
+    assert.deepEqual(protocols(entries()), ['grpc'])
+    assert.match(JSON.stringify(entries()[0]), /"Port":80,"Protocol":"grpc"/)
+    duty.stop()
+  })
+
+  test('deletes no splitter that it could not write again', async () => {
+    const { duty, answer, entries, records } = setup()
+    duty.start()
+    await answer([], { Entries: [...speaking('http', 'a', 'b'), splitter('a', 'a', 'b')] })
+    const before = entries()
+    await answer([], { Index: 9, Entries: [...speaking('tcp', 'a', 'b'), splitter('a', 'a', 'b')] })
+    assert.match(records[0]!.message, /replication of config entries failed/)
+    assert.deepEqual(entries(), before)
+    duty.stop()
+  })
+
   test('does not read with a local token, which the primary would take for the anonymous one', async () => {
     const { duty, store, asked, records } = setup()
     const legacy = { ID: 'first', Name: '', Type: '', Rules: '', CreateIndex: 0, ModifyIndex: 0 }

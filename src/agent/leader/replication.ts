@@ -5,6 +5,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { configReplication, intentionReplication } from '../../core/leader/replication.ts'
+import { orderWithRewrites } from '../../core/leader/replication-order.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { configEntries } from '../../core/store/mesh/config-entry.ts'
@@ -42,6 +43,8 @@ export interface ReplicationDeps {
 const LOCAL_KINDS: readonly string[] = ['exported-services', 'bound-api-gateway']
 const KINDS: readonly string[] = CONFIG_KINDS.filter((kind) => !LOCAL_KINDS.includes(kind))
 
+type Unblock = (refused: readonly Command[]) => Command[] | undefined
+
 export interface ReplicationDuty extends Duty {
   /**
    * Restarts the blocking queries after the replication token has changed, since the new token may be allowed to read
@@ -66,6 +69,8 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   /** The primary's entries as of `since`. */
   let replicated = new Set<string>()
   let allInEntries = false
+  /** Both watches write entries. One at a time, or one would restore an entry that the other has moved out of its way. */
+  let lastWrite = Promise.resolve()
   if (Datacenter !== datacenter) {
     host.metrics.gauge('leader.replication.config-entries.status', () => entries.status)
     host.metrics.gauge('leader.replication.config-entries.index', () => entries.index)
@@ -74,8 +79,9 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   /**
    * Proposes the commands in order, and repeats the refused ones for as long as others succeed: an entry may depend on a
    * later one, as a router does on the protocol of its service.
+   * @param unblock returns other commands with the same outcome, for those that are refused in any order
    */
-  async function proposeAll(commands: readonly Command[]): Promise<void> {
+  async function proposeAll(commands: readonly Command[], unblock?: Unblock): Promise<void> {
     const refused: Command[] = []
     let reason: string | undefined
     for (const command of commands) {
@@ -85,8 +91,10 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
       reason ??= result.message
     }
     if (reason === undefined) return
-    if (refused.length === commands.length) throw new ConsulError('refused', reason)
-    await proposeAll(refused)
+    if (refused.length < commands.length) return proposeAll(refused, unblock)
+    const instead = unblock?.(refused)
+    if (instead === undefined) throw new ConsulError('refused', reason)
+    await proposeAll(instead)
   }
 
   /** @throws for a local token: the primary would serve an anonymous request, without reporting what it has filtered */
@@ -101,13 +109,20 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   /**
    * @param partial whether ACLs filtered the primary's results, in which case nothing is deleted
    */
-  async function write(what: string, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
-    const all = store.read(find)
-    const commands = partial ? all.filter((command) => !deletes(command)) : all
-    if (partial) log.warn(`the replication token cannot read all ${what}; skipping deletions`)
-    await proposeAll(commands)
-    if (commands.length > 0) log.debug(`replicated ${what}`, { changes: commands.length })
+  function write(what: string, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
+    const written = lastWrite.then(async () => {
+      const all = store.read(find)
+      const commands = partial ? all.filter((command) => !deletes(command)) : all
+      if (partial) log.warn(`the replication token cannot read all ${what}; skipping deletions`)
+      await proposeAll(commands, partial ? undefined : withRewrites)
+      if (commands.length > 0) log.debug(`replicated ${what}`, { changes: commands.length })
+    })
+    lastWrite = written.catch(() => {})
+    return written
   }
+
+  const withRewrites: Unblock = (refused) =>
+    store.read((txn) => orderWithRewrites(configEntries(txn, '').Entries, refused, datacenter))
 
   function writeEntries(reply: Reply<'ConfigEntry.ListAll'>): Promise<void> {
     const { Index, Entries: primary, ResultsFilteredByACLs } = reply
