@@ -11,6 +11,8 @@ const BACKOFF_MS: Millis = 250
 const BACKOFF_MS_MAX: Millis = 30_000
 /** Timeout for getting the first certificate. */
 const STARTUP_TIMEOUT_MS: Millis = 30_000
+/** Lower than `BACKOFF_MS_MAX`, since the program is waiting to start. */
+const STARTUP_BACKOFF_MS_MAX: Millis = 4000
 
 export interface Identity {
   /** The current credentials. */
@@ -71,13 +73,13 @@ export async function watchIdentity(
 
 async function withRetry<T>(run: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const deadline = Date.now() + STARTUP_TIMEOUT_MS
-  for (;;) {
+  for (let backoffMs = BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, STARTUP_BACKOFF_MS_MAX)) {
     try {
       return await run()
     } catch (error) {
       const isClientError = error instanceof ApiError && error.status < 500
       if (isClientError || signal.aborted || Date.now() > deadline) throw error
-      await sleep(BACKOFF_MS, signal)
+      await sleep(backoffMs, signal)
     }
   }
 }
