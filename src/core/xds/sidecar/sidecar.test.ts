@@ -149,6 +149,18 @@ describe('sidecar', () => {
     golden('routing', { listener: listenerOf(generated, 'api:'), routes, clusters: brief(generated), warnings })
   })
 
+  test("a prepared query's upstream neither dials nor trusts a terminating gateway", async () => {
+    const gateway = instance('egress', 'dc1', '10.0.9.9')
+    const Service = { ...gateway.Service, Kind: 'terminating-gateway', Proxy: { DestinationServiceName: '' } }
+    const found = [instance('api', 'dc1', '10.0.1.1'), { ...gateway, Service }]
+    const generated = await generateWeb(
+      { Upstreams: [upstream('nearest', 9000, { DestinationType: 'prepared_query' })] },
+      { answer: (query) => (query === 'preparedQuery' ? found : undefined) },
+    )
+    assert.deepEqual(JSON.stringify(generated.endpoints).match(/10\.0\.\d\.\d/g), ['10.0.1.1'])
+    assert.deepEqual(JSON.stringify(generated.clusters).match(/svc\/\w+/g), ['svc/api'])
+  })
+
   test('upstreams in other datacenters, by prepared query and on a Unix socket', async () => {
     const remote = (name: string, port: number, Mode: string) =>
       upstream(name, port, { Datacenter: 'dc2', MeshGateway: { Mode } })

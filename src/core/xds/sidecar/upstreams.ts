@@ -13,6 +13,7 @@ import type {
   Route,
   RouteConfiguration,
 } from '../../../model/envoy/types.ts'
+import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { type ChainCluster, chainClusters, peerCluster, resolverClusterName } from '../common/chain-clusters.ts'
 import { chainRoutes, routeConfiguration } from '../common/chain-routes.ts'
@@ -291,10 +292,15 @@ function queryTraffic(reader: CatalogReader, destination: Destination): Traffic 
   }
 }
 
+/** Without terminating gateways: they select the service by SNI, and so reject that of a query. */
+function queryInstances(reader: CatalogReader, args: { query: string; datacenter: string }): CheckServiceNode[] {
+  return reader.read('preparedQuery', args).filter(({ Service }) => Service.Kind !== 'terminating-gateway')
+}
+
 /** A query can return any service, and fail over to any datacenter, so its results decide whom the proxy accepts. */
 function queryIdentities(reader: CatalogReader, args: { query: string; datacenter: string }): string[] {
   const trustDomain = reader.read('trustDomain', {})
-  const identities = reader.read('preparedQuery', args).map(({ Node, Service }) => {
+  const identities = queryInstances(reader, args).map(({ Node, Service }) => {
     const service = Service.Proxy.DestinationServiceName || Service.Service
     return serviceIdentity(service, { datacenter: Node.Datacenter || args.datacenter, trustDomain })
   })
@@ -306,6 +312,6 @@ export function addQueryEndpoints(config: ProxyConfig, args: QueryEndpoints): vo
 }
 
 function queryEndpoints(reader: CatalogReader, args: QueryEndpoints): ClusterLoadAssignment {
-  const instances = reader.read('preparedQuery', { query: args.query, datacenter: args.datacenter })
+  const instances = queryInstances(reader, { query: args.query, datacenter: args.datacenter })
   return loadAssignment(reader, args.name, instances, { wan: { outside: args.localDatacenter } })
 }
