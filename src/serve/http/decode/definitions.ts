@@ -227,7 +227,7 @@ export function serviceRegistrations(
   const error =
     prefixed('Invalid Weights: ', weightsError(service.Weights)) ??
     prefixed('Invalid Service Meta: ', serviceMetaError(service)) ??
-    serviceError(service) ??
+    prefixed('Validation failed: ', serviceError(service)) ??
     checksError(checks, 'Invalid check')
   if (error !== undefined) throw new HttpError(400, error)
   const sidecarError = checksError(sidecar?.checks ?? [], 'Invalid check in sidecar_service')

@@ -94,6 +94,28 @@ suite('the agent endpoints', () => {
     assert.equal(api.backend.self.services().length, 2)
   })
 
+  test('report a check of an unknown service as 404, not as a missing node permission', async () => {
+    const api = makeTestHttpApi({ authorize: () => ({ all: false, allowed: (resource) => resource === 'service' }) })
+    const body = '{"Name":"c","TTL":"1h","ServiceID":"web"}'
+    const { status, text } = await api.request('PUT', '/v1/agent/check/register', { body })
+    assert.deepEqual([status, text.trim()], [404, 'ServiceID "web" does not exist'])
+  })
+
+  test("refuse an invalid proxy in Consul's words", async () => {
+    const body = '{"Name":"web","Kind":"connect-proxy"}'
+    const { text } = await makeTestHttpApi().request('PUT', '/v1/agent/service/register', { body })
+    assert.match(text, /^Validation failed: 2 errors occurred:/)
+  })
+
+  test('choose the format of metrics by the Accept header', async () => {
+    const api = makeTestHttpApi({ prometheus: true })
+    const isJson = async (accept: string) =>
+      (await api.request('GET', '/v1/agent/metrics', { headers: { accept } })).text.startsWith('{')
+    for (const accept of ['', '*/*', 'text/plain', 'text/plain;version=0.0.4']) assert.ok(await isJson(accept), accept)
+    for (const accept of ['*/*, Application/OpenMetrics-Text;q=1', 'text/plain ; version=0.4.0;q=1,*/*'])
+      assert.ok(!(await isJson(accept)), accept)
+  })
+
   test('enable and disable service and node maintenance', async () => {
     const api = makeTestHttpApi()
     await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })

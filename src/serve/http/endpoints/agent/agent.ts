@@ -1,4 +1,5 @@
 /** `/v1/agent/…`: this agent, its members, and its local services and checks (agent/agent_endpoint.go). */
+import { quoteGo } from '../../../../base/go-quote.ts'
 import { messageOf } from '../../../../base/message-of.ts'
 import {
   AGENT_SERVICE_FIELDS,
@@ -197,11 +198,14 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   const { scriptsAllowed } = exchange.context
   const registration = standaloneCheckRegistration(definition, token(exchange), { scriptsAllowed })
   const { self } = exchange.backend
-  authorizeCheckRegistration(await authorizer(exchange), self, registration.check)
+  const { ServiceID } = registration.check
+  const hasOwner = () => ServiceID === '' || self.services().some(({ service }) => service.ID === ServiceID)
+  const can = await authorizer(exchange)
+  // Otherwise a service's token would be told that it lacks `node:write`.
+  if (!can.all && !hasOwner()) throw new HttpError(404, `ServiceID ${quoteGo(ServiceID)} does not exist`)
+  authorizeCheckRegistration(can, self, registration.check)
   await self.registerCheck(registration).catch((error: unknown) => {
-    const { ServiceID } = registration.check
-    const known = ServiceID === '' || self.services().some(({ service }) => service.ID === ServiceID)
-    throw known ? error : new HttpError(404, messageOf(error))
+    throw hasOwner() ? error : new HttpError(404, messageOf(error))
   })
   return done()
 }

@@ -48,8 +48,11 @@ export async function metricsStream(exchange: Exchange): Promise<HttpResponse> {
 
 /** Whether the Accept header asks for OpenMetrics (agent/agent_endpoint.go, acceptsOpenMetricsMimeType). */
 function prefersPrometheus({ request, params }: Exchange): boolean {
-  return !params.has('format') && /application\/openmetrics-text/.test(request.header('accept') ?? '')
+  return !params.has('format') && PROMETHEUS_TYPES.test(request.header('accept') ?? '')
 }
+
+/** Consul takes the version 0.4.0, not the 0.0.4 of Prometheus's text format. */
+const PROMETHEUS_TYPES = /application\/openmetrics-text|text\/plain *; *version=0\.4\.0 *(?:[;,]|$)/i
 
 function intervalJson({ startedAt, gauges, counters, samples }: Interval): string {
   const at = new Date(startedAt).toISOString()
