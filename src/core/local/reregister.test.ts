@@ -29,6 +29,16 @@ suite('local: DeregisterCriticalServiceAfter', () => {
     })
   }
 
+  test("removes the service's sidecar too", () => {
+    const sidecar = service('web-sidecar-proxy', { ID: 'web-sidecar-proxy', LocallyRegisteredAsSidecar: true })
+    const agent = criticalFor55Seconds()
+      .request({ kind: 'register-service', registration: web({ service: sidecar, checks: [] }) })
+      .step({ kind: 'written', ticket: 2, ok: true })
+    assert.equal(agent.local.services().length, 2)
+    while (agent.local.services().length === 2) agent.wake()
+    assert.deepEqual(agent.local.services(), [])
+  })
+
   test('does not count from a registration that failed', () => {
     const agent = criticalFor55Seconds().request(REQUESTS.service).step({ kind: 'written', ticket: 2, ok: false })
     assert.equal(removedAt(agent), 90_000)

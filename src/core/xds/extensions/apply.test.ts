@@ -118,6 +118,17 @@ test('a terminating gateway invokes the Lambda function of a linked service', as
   assertGolden(golden('terminating-gateway'), { ...filtersOf(generated), clusters, routes, endpoints })
 })
 
+test('a Lambda function gets the bare payload with PayloadPassthrough', async () => {
+  const lambda = { ...LAMBDA, Arguments: { ...LAMBDA.Arguments, PayloadPassthrough: true } }
+  const entries = [
+    { ...defaults('function', lambda), Protocol: 'http' },
+    { Kind: 'terminating-gateway', Name: 'gateway', Services: [{ Name: 'function' }] },
+  ]
+  const services = [{ Kind: 'terminating-gateway', ID: 'proxy', Service: 'gateway', Port: 8443 }]
+  const { listeners } = await generateFor({ entries, services, proxy: 'proxy' })
+  assert.match(JSON.stringify(listeners), /"payload_passthrough":true/)
+})
+
 function apply(extensions: Partial<EnvoyExtension>[], derive: () => unknown = () => null) {
   const EnvoyExtensions = extensions.map((each) => ({ EnvoyVersion: '', ConsulVersion: '', ...each }))
   const service = { Kind: 'connect-proxy', Proxy: { DestinationServiceName: 'web', EnvoyExtensions } }
