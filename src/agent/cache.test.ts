@@ -189,6 +189,18 @@ suite('agent cache', () => {
     }
   })
 
+  test('keeps a streamed entry past the idle limit while a request waits for it', async () => {
+    const { cache, calls, answer, turn } = setUp()
+    const waiting = cache.get('Health.ServiceNodes', { ...WEB, MinQueryIndex: 7 })
+    for (let round = 0; round < 3; round++) {
+      await answer({ Index: 7, streamed: true })
+      await turn(21 * 60_000)
+      assert.equal(calls[0]?.args.MinQueryIndex, 7)
+    }
+    await answer({ Index: 8, streamed: true })
+    assert.equal((await waiting).reply.Index, 8)
+  })
+
   test('serves stale results with their age while refreshing fails', async () => {
     const { cache, calls, answer, fail, turn } = setUp()
     const first = cache.get('Health.ServiceNodes', WEB)

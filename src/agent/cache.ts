@@ -234,7 +234,7 @@ export function makeCache(
   function scheduleRefresh<M extends CachedMethod>(method: M, args: Args<M>, entry: Entry, inMs: number): void {
     const run = () => {
       if (stopped || entries.get(entry.key) !== entry) return
-      if (entry.waiters.size === 0 && host.now() - entry.usedAt > idleMsMax(entry.reply)) {
+      if (!readers.has(entry.key) && host.now() - entry.usedAt > idleMsMax(entry.reply)) {
         drop(entry.key, entry)
         meters.expired.add(1)
       } else fetch(method, args, entry)
