@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../test/support/fast-check.ts'
 import { compileGoRegexp, compileStoredGoRegexp, loadRegexpEngine, storedPatternError } from './go-regexp.ts'
-import { compileBudgetError, MatchBudget, MatchBudgetError } from './go-regexp-budget.ts'
+import { compileBudgetError } from './go-regexp-budget.ts'
 import { patternCost } from './go-regexp-cost.ts'
 
 const joined = (count: number, part: (i: number) => string, separator = '') =>
@@ -17,7 +17,7 @@ const EXPENSIVE = {
   'a repeated quotation': `(?:\\Q${')'.repeat(100)}\\E){1000}`,
   'repeats behind nested empty ones': `${'('.repeat(200)}a${'{1000}){0}'.repeat(200)}${'.{1000}'.repeat(100)}`,
   'Unicode classes': String.raw`\pL`.repeat(1000),
-  'a one-pass program': `^${joined(450, (i) => `${String.fromCodePoint(0x4e00 + 2 * i)}?`)}$`,
+  'nested alternatives of a class': `${'(?:'.repeat(900)}\\pL${'|a)'.repeat(900)}`,
   'unclosed POSIX classes': `[${'[:'.repeat(4900)}a]`,
 }
 
@@ -47,16 +47,13 @@ test('distinct patterns share the budget', () => {
 })
 
 test('stored patterns have no budget', () => {
-  assert.equal(compileStoredGoRegexp('a{1000}'.repeat(25)).test('a'), false)
-  assert.equal(storedPatternError('b{1000}'.repeat(25)), undefined)
+  assert.equal(compileStoredGoRegexp('a{1000}'.repeat(35)).test('a'), false)
+  assert.equal(storedPatternError('b{1000}'.repeat(35)), undefined)
   assert.equal(storedPatternError('('), 'error parsing regexp: missing closing ): `(`')
 })
 
-test('programs are cached, unless they are too large', () => {
+test('programs are cached', () => {
   assert.equal(compileGoRegexp('a+b'), compileGoRegexp('a+b'))
-  const huge = 'a{1000}'.repeat(115)
-  const first = compileStoredGoRegexp(huge)
-  assert.ok(compileStoredGoRegexp(huge) !== first)
 })
 
 test('the estimated size is never below that of the program', () => {
@@ -72,26 +69,4 @@ test('the estimated size is never below that of the program', () => {
     }),
     { numRuns: 3000 },
   )
-})
-
-function scan(pattern: string, rows: number, length: number): void {
-  const cost = patternCost(pattern)
-  const budget = new MatchBudget([cost])
-  const text = 'a'.repeat(length)
-  for (let row = 0; row < rows; row++) {
-    budget.nextRow()
-    budget.charge(cost, text)
-  }
-}
-
-test('usual patterns match any number of rows, and wide ones are refused', () => {
-  scan('(?i)error.*(timeout|refused)', 100_000, 4096)
-  scan(`^(${hosts(700)})$`, 100_000, 30)
-  scan(hosts(300), 100_000, 40)
-  scan('^[a-z0-9.-]{1,253}$', 100_000, 253)
-  scan('^.{1,512}$', 100_000, 4096)
-  scan('^([a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?[.]){1,10}[a-z]{2,63}$', 100_000, 64)
-  scan('^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$', 100_000, 4096)
-  assert.throws(() => scan('(?:.?){1000}[xy]', 1, 4096), MatchBudgetError)
-  assert.throws(() => scan('(?:.?){1000}[xy]', 100, 300), MatchBudgetError)
 })

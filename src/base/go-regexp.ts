@@ -6,10 +6,13 @@
  */
 
 import { createRequire } from 'node:module'
-import type { RE2JS } from 're2js'
+import type { RE2Set } from 're2js'
 import { BoundedCache } from './bounded-cache.ts'
-import { compileBudgetError, PATTERN_LENGTH_MAX } from './go-regexp-budget.ts'
+import { compileBudgetError, MatchBudgetError, MatchMeter, PATTERN_LENGTH_MAX } from './go-regexp-budget.ts'
 import { type PatternCost, patternCost } from './go-regexp-cost.ts'
+import { findGroups } from './go-regexp-groups.ts'
+import { Program } from './go-regexp-program.ts'
+import { Search } from './go-regexp-search.ts'
 import { detached } from './heap-size.ts'
 
 /** Loaded lazily: its Unicode tables would add 5% to the agent's startup time. */
@@ -31,16 +34,30 @@ export class GoRegexpError extends Error {
 
 export interface GoRegexp {
   cost: PatternCost
-  /** True when the pattern matches anywhere in the text. */
+  /** A search that pauses when the meter runs out. */
+  search(meter: MatchMeter): Search
+  /** True when the pattern matches anywhere in the text. It has no limit: see `limitedTest`. */
   test(text: string): boolean
   /**
    * Returns the leftmost-first match followed by its capture groups ("" for an unmatched group), or undefined if there
    * is no match.
+   * @throws MatchBudgetError if a meter is given and runs out
    */
-  groups(text: string): string[] | undefined
+  groups(text: string, meter?: MatchMeter): string[] | undefined
 }
 
-const MATCH_ALL: GoRegexp = { cost: patternCost(''), test: () => true, groups: () => [''] }
+/** @returns a test for any number of texts, which throws MatchBudgetError when the meter has run out */
+export function limitedTest(regexp: GoRegexp, meter = new MatchMeter()): (text: string) => boolean {
+  const search = regexp.search(meter)
+  return (text) => {
+    const found = meter.steps > 0 ? search.test(text) : undefined
+    if (found === undefined) throw new MatchBudgetError()
+    return found
+  }
+}
+
+const unlimited = () => new MatchMeter(Number.MAX_SAFE_INTEGER)
+const MATCH_ALL = makeRegexp(Program.matchingAll(), patternCost(''))
 
 const programs = new BoundedCache<GoRegexp>({ bytesMax: 32 << 20 })
 /** The error message of each pattern that is only validated; "" if it is valid. */
@@ -61,64 +78,84 @@ export function compileStoredGoRegexp(pattern: string): GoRegexp {
   if (pattern === '') return MATCH_ALL
   const cached = programs.get(pattern)
   if (cached !== undefined) return cached
-  const regexp = makeRegexp(detached(pattern))
+  const regexp = makeRegexp(compile(pattern), patternCost(pattern))
   programs.set(pattern, regexp, regexp.cost.bytes)
   return regexp
 }
+
+const RANGE_REPEAT = /(?<!\\x)\{(0|[1-9]\d{0,3}),([1-9]\d{0,3})\}/g
 
 /** Validates a stored pattern that another program will run. */
 export function storedPatternError(pattern: string): string | undefined {
   if (pattern === '') return undefined
   let verdict = verdicts.get(pattern)
   if (verdict === undefined) {
-    try {
-      compile(pattern)
-      verdict = ''
-    } catch (error) {
-      if (!(error instanceof GoRegexpError)) throw error
-      verdict = detached(error.message)
-    }
+    // Expanding `x{1,255}` costs far more than `x{255}`, which is valid in the same places. Errors quote the original.
+    const exact = pattern.replace(RANGE_REPEAT, (all, min, max) => (Number(min) <= Number(max) ? `{${max}}` : all))
+    verdict = parseError(pattern.length > PATTERN_LENGTH_MAX ? pattern : exact) && parseError(pattern)
     verdicts.set(pattern, verdict, 2 * (pattern.length + verdict.length))
   }
   return verdict || undefined
 }
 
-function makeRegexp(pattern: string): GoRegexp {
-  const program = compile(pattern)
-  // As in Go, invalid UTF-8 bytes (base/text.ts) match as U+FFFD.
-  const matcher = (text: string) => program.matcher(text.toWellFormed())
+function parseError(pattern: string): string {
+  try {
+    parse(pattern)
+    return ''
+  } catch (error) {
+    if (!(error instanceof GoRegexpError)) throw error
+    return detached(error.message)
+  }
+}
+
+function makeRegexp(program: Program, cost: PatternCost): GoRegexp {
   return {
-    cost: patternCost(pattern),
-    test: (text) => matcher(text).find(),
-    groups(text) {
-      const match = matcher(text)
-      if (!match.find()) return undefined
-      return Array.from({ length: match.groupCount() + 1 }, (_, group) =>
-        match.start(group) < 0 ? '' : text.slice(match.start(group), match.end(group)),
-      )
+    cost,
+    search: (meter) => new Search(program, meter),
+    test: (text) => new Search(program, unlimited()).test(text)!,
+    groups(text, meter = unlimited()) {
+      const offsets = findGroups(program, text, meter)
+      if (offsets === undefined) return undefined
+      return Array.from({ length: cost.groups + 1 }, (_, group) => {
+        const start = offsets[2 * group] ?? -1
+        return start < 0 ? '' : text.slice(start, offsets[2 * group + 1])
+      })
     },
   }
+}
+
+function compile(pattern: string): Program {
+  const set = parse(pattern)
+  try {
+    set.compile()
+  } catch (error) {
+    if (!(error instanceof loadRegexpEngine().RE2JSCompileException)) throw error
+    throw new GoRegexpError('expression too large', pattern)
+  }
+  return new Program(set.prog)
 }
 
 /** Matches the openers of named groups. Also matches quoted text, escapes and character classes, to skip over them. */
 const NAMES = /\\Q[\s\S]*?(?:\\E|$)|\\[\s\S]|\[\^?\]?(?:\[:\^?\w+:\]|\\[\s\S]|[^\]\\])*\]?|\((\?P?<)\w+>/g
 
-function compile(pattern: string): RE2JS {
+/** A set of one pattern, since a set parses and compiles separately, and prepares none of the library's matchers. */
+function parse(pattern: string): RE2Set {
   if (pattern.length > PATTERN_LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
-  const { RE2JS, RE2JSSyntaxException } = loadRegexpEngine()
+  const { RE2Set, RE2JSSyntaxException } = loadRegexpEngine()
   try {
-    const program = RE2JS.compile(pattern)
+    const set = new RE2Set()
+    set.add(pattern)
     // Go accepts `(?<name>` only from 1.22. Consul 1.16 servers are built with older versions and would reject it.
     if (pattern.includes('(?<') && [...pattern.matchAll(NAMES)].some(([, head]) => head === '?<')) {
       throw new GoRegexpError('invalid or unsupported Perl syntax', '(?<')
     }
-    return program
+    return set
   } catch (error) {
     if (!(error instanceof RE2JSSyntaxException)) throw error
     const description = error.getDescription()
     // Go allows duplicate group names.
     if (description === 'duplicate capture group name') {
-      return compile(pattern.replace(NAMES, (piece, head) => (head === undefined ? piece : '(')))
+      return parse(pattern.replace(NAMES, (piece, head) => (head === undefined ? piece : '(')))
     }
     throw new GoRegexpError(description, error.getPattern() ?? '')
   }

@@ -9,7 +9,7 @@ import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { makeFilter } from '../../core/filter/filter.ts'
+import { matchesNow } from '../../core/filter/filter.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { Identity } from '../../core/login/identity.ts'
 import { interpolate } from '../../core/login/template.ts'
@@ -169,8 +169,8 @@ async function checkClaims(
   }
   const names = { node: Node, segment: Segment, partition: Partition || 'default' }
   for (const assertion of authorization.assertions) {
-    const matches = makeFilter(interpolate(assertion, names), identity.selectable)
-    if (matches?.(identity.row) === false) throw denied('Failed JWT claim assertion')
+    const holds = matchesNow(interpolate(assertion, names), identity.selectable, identity.row)
+    if (!holds) throw denied('Failed JWT claim assertion')
   }
 }
 

@@ -3,8 +3,8 @@
  * queries on new ones. Source: Consul's agent/user_event.go, event_endpoint.go.
  */
 
-import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
-import { compileBudgetError, MatchBudget } from '../../base/go-regexp-budget.ts'
+import { compileGoRegexp, limitedTest } from '../../base/go-regexp.ts'
+import { compileBudgetError, MatchMeter } from '../../base/go-regexp-budget.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
 import type { Host } from '../../host/host.ts'
@@ -147,20 +147,14 @@ function budgetError(event: Pick<UserEvent, 'NodeFilter' | 'ServiceFilter' | 'Ta
 function matchesFilters(event: UserEvent, node: string, services: readonly LocalService[]): boolean {
   if (budgetError(event) !== undefined) return false
   try {
-    const ofNode = compileGoRegexp(event.NodeFilter)
-    const ofService = compileGoRegexp(event.ServiceFilter)
-    const ofTag = compileGoRegexp(event.ServiceFilter === '' ? '' : event.TagFilter)
-    const budget = new MatchBudget([ofNode.cost, ofService.cost, ofTag.cost])
-    const test = (regexp: GoRegexp, text: string) => {
-      budget.charge(regexp.cost, text)
-      return regexp.test(text)
-    }
-    if (!test(ofNode, node)) return false
+    const meter = new MatchMeter()
+    const testOf = (pattern: string) => limitedTest(compileGoRegexp(pattern), meter)
+    if (!testOf(event.NodeFilter)(node)) return false
     if (event.ServiceFilter === '') return true
-    return services.some(({ service: { Service, Tags } }) => {
-      budget.nextRow()
-      return test(ofService, Service) && (event.TagFilter === '' || (Tags ?? []).some((tag) => test(ofTag, tag)))
-    })
+    const [ofService, ofTag] = [testOf(event.ServiceFilter), testOf(event.TagFilter)]
+    return services.some(
+      ({ service: { Service, Tags } }) => ofService(Service) && (event.TagFilter === '' || (Tags ?? []).some(ofTag)),
+    )
   } catch {
     return false
   }

@@ -38,7 +38,7 @@ function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = 
   }) as Caller['call']
   const handlers = loginHandlers({
     ...{ primaryDatacenter: 'dc1', env, call, store: cluster.store },
-    host: { now: () => 0, date: () => 0, random: seededRandom(1) },
+    host: { now: () => 0, soon: queueMicrotask, date: () => 0, random: seededRandom(1) },
     replica: {
       async propose(command) {
         world.before()

@@ -2,11 +2,12 @@
  * Login and logout RPC handlers, which run on the leader: they create an ACL token for an identity that an auth method
  * has validated, and delete it again. Source: Consul's agent/consul/acl_endpoint.go (Login, Logout), auth/login.go.
  */
+
 import { quoteGo } from '../../base/go-quote.ts'
 import type { Log } from '../../base/log.ts'
 import type { Identity } from '../../core/login/identity.ts'
 import { requireLocalTokens } from '../../core/methods/acl-login.ts'
-import { loginCommand } from '../../core/methods/acl-login-token.ts'
+import { loginCommand, loginRules } from '../../core/methods/acl-login-token.ts'
 import { writtenToken } from '../../core/methods/acl-token.ts'
 import { refused } from '../../core/methods/errors.ts'
 import type { Env } from '../../core/methods/table.ts'
@@ -14,6 +15,7 @@ import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
+import { runInSlices } from '../../host/run-slices.ts'
 import type { AclAuthMethod, AclToken } from '../../model/acl.ts'
 import type { AclMethods } from '../../model/acl-methods.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -32,7 +34,7 @@ export type LoginHandlers = {
 
 export interface LoginHandlersDeps {
   primaryDatacenter: string
-  host: Pick<Host, 'now' | 'date' | 'random'>
+  host: Pick<Host, 'now' | 'soon' | 'date' | 'random'>
   store: Store
   replica: Pick<Replica, 'propose'>
   validators: Validators
@@ -61,7 +63,11 @@ export function loginHandlers({
   }
 
   async function tokenFor(method: AclAuthMethod, identity: Identity, description: string): Promise<AclToken> {
-    const command = store.read((txn) => loginCommand(txn, method, identity, description, env))
+    const rules = await runInSlices(
+      host,
+      store.read((txn) => loginRules(txn, method, identity)),
+    )
+    const command = store.read((txn) => loginCommand(txn, method, identity, rules, description, env))
     const { result } = await replica.propose(command)
     if (result.kind !== 'failed') return writtenToken(store, command)
     if (result.message.includes('Token has no privileges')) throw new ConsulError('permission-denied')

@@ -1,5 +1,7 @@
 /** The RPC behind each query of the generator (core/xds/reader.ts). */
+
 import type { Millis } from '../../base/units.ts'
+import { proxyPatterns } from '../../core/methods/entry-patterns.ts'
 import { parsePeerAddress } from '../../core/peering/addresses.ts'
 import type { DialedPeer, PeerBundle, ProxyQueries } from '../../core/xds/reader.ts'
 import { canonicalCertificate, certificateHosts } from '../../host/tls/key-pair.ts'
@@ -9,6 +11,7 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { DELETING, type Peering, type PeeringTrustBundle, TERMINATED } from '../../model/peering.ts'
 import type { IndexedExportedServiceList } from '../../model/proxy-queries.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
+import { chainPatterns, intentionPatterns } from './patterns.ts'
 
 /** Queries that the agent answers without an RPC of this table. */
 export type LocalQuery = 'leaf' | 'exposedChecks' | 'canRepresent'
@@ -35,13 +38,15 @@ export interface Rpc<T> {
   shared?: true
   /** The interval for a method that does not block. */
   pollMs?: Millis
+  /** The regular expressions in a result that the generator validates. */
+  patterns?(result: T): string[]
 }
 
 function rpc<M extends Method, T>(
   method: M,
   args: Args<M> & object,
   result: (reply: Reply<M>) => T,
-  options: Pick<Rpc<NoInfer<T>>, 'fallback' | 'shared' | 'pollMs'> = {},
+  options: Pick<Rpc<NoInfer<T>>, 'fallback' | 'shared' | 'pollMs' | 'patterns'> = {},
 ): Rpc<T> {
   return { method, args, result, ...options }
 }
@@ -111,7 +116,7 @@ export const RPC_QUERIES: { [K in keyof RpcQueries]: (args: RpcQueries[K]['args'
         OverrideMeshGateway: meshGateway,
       },
       ({ Chain }) => Chain,
-      SHARED_OPTIONAL,
+      { ...SHARED_OPTIONAL, patterns: chainPatterns },
     ),
 
   instances: ({ service, datacenter, connect, filter = '' }) =>
@@ -228,7 +233,10 @@ export const RPC_QUERIES: { [K in keyof RpcQueries]: (args: RpcQueries[K]['args'
     }),
 
   entry: ({ kind, name }) =>
-    rpc('ConfigEntry.Get', { Kind: kind, Name: name }, ({ Entry }) => Entry, { fallback: null }),
+    rpc('ConfigEntry.Get', { Kind: kind, Name: name }, ({ Entry }) => Entry, {
+      fallback: null,
+      patterns: (entry) => (entry ? proxyPatterns(entry) : []),
+    }),
 
   inlineCertificate: ({ name }) =>
     rpc(
@@ -247,6 +255,7 @@ export const RPC_QUERIES: { [K in keyof RpcQueries]: (args: RpcQueries[K]['args'
       'Intention.Match',
       { Match: { Type: 'destination', Entries: [{ Namespace: 'default', Name: destination }] } },
       ({ Matches }) => Matches?.[0] ?? [],
+      { patterns: intentionPatterns },
     ),
 
   intentionUpstreams: ({ source, destinations }) =>

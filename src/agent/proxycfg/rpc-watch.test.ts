@@ -24,6 +24,7 @@ function setUp() {
   let now = 0
   const timers = new Set<{ at: number; run(): void }>()
   const host = {
+    soon: queueMicrotask,
     now: () => now,
     random: seededRandom(1),
     wake(at: number, run: () => void) {

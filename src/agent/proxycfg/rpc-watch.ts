@@ -3,12 +3,15 @@
  * server that has just restarted or lags behind cannot take a proxy back to an older state. Changes are then awaited on
  * any server. After an error the last result stays in force.
  */
+
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
+import { runInSlices } from '../../host/run-slices.ts'
 import { ConsulError, type ErrorCode, isAclError } from '../../model/errors.ts'
 import type { IndexedCheckServiceNodes } from '../../model/health-methods.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { CONSISTENT, mayBeOlder } from '../rpc/rollback.ts'
+import { patternValidation } from './patterns.ts'
 import type { Rpc } from './queries.ts'
 import type { Loops } from './retries.ts'
 import { CatalogScope, type Scope } from './scopes.ts'
@@ -32,7 +35,7 @@ const TRANSIENT: readonly (ErrorCode | undefined)[] = [
 type AnyReply = Partial<IndexedCheckServiceNodes>
 
 export interface RpcWatchDeps {
-  host: Pick<Host, 'now'>
+  host: Pick<Host, 'now' | 'soon'>
   caller: Pick<Caller, 'call'>
   datacenter: string
   loops: Loops
@@ -102,10 +105,14 @@ export function rpcWatches({ host, caller, datacenter, loops }: RpcWatchDeps): W
           isDown = false
           loops.retryAll()
         }
+        const result = rpc.result(reply as never)
+        const patterns = rpc.patterns?.(result) ?? []
+        if (patterns.length > 0) await runInSlices(host, patternValidation(patterns), signal)
+        if (signal.aborted) return
         hasResult = true
         index = rpc.pollMs === undefined ? Math.max(1, reply.Index ?? 0) : 0
         instances = reply.Nodes?.length ?? 0
-        publish(rpc.result(reply as never))
+        publish(result)
         return rpc.pollMs
       },
     })

@@ -3,15 +3,17 @@
  * per service and token. All other calls go to the servers as RPCs, and so do these if streaming is unavailable.
  * Source: Consul's agent/rpcclient/health (health.go), agent/submatview (store.go).
  */
+
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import { sizeOf } from '../../base/heap-size.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
-import { selectionOf } from '../../core/methods/health.ts'
+import { type Selection, selectionOf } from '../../core/methods/health.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { runInSlices } from '../../host/run-slices.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog.ts'
 import type { IndexedCheckServiceNodes } from '../../model/health-methods.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
@@ -160,7 +162,7 @@ export function streamedHealth({ host, config, caller, router, log }: StreamedHe
       found.measuredAt = view.index
       subscriptions.set(found.key, found, SUBSCRIPTION_BYTES + sizeOf(view.instances))
     }
-    const Nodes = view.instances.filter(filter!)
+    const Nodes = await runInSlices(host, filter!.select(view.instances), context.signal)
     return { Index: view.index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
   }
 
@@ -236,10 +238,10 @@ function isStreamable(args: ServiceSpecificRequest): boolean {
 }
 
 /** @returns undefined for an invalid request, so that a server produces the error */
-function filterOf(args: ServiceSpecificRequest): ReturnType<typeof selectionOf> {
+function filterOf(args: ServiceSpecificRequest): Selection | undefined {
   if (args.ServiceName === '') return undefined
   try {
-    return selectionOf(args) ?? (() => true)
+    return selectionOf(args)
   } catch {
     return undefined
   }

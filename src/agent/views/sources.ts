@@ -3,10 +3,12 @@
  * one server and never retries. It ends at any discontinuity, such as a lost connection, a restore or an ACL change, and
  * its view then opens another (read-view.ts).
  */
+
 import { deepEqual } from '../../base/deep-equal.ts'
 import { sizeOf } from '../../base/heap-size.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Selection } from '../../core/methods/health.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/health-methods.ts'
 import { checkServiceNodesJson } from '../../wire/json/rows.ts'
 import type { CallOptions } from '../rpc/pool.ts'
@@ -21,7 +23,7 @@ export interface Source {
   /** Whether it was started from an RPC's reply. Otherwise its first result must be compared with one. */
   readonly seeded: boolean
   readonly ended: boolean
-  /** Whether it ended because its result exceeded the memory budget. */
+  /** Whether it ended because its result exceeded the memory budget, or its filter the match budget. */
   readonly oversized: boolean
   /** The same object until the result changes; undefined while there is no complete result. */
   current(): Result | undefined
@@ -93,12 +95,12 @@ function contentOf(result: Result): object {
 
 /**
  * @param stream ends with its first subscription
- * @param select the query's filters; undefined if it has none
+ * @param selection the query's filters
  */
 export function streamSource(
   { server, heartbeat, budget }: SourceDeps,
   stream: Pick<Materializer, 'current' | 'stoppedAt' | 'stop'>,
-  select: ((instance: CheckServiceNode) => boolean) | undefined,
+  selection: Selection,
 ): Source {
   /** The unfiltered list that `result` was derived from. */
   let instances: readonly CheckServiceNode[] | undefined
@@ -113,12 +115,12 @@ export function streamSource(
       if (view === undefined) return undefined
       if (view.instances === instances && view.index === result?.Index) return result
       instances = view.instances
-      if (!budget.reserve(source, sizeOfInstances(instances))) {
+      const Nodes = budget.reserve(source, sizeOfInstances(instances)) ? selection.selectNow(instances) : undefined
+      if (Nodes === undefined) {
         source.oversized = true
         source.stop()
         return undefined
       }
-      const Nodes = select === undefined ? instances.slice() : instances.filter(select)
       result = { Index: view.index, LastContact: 0, KnownLeader: true, Nodes: Nodes.length > 0 ? Nodes : null }
       return result
     },

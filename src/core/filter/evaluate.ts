@@ -1,53 +1,59 @@
 /**
- * Compiles a filter expression into a predicate, given the filterable fields of the row type. It checks the operators
+ * Compiles a filter expression into terms (evaluation.ts), given the filterable fields of the row type. It checks the operators
  * against the field types, coerces literal values, and defines the result for missing values. Rules and error messages
  * are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
 
 import { quoteGo } from '../../base/go-quote.ts'
-import { messageOf } from '../../base/message-of.ts'
+import { FilterError } from './errors.ts'
+import type { Predicate, Term } from './evaluation.ts'
 import type { Field, Fields } from './fields.ts'
 import type { Expression, Match, Operator } from './parse.ts'
-import type { FilterPatterns } from './patterns.ts'
+import { type FilterPatterns, isPattern, matchesOf } from './patterns.ts'
+import { substringTest } from './substring.ts'
 
-export class FilterError extends Error {
-  override name = 'FilterError'
-}
+/** What visiting an element of a list, and a key of a map, costs in steps of the meter. */
+const ELEMENT_STEPS = 4
+const KEY_STEPS = 32
 
-export type Predicate = (row: unknown) => boolean
+type Comparison = Pick<Term, 'test' | 'pattern'>
 
-/** @throws FilterError if a selector, operator or value does not fit the fields */
-export function compile(expression: Expression, fields: Fields, patterns: FilterPatterns): Predicate {
-  switch (expression.kind) {
-    case 'not': {
-      const operand = compile(expression.operand, fields, patterns)
-      return (row) => !operand(row)
+/**
+ * @returns the first term
+ * @throws FilterError if a selector, operator or value does not fit the fields
+ */
+export function compile(expression: Expression, fields: Fields, patterns: FilterPatterns): Term {
+  // Errors are found from left to right, and terms are linked from right to left.
+  const comparisons = new Map(matchesOf(expression).map((match) => [match, compileMatch(match, fields, patterns)]))
+  function link(node: Expression, ifTrue: Term | boolean, ifFalse: Term | boolean): Term {
+    if (node.kind === 'not') return link(node.operand, ifFalse, ifTrue)
+    if (node.kind === 'match') {
+      const { test, pattern } = comparisons.get(node)!
+      return { test, pattern, ifTrue, ifFalse }
     }
-    case 'and': {
-      const operands = expression.operands.map((operand) => compile(operand, fields, patterns))
-      return (row) => operands.every((operand) => operand(row))
+    let next = link(node.operands.at(-1)!, ifTrue, ifFalse)
+    for (const operand of node.operands.slice(0, -1).reverse()) {
+      next = node.kind === 'and' ? link(operand, next, ifFalse) : link(operand, ifTrue, next)
     }
-    case 'or': {
-      const operands = expression.operands.map((operand) => compile(operand, fields, patterns))
-      return (row) => operands.some((operand) => operand(row))
-    }
-    case 'match':
-      return compileMatch(expression, fields, patterns)
+    return next
   }
+  return link(expression, true, false)
 }
 
-function compileMatch(match: Match, fields: Fields, patterns: FilterPatterns): Predicate {
+function compileMatch(match: Match, fields: Fields, patterns: FilterPatterns): Comparison {
   const { selector, operator } = match
   const path = resolveSelector(selector, fields)
   const field = path.at(-1)!
   if (!operatorsOf(field).has(operator)) {
     throw new FilterError(`Invalid match operator ${quoteGo(operator)} for selector ${quoteGo(selector.join('.'))}`)
   }
-  const leaf = leafTest(match, field, patterns)
+  const leaf = leafTest(match, field)
+  const pattern = isPattern(match) ? { index: patterns.add(match.value!), negated: operator !== 'Matches' } : undefined
   const parent = path.at(-2)
-  const isPattern = operator === 'Matches' || operator === 'Not Matches'
-  const absent = isPattern && parent?.kind === 'map' && parent.strictPatterns ? leaf('') : resultIfMissing(operator)
-  return compilePath({ kind: 'struct', fields }, selector, 0, absent, leaf)
+  const ifMissing = resultIfMissing(operator)
+  const absent: Predicate =
+    pattern && parent?.kind === 'map' && parent.strictPatterns ? (_, run) => leaf('', run) : () => ifMissing
+  return { test: compilePath({ kind: 'struct', fields }, selector, 0, absent, leaf), pattern }
 }
 
 /** Returns the fields along the selector. A name after a list selects within its elements. */
@@ -121,24 +127,34 @@ function compilePath(
   field: Field,
   selector: readonly string[],
   depth: number,
-  absent: boolean,
+  absent: Predicate,
   leaf: Predicate,
 ): Predicate {
   if (depth === selector.length) return leaf
   const name = selector[depth]!
   if (field.kind === 'list') {
-    const element = compilePath(field.of, selector, depth, absent, leaf)
-    return (value) => value !== null && value !== undefined && (value as readonly unknown[]).some(element)
+    return someElement(compilePath(field.of, selector, depth, absent, leaf))
   }
   const next = childField(field, name)!
   const below = compilePath(next, selector, depth + 1, absent, leaf)
   const isMap = field.kind === 'map'
   const zero = zeroOf(next)
-  return (value) => {
-    if (value === null || value === undefined) return absent
+  return (value, run) => {
+    if (value === null || value === undefined) return absent(value, run)
     const row = value as Record<string, unknown>
-    if (isMap && !Object.hasOwn(row, name)) return absent
-    return below(row[name] ?? zero)
+    if (isMap && !Object.hasOwn(row, name)) return absent(value, run)
+    return below(row[name] ?? zero, run)
+  }
+}
+
+function someElement(test: Predicate): Predicate {
+  return (value, run) => {
+    if (value === null || value === undefined) return false
+    for (const element of value as readonly unknown[]) {
+      run.steps -= ELEMENT_STEPS
+      if (test(element, run)) return true
+    }
+    return false
   }
 }
 
@@ -149,7 +165,7 @@ function zeroOf(field: Field): unknown {
   return kind === 'text' ? '' : kind === 'int' ? 0 : kind === 'bool' ? false : undefined
 }
 
-function leafTest(match: Match, field: Field, patterns: FilterPatterns): Predicate {
+function leafTest(match: Match, field: Field): Predicate {
   switch (match.operator) {
     case 'Equal':
       return equals(match, field)
@@ -164,27 +180,36 @@ function leafTest(match: Match, field: Field, patterns: FilterPatterns): Predica
     case 'Is Not Empty':
       return negated(isEmpty)
     case 'Matches':
-      return matches(match, patterns)
     case 'Not Matches':
-      return negated(matches(match, patterns))
+      return collectText
   }
 }
 
 function negated(test: Predicate): Predicate {
-  return (value) => !test(value)
+  return (value, run) => !test(value, run)
 }
 
-function isEmpty(value: unknown): boolean {
+const isEmpty: Predicate = (value, run) => {
   if (value === null || value === undefined) return true
   if (Array.isArray(value) || typeof value === 'string') return value.length === 0
-  for (const _ in value as object) return false
-  return true
+  // Even a loop that ends at the first key collects them all.
+  const { length } = Object.keys(value)
+  run.steps -= length * KEY_STEPS
+  return length === 0
 }
 
 function equals(match: Match, field: Field): Predicate {
-  const wanted = coerced(match, field)
-  // Converting to bigint is exact: filterable numbers are small, such as ports. The 64-bit KV flags are not filterable.
-  return typeof wanted === 'bigint' ? (value) => BigInt(value as number) === wanted : (value) => value === wanted
+  const literal = coerced(match, field)
+  // Filterable numbers are small, such as ports, so none equals a rounded literal. The 64-bit KV flags are not filterable.
+  if (typeof literal === 'bigint') {
+    const wanted = Number(literal)
+    return (value) => Number(value) === wanted
+  }
+  const steps = typeof literal === 'string' ? literal.length >> 6 : 0
+  return (value, run) => {
+    run.steps -= steps
+    return value === literal
+  }
 }
 
 function contains(match: Match, field: Field): Predicate {
@@ -193,24 +218,21 @@ function contains(match: Match, field: Field): Predicate {
       const key = match.value!
       return (value) => value !== null && value !== undefined && Object.hasOwn(value as object, key)
     }
-    case 'list': {
-      const test = equals(match, field.of)
-      return (value) => value !== null && value !== undefined && (value as readonly unknown[]).some(test)
-    }
+    case 'list':
+      return someElement(equals(match, field.of))
     default: {
-      const part = match.value!
-      return (value) => (value as string).includes(part)
+      const test = substringTest(match.value!)
+      return (value, run) => {
+        run.steps -= (value as string).length
+        return test(value as string)
+      }
     }
   }
 }
 
-function matches({ value }: Match, patterns: FilterPatterns): Predicate {
-  try {
-    const test = patterns.add(value!)
-    return (text) => test(text as string)
-  } catch (error) {
-    throw new FilterError(`Failed to compile regular expression ${quoteGo(value!)}: ${messageOf(error)}`)
-  }
+const collectText: Predicate = (value, run) => {
+  run.texts.push(value as string)
+  return false
 }
 
 /** Converts the literal to the field's type. */

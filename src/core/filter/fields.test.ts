@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { NO_INTENTION } from '../../model/intention.ts'
 import { NO_SERVICE } from '../../model/service.ts'
 import { INTENTION_FIELDS, MEMBER_FIELDS, NODE_FIELDS, NODE_INFO_FIELDS, NODE_SERVICE_FIELDS } from './fields.ts'
-import { makeFilter } from './filter.ts'
+import { matchesNow } from './filter.ts'
 
 const logging = { ...NO_SERVICE, Proxy: { AccessLogs: { Enabled: true }, EnvoyExtensions: [{ Name: 'builtin/lua' }] } }
 
@@ -20,5 +20,5 @@ for (const [fields, row, expression, expected] of [
   [NODE_SERVICE_FIELDS, NO_SERVICE, 'Proxy.EnvoyExtensions is empty', true],
   [NODE_SERVICE_FIELDS, { ...NO_SERVICE, Weights: null }, 'Weights.Passing == 0', false],
 ] as const) {
-  test(`${expression} is ${expected}`, () => assert.equal(makeFilter(expression, fields)?.(row), expected))
+  test(`${expression} is ${expected}`, () => assert.equal(matchesNow(expression, fields, row), expected))
 }

@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { drain } from '../store/engine/slices.ts'
 import type { Fields } from './fields.ts'
-import { filterLazily, makeFilter } from './filter.ts'
+import { compileFilter, matchesNow, selectLazily } from './filter.ts'
 import { parseFilter } from './parse.ts'
 
 const FIELDS: Fields = {
@@ -28,11 +29,12 @@ const ROW = {
   Inner: { Deep: 'x' },
 }
 
-const passes = (expression: string, row: object = ROW): boolean => makeFilter(expression, FIELDS)!(row)
+const passes = (expression: string, row: object = ROW): boolean =>
+  drain(compileFilter(expression, FIELDS)!.select([row])).length > 0
 
 function errorOf(expression: string): string {
   try {
-    makeFilter(expression, FIELDS)
+    compileFilter(expression, FIELDS)
   } catch (error) {
     assert.ok(error instanceof ConsulError)
     const prefix = 'Failed to create boolean expression evaluator: '
@@ -151,15 +153,15 @@ suite('filters', () => {
   })
 
   test('are undefined for an empty expression', () => {
-    assert.equal(makeFilter('', FIELDS), undefined)
-    assert.equal(makeFilter(undefined, FIELDS), undefined)
+    assert.equal(compileFilter('', FIELDS), undefined)
+    assert.equal(compileFilter(undefined, FIELDS), undefined)
   })
 
   test('of agent checks validate selectors only if there are rows', () => {
-    assert.deepEqual(filterLazily('Nope == 1', FIELDS, []), [])
-    assert.throws(() => filterLazily('Nope == 1', FIELDS, [ROW]), { message: 'Selector "Nope" is not valid' })
-    assert.throws(() => filterLazily('Nope', FIELDS, []), /^ConsulError: Failed to create boolean/)
-    assert.deepEqual(filterLazily('Port == 8080', FIELDS, [ROW, { ...ROW, Port: 1 }]), [ROW])
+    assert.deepEqual(drain(selectLazily('Nope == 1', FIELDS, [])), [])
+    assert.throws(() => drain(selectLazily('Nope == 1', FIELDS, [ROW])), { message: 'Selector "Nope" is not valid' })
+    assert.throws(() => drain(selectLazily('Nope', FIELDS, [])), /^ConsulError: Failed to create boolean/)
+    assert.deepEqual(drain(selectLazily('Port == 8080', FIELDS, [ROW, { ...ROW, Port: 1 }])), [ROW])
   })
 
   const parts = [
@@ -201,7 +203,7 @@ suite('filters', () => {
     fc.assert(
       fc.property(text, (expression) => {
         try {
-          makeFilter(expression, FIELDS)?.(ROW)
+          matchesNow(expression, FIELDS, ROW)
         } catch (error) {
           assert.ok(error instanceof ConsulError, `${expression}: ${error}`)
         }
@@ -221,6 +223,15 @@ suite('filters', () => {
         assert.equal(passes(`not not not (${a})`), !x)
       }),
       { numRuns: 200 },
+    )
+  })
+
+  test('find long substrings', () => {
+    const text = (minLength: number) =>
+      fc.string({ unit: fc.constantFrom(...'aaaaaaab'), minLength, maxLength: 4 * minLength, size: 'max' })
+    fc.assert(
+      fc.property(text(17), text(100), (part, Name) => passes(`"${part}" in Name`, { Name }) === Name.includes(part)),
+      { numRuns: 500 },
     )
   })
 

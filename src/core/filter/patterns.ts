@@ -1,39 +1,67 @@
-/** The regular expressions of one filter, which share its budgets for compiling and matching. */
-import { compileStoredGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
-import type { MatchBudget } from '../../base/go-regexp-budget.ts'
-import type { PatternCost } from '../../base/go-regexp-cost.ts'
-import type { Expression } from './parse.ts'
+/** The regular expressions of one filter. */
+import { quoteGo } from '../../base/go-quote.ts'
+import { compileStoredGoRegexp, type GoRegexp, GoRegexpError } from '../../base/go-regexp.ts'
+import { FilterError } from './errors.ts'
+import type { Expression, Match } from './parse.ts'
 
-export function patternsOf(expression: Expression): string[] {
+/** The comparisons of an expression, from left to right. */
+export function matchesOf(expression: Expression): Match[] {
   switch (expression.kind) {
     case 'not':
-      return patternsOf(expression.operand)
+      return matchesOf(expression.operand)
     case 'match':
-      return expression.operator === 'Matches' || expression.operator === 'Not Matches' ? [expression.value!] : []
+      return [expression]
     default:
-      return expression.operands.flatMap(patternsOf)
+      return expression.operands.flatMap(matchesOf)
   }
 }
 
+export function isPattern({ operator }: Match): boolean {
+  return operator === 'Matches' || operator === 'Not Matches'
+}
+
+export function patternsOf(expression: Expression): string[] {
+  return matchesOf(expression)
+    .filter(isPattern)
+    .map(({ value }) => value!)
+}
+
 export class FilterPatterns {
-  /** One for each use of a pattern. */
-  readonly costs: PatternCost[] = []
   /** A filter keeps one program per pattern, even if the cache of programs evicts it. */
-  readonly #regexps = new Map<string, GoRegexp>()
-  /** Requests share a compiled filter, so each sets its own budget before it tests a row. */
-  budget: MatchBudget | undefined
+  readonly regexps: GoRegexp[] = []
+  readonly #indexes = new Map<string, number>()
+  readonly #patterns: string[] = []
+  readonly #defers: boolean
+
+  /** @param defers whether compiling is left to `compileNext` */
+  constructor(defers: boolean) {
+    this.#defers = defers
+  }
+
+  get isComplete(): boolean {
+    return this.regexps.length === this.#patterns.length
+  }
 
   /**
    * The caller has checked the compile budget.
-   * @throws GoRegexpError
+   * @returns the pattern's index in `regexps`
+   * @throws FilterError
    */
-  add(pattern: string): (text: string) => boolean {
-    const regexp = this.#regexps.get(pattern) ?? compileStoredGoRegexp(pattern)
-    this.#regexps.set(pattern, regexp)
-    this.costs.push(regexp.cost)
-    return (text) => {
-      this.budget?.charge(regexp.cost, text)
-      return regexp.test(text)
+  add(pattern: string): number {
+    if (!this.#indexes.has(pattern)) this.#indexes.set(pattern, this.#patterns.push(pattern) - 1)
+    if (!this.#defers) this.compileNext()
+    return this.#indexes.get(pattern)!
+  }
+
+  /** @throws FilterError */
+  compileNext(): void {
+    const pattern = this.#patterns[this.regexps.length]
+    if (pattern === undefined) return
+    try {
+      this.regexps.push(compileStoredGoRegexp(pattern))
+    } catch (error) {
+      if (!(error instanceof GoRegexpError)) throw error
+      throw new FilterError(`Failed to compile regular expression ${quoteGo(pattern)}: ${error.message}`)
     }
   }
 }

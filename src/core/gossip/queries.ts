@@ -4,8 +4,7 @@
  * pool's owner. Source: docs/internals/serf.md.
  */
 
-import { compileGoRegexp } from '../../base/go-regexp.ts'
-import { MatchBudget } from '../../base/go-regexp-budget.ts'
+import { compileGoRegexp, limitedTest } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { SerfConfig } from './config.ts'
@@ -316,9 +315,7 @@ function conflictResponse(member: SerfMember): SerfMessage {
 function matches(expression: string, value: string): boolean {
   if (expression.length > EXPRESSION_MAX) return false
   try {
-    const regexp = compileGoRegexp(expression)
-    new MatchBudget([regexp.cost]).charge(regexp.cost, value)
-    return regexp.test(value)
+    return limitedTest(compileGoRegexp(expression))(value)
   } catch {
     return false
   }

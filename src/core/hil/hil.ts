@@ -20,6 +20,8 @@ export interface Scope {
   names: Record<string, string>
   /** The one function, `match(i)`. */
   match(index: number): string
+  /** Sees the value of each variable and call, and may throw to end the evaluation. */
+  onSubstitute?(text: string): void
 }
 
 export class HilError extends Error {
@@ -265,11 +267,12 @@ function evaluate(expression: Expression, scope: Scope): Value {
     case 'value':
       return expression.value
     case 'output':
-      return { type: 'text', text: expression.parts.map((part) => asText(evaluate(part, scope))).join('') }
+      // Unlike `join`, this does not copy the text at each level of nesting.
+      return { type: 'text', text: expression.parts.reduce((text, part) => text + asText(evaluate(part, scope)), '') }
     case 'name': {
       const { name, at } = expression
       if (!Object.hasOwn(scope.names, name)) throw new HilError(`${at}: unknown variable accessed: ${name}`)
-      return { type: 'text', text: scope.names[name]! }
+      return substitute(scope.names[name]!, scope)
     }
     case 'call':
       return call(expression, scope)
@@ -307,7 +310,12 @@ function call({ name, args, at }: Extract<Expression, { kind: 'call' }>, scope: 
   const values = args.map((arg) => evaluate(arg, scope))
   if (name !== 'match') throw new HilError(`${at}: unknown function called: ${name}`)
   if (values.length !== 1) throw new HilError(`${at}: match: expected 1 arguments, got ${values.length}`)
-  return { type: 'text', text: scope.match(asInt(values[0]!)) }
+  return substitute(scope.match(asInt(values[0]!)), scope)
+}
+
+function substitute(text: string, scope: Scope): Value {
+  scope.onSubstitute?.(text)
+  return { type: 'text', text }
 }
 
 /** Computes in the type of the first numeric operand, converting strings to it. */

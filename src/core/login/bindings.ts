@@ -15,7 +15,7 @@ import type {
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
-import { filterValidationError, makeStoredFilter } from '../filter/filter.ts'
+import { filterValidationError, matchesStored } from '../filter/filter.ts'
 import type { Identity } from './identity.ts'
 import { interpolate, TemplateError } from './template.ts'
 
@@ -65,7 +65,7 @@ export interface Bindings {
 }
 
 /**
- * @param rules the auth method's rules; one with an invalid selector never matches
+ * @param rules those that match the identity
  * @param idOf looks up a role or policy by name; missing ones are skipped
  * @throws ConsulError refused if a computed name is invalid
  */
@@ -83,7 +83,7 @@ export function bindingsFor(
     Policies: [],
     TemplatedPolicies: [],
   }
-  for (const rule of rules.filter((each) => matches(each, identity))) {
+  for (const rule of rules) {
     const { BindType, BindName } = rule
     if (BindType === TEMPLATED) {
       const bound = boundTemplate(rule, names)
@@ -103,8 +103,17 @@ export function bindingsFor(
   return bindings
 }
 
-function matches({ Selector }: AclBindingRule, { row, selectable }: Identity): boolean {
-  return makeStoredFilter(Selector, selectable)?.(row) ?? false
+/** A rule with an invalid selector never matches. */
+export function* matchingRules(
+  rules: readonly AclBindingRule[],
+  { row, selectable }: Identity,
+): Generator<void, AclBindingRule[]> {
+  const matching: AclBindingRule[] = []
+  for (const rule of rules) {
+    if (yield* matchesStored(rule.Selector, selectable, row)) matching.push(rule)
+    yield
+  }
+  return matching
 }
 
 /**

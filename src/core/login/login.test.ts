@@ -1,13 +1,15 @@
 /**
  * Tests claim validation, claim mapping and binding rules. test/interop/acl/login.test.ts compares them with Consul.
  */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import type { AclBindingRule } from '../../model/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, ROLE_NAME } from '../acl/names.ts'
-import { bindingRuleError, bindingsFor } from './bindings.ts'
+import { drain } from '../store/engine/slices.ts'
+import { bindingRuleError, bindingsFor, matchingRules } from './bindings.ts'
 import { claimsError, claimsFrom, registeredOf } from './claims.ts'
 import { configOf, type TokenConfig } from './config.ts'
 import { blankIdentity, identityOfClaims } from './identity.ts'
@@ -75,7 +77,9 @@ suite('claim mapping', () => {
     const bound = (selector: string, payload: Record<string, unknown>) => {
       const identity = identityOfClaims(config, claimsFrom(payload, config))
       const rules = [rule('service', 'x\x24{value.s}', selector)]
-      return bindingsFor(rules, identity, 'dc1', () => undefined).ServiceIdentities.map((each) => each.ServiceName)
+      return bindingsFor(drain(matchingRules(rules, identity)), identity, 'dc1', () => undefined).ServiceIdentities.map(
+        (each) => each.ServiceName,
+      )
     }
     for (const selector of ['"s" in value', '"g" in list', 'value.s == ""', 'value is not empty']) {
       assert.deepEqual(bound(selector, {}), [], selector)
@@ -111,7 +115,8 @@ test('only matching rules apply, and only valid names are bound', () => {
       const identity = identityOfClaims(config, { values: { name }, lists: { groups: isIn ? ['in'] : [] } })
       const ofType = rules.filter(({ BindType }) => BindType === type)
       const good = (type === 'role' ? ROLE_NAME : IDENTITY_NAME).test(name.toLowerCase())
-      const bind = () => bindingsFor(ofType, identity, 'dc1', (_, role) => `id of ${role}`)
+      const bind = () =>
+        bindingsFor(drain(matchingRules(ofType, identity)), identity, 'dc1', (_, role) => `id of ${role}`)
       if (isIn && !good) return assert.throws(bind, ConsulError)
       const { ServiceIdentities, NodeIdentities, Roles } = bind()
       const expected = isIn ? name.toLowerCase() : 'fixed'

@@ -3,15 +3,16 @@
  * the identity.
  */
 
-import type { AclAuthMethod, AclToken } from '../../model/acl.ts'
+import type { AclAuthMethod, AclBindingRule, AclToken } from '../../model/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { bindingsFor } from '../login/bindings.ts'
+import { bindingsFor, matchingRules } from '../login/bindings.ts'
 import type { Identity } from '../login/identity.ts'
 import { policyByName, roleByName } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
+import type { Slices } from '../store/engine/slices.ts'
 import { fold } from '../store/engine/tables.ts'
 import { newToken } from './acl-token.ts'
 import { requireFeature } from './errors.ts'
@@ -21,16 +22,22 @@ import type { Env } from './table.ts'
 /** The caller of a login has no token yet. */
 const NO_PERMISSIONS: Authorizer = { all: false, allowed: () => false }
 
-/** @throws ConsulError permission-denied if no binding rule matches */
+/** Selects the binding rules for `loginCommand`. */
+export function loginRules(txn: ReadTxn, method: AclAuthMethod, identity: Identity): Slices<AclBindingRule[]> {
+  const all = [...txn.prefix('acl-binding-rules', '')]
+  const rules = all.filter(({ AuthMethod }) => fold(AuthMethod) === fold(method.Name))
+  return matchingRules(rules, identity)
+}
+
+/** @throws ConsulError permission-denied if the rules bind nothing */
 export function loginCommand(
   txn: ReadTxn,
   method: AclAuthMethod,
   identity: Identity,
+  rules: readonly AclBindingRule[],
   Description: string,
   env: Env,
 ): Command {
-  const all = [...txn.prefix('acl-binding-rules', '')]
-  const rules = all.filter(({ AuthMethod }) => fold(AuthMethod) === fold(method.Name))
   const bindings = bindingsFor(
     rules,
     identity,

@@ -1,4 +1,5 @@
 /** Templated policies in tokens, roles and logins: validation, storage and the permissions that they grant. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../test/support/cluster.ts'
@@ -17,7 +18,8 @@ import { withoutTemplateLinks, withTemplateLinks } from '../acl/template-links.t
 import { bindingRuleError } from '../login/bindings.ts'
 import { configOf, type TokenConfig } from '../login/config.ts'
 import { blankIdentity, identityOfClaims } from '../login/identity.ts'
-import { loginCommand } from './acl-login-token.ts'
+import { drain } from '../store/engine/slices.ts'
+import { loginCommand, loginRules } from './acl-login-token.ts'
 import { writtenToken } from './acl-token.ts'
 
 const use = (template: string, Name?: string, Datacenters?: string[]): acl.AclTemplatedPolicy => ({
@@ -177,7 +179,9 @@ suite('binding rules of the types templated-policy and policy', () => {
     cluster.apply({ type: 'ACLBindingRuleSet', body: { BindingRules } })
     function login(name: string): acl.AclToken {
       const identity = identityOfClaims(config, { values: { name }, lists: {} })
-      const command = cluster.store.read((txn) => loginCommand(txn, method, identity, '', cluster.env))
+      const command = cluster.store.read((txn) =>
+        loginCommand(txn, method, identity, drain(loginRules(txn, method, identity)), '', cluster.env),
+      )
       cluster.apply(command)
       return writtenToken(cluster.store, command)
     }

@@ -21,7 +21,7 @@ import { withDefaultPort } from '../../model/service-ports.ts'
 import { serviceError } from '../../model/service-rules.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { untracked } from '../acl/denial-tracker.ts'
-import { makeFilter, NODE_FIELDS, NODE_SERVICE_FIELDS, SERVICE_NODE_FIELDS } from '../filter/filter.ts'
+import { compileFilter, type Filter, NODE_FIELDS, NODE_SERVICE_FIELDS, SERVICE_NODE_FIELDS } from '../filter/filter.ts'
 import {
   addressNodes,
   type MetaFilters,
@@ -90,21 +90,21 @@ export const catalogMethods = withPeerReads({
   'Catalog.ListDatacenters': { kind: 'handler' },
 
   'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, authorizer) {
-    const filter = makeFilter(args.Filter, NODE_FIELDS)
+    const filter = compileFilter(args.Filter, NODE_FIELDS)
     const found = yield* nodes(txn, args.NodeMetaFilters)
     const mayRead = (node: Node) => authorizer.allowed('node', 'read', node.Node)
     if (hasMeta(args) && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
     if (found.Nodes === null) return found
     if (!authorizer.all) found.Nodes = found.Nodes.filter(mayRead)
-    if (filter !== undefined) found.Nodes = found.Nodes.filter(filter)
+    if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
     sortByDistance(txn, args, found.Nodes, (node) => node.Node)
     return found
   }),
 
   'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
-    const filter = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
-    if (authorizer.all) return yield* services(txn, args.NodeMetaFilters, filter)
+    const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
+    if (authorizer.all) return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
     if (filter !== undefined || hasMeta(args))
       return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
     const found = yield* services(txn)
@@ -120,7 +120,7 @@ export const catalogMethods = withPeerReads({
     if (args.Connect && !untracked(authorizer).allowed('service', 'read', args.ServiceName)) {
       return { Index: 0, ServiceNodes: null }
     }
-    const filter = makeFilter(args.Filter, SERVICE_NODE_FIELDS)
+    const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
     const meta = args.NodeMetaFilters
     const found = args.Connect
       ? connectNodes(txn, args.ServiceName, meta)
@@ -144,25 +144,21 @@ export const catalogMethods = withPeerReads({
       found.Index = mergedIndex(txn, found.Index)
       found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
     }
-    if (filter !== undefined) found.ServiceNodes = found.ServiceNodes.filter(filter)
+    if (filter !== undefined) found.ServiceNodes = yield* filter.select(found.ServiceNodes)
     sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
     return found
   }),
 
-  'Catalog.NodeServices': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      const filter = nodeFilter(args)
-      const found = nodeServices(txn, args.Node)
-      if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
-      const { Node, Services } = found.NodeServices
-      if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
-      for (const [id, service] of Object.entries(Services)) {
-        if (!authorizer.allowed('service', 'read', service.Service) || filter?.(service) === false) delete Services[id]
-      }
-      return found
-    },
-  },
+  'Catalog.NodeServices': sliced<'Catalog.NodeServices'>(function* (txn, args, authorizer) {
+    const filter = nodeFilter(args)
+    const found = nodeServices(txn, args.Node)
+    if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
+    const { Node, Services } = found.NodeServices
+    if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
+    const shown = new Set(yield* visibleServices(Object.values(Services), authorizer, filter))
+    for (const [id, service] of Object.entries(Services)) if (!shown.has(service)) delete Services[id]
+    return found
+  }),
 
   'Catalog.GatewayServices': {
     kind: 'read',
@@ -179,31 +175,35 @@ export const catalogMethods = withPeerReads({
     },
   },
 
-  'Catalog.NodeServiceList': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      const filter = nodeFilter(args)
-      const found = nodeServiceList(txn, args.Node)
-      if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
-        found.Index = mergedIndex(txn, found.Index)
-        found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
-      }
-      const { Node, Services } = found.NodeServices
-      if ((authorizer.all && filter === undefined) || Node === null) return found
-      if (!authorizer.allowed('node', 'read', Node.Node)) {
-        return { Index: found.Index, NodeServices: { Node: null, Services: null } }
-      }
-      const isVisible = (service: NodeService) =>
-        authorizer.allowed('service', 'read', service.Service) && filter?.(service) !== false
-      const visibleRows = Services?.filter(isVisible) ?? null
-      return { Index: found.Index, NodeServices: { Node, Services: visibleRows } }
-    },
-  },
+  'Catalog.NodeServiceList': sliced<'Catalog.NodeServiceList'>(function* (txn, args, authorizer) {
+    const filter = nodeFilter(args)
+    const found = nodeServiceList(txn, args.Node)
+    if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
+      found.Index = mergedIndex(txn, found.Index)
+      found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
+    }
+    const { Node, Services } = found.NodeServices
+    if ((authorizer.all && filter === undefined) || Node === null) return found
+    if (!authorizer.allowed('node', 'read', Node.Node)) {
+      return { Index: found.Index, NodeServices: { Node: null, Services: null } }
+    }
+    const shown = Services && (yield* visibleServices(Services, authorizer, filter))
+    return { Index: found.Index, NodeServices: { Node, Services: shown } }
+  }),
 } satisfies Partial<MethodTable>)
 
-function nodeFilter(args: NodeSpecificRequest): ReturnType<typeof makeFilter> {
+function* visibleServices(
+  all: readonly NodeService[],
+  authorizer: Authorizer,
+  filter: Filter | undefined,
+): Slices<NodeService[]> {
+  const readable = all.filter(({ Service }) => authorizer.allowed('service', 'read', Service))
+  return filter === undefined ? readable : yield* filter.select(readable)
+}
+
+function nodeFilter(args: NodeSpecificRequest): Filter | undefined {
   if (!args.Node) throw refused('Must provide node')
-  return makeFilter(args.Filter, NODE_SERVICE_FIELDS)
+  return compileFilter(args.Filter, NODE_SERVICE_FIELDS)
 }
 
 /**
@@ -214,14 +214,16 @@ function* selectedServices(
   txn: ReadTxn,
   authorizer: Authorizer,
   meta: MetaFilters,
-  filter: ReturnType<typeof makeFilter>,
+  filter: Filter | undefined,
 ): Slices<Found<IndexedServices>> {
   const required = metaPairs(meta)
   const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : untracked(authorizer))
-  return yield* services(txn, null, (instance) => {
-    if (!authorizer.allowed('service', 'read', instance.ServiceName)) return false
-    const masked = mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }
-    return matchesMeta(masked.NodeMeta, required) && filter?.(masked) !== false
+  return yield* services(txn, null, function* (instances) {
+    const candidates = instances
+      .filter(({ ServiceName }) => authorizer.allowed('service', 'read', ServiceName))
+      .map((instance) => (mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }))
+      .filter(({ NodeMeta }) => matchesMeta(NodeMeta, required))
+    return filter === undefined ? candidates : yield* filter.select(candidates)
   })
 }
 

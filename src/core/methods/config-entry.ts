@@ -18,7 +18,7 @@ import type { Authorizer, Resource } from '../acl/authorizer.ts'
 import { trackVisibility } from '../acl/denial-tracker.ts'
 import { requireStoredPermission } from '../acl/denied.ts'
 import { authorizeOverrides, entryOverrides } from '../acl/envoy-overrides.ts'
-import { filterSyntaxError, makeFilter, SERVICE_DEFAULTS_FIELDS } from '../filter/filter.ts'
+import { compileFilter, filterSyntaxError, SERVICE_DEFAULTS_FIELDS } from '../filter/filter.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { watchOnlyEntriesRead } from '../store/engine/watch.ts'
@@ -37,7 +37,7 @@ import { patternsError } from './entry-patterns.ts'
 import { denied, refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { serviceConfig } from './service-config.ts'
 import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
-import type { Env, MethodTable } from './table.ts'
+import { type Env, type MethodTable, sliced } from './table.ts'
 
 export const configEntryMethods = {
   'ConfigEntry.Apply': {
@@ -140,25 +140,22 @@ export const configEntryMethods = {
     },
   },
 
-  'ConfigEntry.List': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      const { Kind, Filter = '' } = args
-      if (Kind !== '') rejectUnknownKind(txn, Kind)
-      if (Filter !== '' && Kind !== 'service-defaults') {
-        throw refused(`filtering not supported for config entry kind=${Kind}`)
-      }
-      const filter = makeFilter(Filter, SERVICE_DEFAULTS_FIELDS)
-      const Entries = configEntries(txn, Kind).Entries
-      const all = Kind === 'service-intentions' ? allServiceIntentions(txn) : Entries
-      const visibleRows = visible(all, authorizer)
-      return {
-        Index: configIndex(txn, Kind),
-        Kind,
-        Entries: filter === undefined ? visibleRows : visibleRows.filter(filter),
-      }
-    },
-  },
+  'ConfigEntry.List': sliced<'ConfigEntry.List'>(function* (txn, args, authorizer) {
+    const { Kind, Filter = '' } = args
+    if (Kind !== '') rejectUnknownKind(txn, Kind)
+    if (Filter !== '' && Kind !== 'service-defaults') {
+      throw refused(`filtering not supported for config entry kind=${Kind}`)
+    }
+    const filter = compileFilter(Filter, SERVICE_DEFAULTS_FIELDS)
+    const Entries = configEntries(txn, Kind).Entries
+    const all = Kind === 'service-intentions' ? allServiceIntentions(txn) : Entries
+    const visibleRows = visible(all, authorizer)
+    return {
+      Index: configIndex(txn, Kind),
+      Kind,
+      Entries: filter === undefined ? visibleRows : yield* filter.select(visibleRows),
+    }
+  }),
 
   'ConfigEntry.ListAll': {
     kind: 'read',

@@ -3,12 +3,18 @@ import type { ServiceSpecificRequest } from '../../model/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { CHECK_SERVICE_NODE_FIELDS, HEALTH_CHECK_FIELDS, makeFilter, makeStreamFilter } from '../filter/filter.ts'
+import {
+  CHECK_SERVICE_NODE_FIELDS,
+  compileFilter,
+  compileStreamFilter,
+  type Filter,
+  HEALTH_CHECK_FIELDS,
+} from '../filter/filter.ts'
 import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../store/catalog/health-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { drain } from '../store/engine/slices.ts'
-import { serviceNamePrefix } from '../store/engine/tables.ts'
+import { drain, type Slices } from '../store/engine/slices.ts'
+import { configKey, serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectInstances, ingressInstances } from '../store/mesh/connect-reads.ts'
 import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
 import { refused, requirePermission } from './errors.ts'
@@ -25,16 +31,13 @@ export const healthMethods = withPeerReads({
       if (yield* flagHidden(authorizer, () => txn.prefix('checks', ''), checkReader(txn, authorizer)))
         found.HealthChecks ??= []
     }
-    return sortChecks(txn, args, visible(txn, found, authorizer, filter))
+    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
   }),
 
-  'Health.NodeChecks': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      const filter = checkFilter(args)
-      return visible(txn, nodeChecks(txn, args.Node), authorizer, filter)
-    },
-  },
+  'Health.NodeChecks': sliced<'Health.NodeChecks'>(function* (txn, args, authorizer) {
+    const filter = checkFilter(args)
+    return yield* visible(txn, nodeChecks(txn, args.Node), authorizer, filter)
+  }),
 
   'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, authorizer) {
     if (args.TagFilter) throw refused('Tag filtering is not supported')
@@ -44,34 +47,31 @@ export const healthMethods = withPeerReads({
       const candidates = () => txn.by('checks-by-service', serviceNamePrefix(args.ServiceName))
       if (yield* flagHidden(authorizer, candidates, checkReader(txn, authorizer))) found.HealthChecks ??= []
     }
-    return sortChecks(txn, args, visible(txn, found, authorizer, filter))
+    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
   }),
 
-  'Health.ServiceNodes': {
-    kind: 'read',
-    run(txn, args, authorizer) {
-      if (args.ServiceName === '') throw refused('Must provide service name')
-      if (args.Connect === true || args.Ingress === true)
-        requirePermission(authorizer, 'service', 'read', args.ServiceName)
-      const filter = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
-      const found = instancesFor(txn, args)
-      if (args.TagFilter || hasMeta(args)) {
-        const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
-        const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
-        if (drain(flagHidden(authorizer, candidates, (instance) => mayReadInstance(authorizer, instance))))
-          found.Nodes ??= []
-      }
-      if (found.Nodes === null) return found
-      if (!authorizer.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(authorizer, instance))
-      if (args.MergeCentralConfig) {
-        found.Index = mergedIndex(txn, found.Index)
-        found.Nodes = mergedInstances(txn, found.Nodes)
-      }
-      if (filter !== undefined) found.Nodes = found.Nodes.filter(filter)
-      sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
-      return found
-    },
-  },
+  'Health.ServiceNodes': sliced<'Health.ServiceNodes'>(function* (txn, args, authorizer) {
+    if (args.ServiceName === '') throw refused('Must provide service name')
+    if (args.Connect === true || args.Ingress === true)
+      requirePermission(authorizer, 'service', 'read', args.ServiceName)
+    const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
+    const found = instancesFor(txn, args)
+    if (args.TagFilter || hasMeta(args)) {
+      const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
+      const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
+      if (drain(flagHidden(authorizer, candidates, (instance) => mayReadInstance(authorizer, instance))))
+        found.Nodes ??= []
+    }
+    if (found.Nodes === null) return found
+    if (!authorizer.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(authorizer, instance))
+    if (args.MergeCentralConfig) {
+      found.Index = mergedIndex(txn, found.Index)
+      found.Nodes = mergedInstances(txn, found.Nodes)
+    }
+    if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
+    sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
+    return found
+  }),
 } satisfies Partial<MethodTable>)
 
 /** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */
@@ -82,18 +82,36 @@ function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<Indexed
   return checkServiceNodes(txn, name, { tags: wantedTags(args), meta })
 }
 
+/** Proxies send a subset's filter like any other. It stays valid, whichever release has stored it. */
+function isSubsetFilter(txn: ReadTxn, { ServiceName, Filter }: ServiceSpecificRequest): boolean {
+  const entry = txn.get('config-entries', configKey('service-resolver', ServiceName))
+  return entry?.Kind === 'service-resolver' && Object.values(entry.Subsets ?? {}).some((each) => each.Filter === Filter)
+}
+
+export interface Selection {
+  select(instances: readonly CheckServiceNode[]): Slices<CheckServiceNode[]>
+  /** @returns undefined if it exceeds the match budget; the selection must then not be used again */
+  selectNow(instances: readonly CheckServiceNode[]): CheckServiceNode[] | undefined
+}
+
 /**
- * The request's filters as a predicate, for callers that hold all instances of the service. Throws the same errors as
- * the method, and also for a filter that needs a match budget.
- * @returns undefined if nothing is filtered
+ * The request's filters, for callers that hold all instances of the service. Throws the same errors as the method, and
+ * also for a filter that needs time slices to compile.
  */
-export function selectionOf(args: ServiceSpecificRequest): ((instance: CheckServiceNode) => boolean) | undefined {
-  const matches = makeStreamFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
+export function selectionOf(args: ServiceSpecificRequest): Selection {
+  const filter = compileStreamFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
   const meta = metaPairs(args.NodeMetaFilters)
   const tags = args.Connect ? [] : (wantedTags(args) ?? []).map(foldTag)
-  if (matches === undefined && meta.length === 0 && tags.length === 0) return undefined
-  return (instance) =>
-    hasTags(instance.Service, tags) && matchesMeta(instance.Node.Meta, meta) && (matches?.(instance) ?? true)
+  const candidates = (instances: readonly CheckServiceNode[]) =>
+    meta.length === 0 && tags.length === 0
+      ? instances.slice()
+      : instances.filter(({ Service, Node }) => hasTags(Service, tags) && matchesMeta(Node.Meta, meta))
+  return {
+    *select(instances) {
+      return filter === undefined ? candidates(instances) : yield* filter.select(candidates(instances))
+    },
+    selectNow: (instances) => (filter === undefined ? candidates(instances) : filter.selectNow(candidates(instances))),
+  }
 }
 
 /** The tags that an instance must have. Clients before 1.3 send a single `ServiceTag`. */
@@ -109,20 +127,19 @@ export function mayReadInstance(authorizer: Authorizer, instance: CheckServiceNo
   )
 }
 
-function checkFilter({ Filter }: QueryOptions): ReturnType<typeof makeFilter> {
-  return makeFilter(Filter, HEALTH_CHECK_FIELDS)
+function checkFilter(args: QueryOptions): Filter | undefined {
+  return compileFilter(args.Filter, HEALTH_CHECK_FIELDS)
 }
 
-function visible(
+function* visible(
   txn: ReadTxn,
   found: Found<IndexedHealthChecks>,
   authorizer: Authorizer,
-  filter: ReturnType<typeof makeFilter>,
-): Found<IndexedHealthChecks> {
+  filter: Filter | undefined,
+): Slices<Found<IndexedHealthChecks>> {
   if ((authorizer.all && filter === undefined) || found.HealthChecks === null) return found
-  const mayRead = checkReader(txn, authorizer)
-  const HealthChecks = found.HealthChecks.filter((check) => mayRead(check) && filter?.(check) !== false)
-  return { Index: found.Index, HealthChecks }
+  const readable = found.HealthChecks.filter(checkReader(txn, authorizer))
+  return { Index: found.Index, HealthChecks: filter === undefined ? readable : yield* filter.select(readable) }
 }
 
 function sortChecks(

@@ -4,7 +4,7 @@ import type { CheckServiceNode } from '../../model/health-methods.ts'
 import type { IndexedInstances, IndexedNodeDump, NodeInfo, ServiceTopology } from '../../model/internal.ts'
 import type { Found } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { CHECK_SERVICE_NODE_FIELDS, makeFilter, NODE_INFO_FIELDS } from '../filter/filter.ts'
+import { CHECK_SERVICE_NODE_FIELDS, compileFilter, NODE_INFO_FIELDS } from '../filter/filter.ts'
 import { catalogOverview } from '../store/catalog/catalog-overview.ts'
 import { nodeDump, nodeInfo, serviceDump } from '../store/catalog/overview.ts'
 import { gatewayInstances, gatewayServices } from '../store/mesh/connect-reads.ts'
@@ -29,45 +29,49 @@ export const internalMethods = {
 
   'Internal.NodeDump': sliced<'Internal.NodeDump'>(function* (txn, args, authorizer) {
     if (args.PeerName) throw refused(`this endpoint does not support specifying a peer: ${quoteGo(args.PeerName)}`)
-    const filter = makeFilter(args.Filter, NODE_INFO_FIELDS)
+    const filter = compileFilter(args.Filter, NODE_INFO_FIELDS)
     function* dumpOf(peer: string, reader: Authorizer) {
-      const found = visible(yield* nodeDump(catalogOf(txn, peer)), reader)
-      if (filter !== undefined && found.Dump !== null) found.Dump = found.Dump.filter(filter)
-      return found
+      return visible(yield* nodeDump(catalogOf(txn, peer)), reader)
     }
     const local = yield* dumpOf('', authorizer)
     let Index = Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
-    const ImportedDump: NodeInfo[] = []
+    const imported: NodeInfo[] = []
     for (const peer of peeringNames(txn)) {
       const found = yield* dumpOf(peer, importedAuthorizer(authorizer))
       Index = Math.max(Index, found.Index)
-      for (const node of found.Dump ?? []) ImportedDump.push(node)
+      for (const node of found.Dump ?? []) imported.push(node)
     }
-    return { Index, Dump: local.Dump, ...(ImportedDump.length > 0 && { ImportedDump }) }
+    // The filter may yield, so it runs when all tables are in the watch set.
+    const Dump = filter && local.Dump ? yield* filter.select(local.Dump) : local.Dump
+    const ImportedDump = filter ? yield* filter.select(imported) : imported
+    return { Index, Dump, ...(ImportedDump.length > 0 && { ImportedDump }) }
   }),
 
   'Internal.ServiceDump': sliced<'Internal.ServiceDump'>(function* (txn, args, authorizer) {
-    const filter = makeFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
+    const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
     const kind = args.UseServiceKind ? (args.ServiceKind ?? '') : undefined
     function* dumpOf(peer: string, reader: Authorizer) {
       const found = yield* serviceDump(catalogOf(txn, peer), kind)
-      if (found.Nodes === null || (reader.all && filter === undefined)) return found
-      const Nodes = found.Nodes.filter((each) => mayReadInstance(reader, each) && filter?.(each) !== false)
+      if (found.Nodes === null || reader.all) return found
+      const Nodes = found.Nodes.filter((each) => mayReadInstance(reader, each))
       return { ...found, Nodes }
     }
     const local: Found<IndexedInstances> = args.PeerName ? { Index: 0, Nodes: null } : yield* dumpOf('', authorizer)
     let Index = args.PeerName ? 0 : Math.max(local.Index, txn.tableIndex(PEERING_INDEX_KEY))
-    const ImportedNodes: CheckServiceNode[] = []
+    const imported: CheckServiceNode[] = []
     for (const peer of args.PeerName ? [args.PeerName] : peeringNames(txn)) {
       const found = yield* dumpOf(peer, importedAuthorizer(authorizer))
       Index = Math.max(Index, found.Index)
-      for (const node of found.Nodes ?? []) ImportedNodes.push(node)
+      for (const node of found.Nodes ?? []) imported.push(node)
     }
+    const Nodes = filter && local.Nodes ? yield* filter.select(local.Nodes) : local.Nodes
+    const ImportedNodes = filter ? yield* filter.select(imported) : imported
     const gateways = authorizer.all
       ? local.Gateways
       : local.Gateways?.filter(({ Service }) => authorizer.allowed('service', 'read', Service.Name))
     return {
-      ...{ Index, Nodes: local.Nodes },
+      Index,
+      Nodes,
       ...(ImportedNodes.length > 0 && { ImportedNodes }),
       ...(gateways !== undefined && { Gateways: gateways }),
     }

@@ -1,41 +1,135 @@
 /** Expensive patterns are refused wherever they enter, and stay valid where they are already stored. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aRegistration, makeCluster } from '../../../test/support/cluster.ts'
+import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { TEMPLATE_TYPE } from '../../model/prepared-query.ts'
-import { filterValidationError, makeFilter, makeStoredFilter, makeStreamFilter, NODE_FIELDS } from '../filter/filter.ts'
+import type { Args, Method } from '../../model/rpc.ts'
+import { allowAll } from '../acl/authorizer.ts'
+import {
+  compileFilter,
+  compileStreamFilter,
+  filterValidationError,
+  matchesStored,
+  NODE_FIELDS,
+  SERVICE_NODE_FIELDS,
+} from '../filter/filter.ts'
+import { drain, type Slices } from '../store/engine/slices.ts'
 import { sampleQuery } from '../store/testing/samples.ts'
+import { methods } from './index.ts'
+import type { Read } from './table.ts'
 
-const EXPENSIVE = `a|${'b{1000}'.repeat(25)}`
+const EXPENSIVE = `a|${'b{1000}'.repeat(35)}`
 const WIDE = '(?:.?){1000}[xy]'
 const COMPILE = { name: 'ConsulError', message: /compile budget/ }
 const MATCH = { name: 'ConsulError', message: /match budget/ }
 const many = (count: number) => Array.from({ length: count }, (_, i) => `.{1000}${i}`)
 const filterOf = (...patterns: string[]) => patterns.map((pattern) => `Node matches "${pattern}"`).join(' or ')
 
-test('the patterns of a filter share one compile budget', () => {
+/** Makes `1.{999}x` visit a new set of states at each character. */
+const irregular = (count: number) => Array.from({ length: count }, (_, i) => i.toString(2)).join('')
+
+function pausesOf(slices: Slices<unknown>): number {
+  return [...slices].length
+}
+
+test('the patterns of a filter are compiled one per slice, within a total', () => {
   const cluster = makeCluster()
-  cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(5)) })
-  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(30)) }), COMPILE)
+  assert.equal(pausesOf(compileFilter(filterOf(...many(30)), NODE_FIELDS)!.select([])), 30)
+  assert.throws(() => compileStreamFilter(filterOf(...many(30)), NODE_FIELDS), /too expensive for a stream/)
+  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(300)) }), COMPILE)
+  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(EXPENSIVE) }), COMPILE)
+  cluster.call('Catalog.Register', aRegistration({ Node: 'n' }))
+  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(...many(30), '(') }), {
+    name: 'ConsulError',
+    message: /^Failed to create boolean expression evaluator: Failed to compile regular expression "\(":/,
+  })
 })
 
-test('each request has its own match budget', () => {
+test('a filter pauses by its work: between rows, between comparisons, and within a value', () => {
+  const pauses = (expression: string, rows: object[]) =>
+    pausesOf(compileFilter(expression, SERVICE_NODE_FIELDS)!.select(rows))
+  const tags = Array.from({ length: 500 }, (_, i) => `"t${i}" in ServiceTags`).join(' or ')
+  assert.ok(pauses(tags, Array(1000).fill({})) > 5)
+  assert.ok(pauses(tags, [{ ServiceTags: Array(2000).fill('x') }]) > 5)
+  assert.ok(pauses(filterOf('1.{999}x'), [{ Node: irregular(500) }]) > 5)
+  assert.equal(pauses(filterOf('^web-[0-9]+$'), Array(5000).fill({ Node: 'web-17' })), 0)
+  assert.equal(compileStreamFilter(filterOf('1.{999}x'), NODE_FIELDS)!.selectNow([{ Node: irregular(500) }]), undefined)
+})
+
+test('every method with a filter pauses', () => {
   const cluster = makeCluster()
-  cluster.call('Catalog.Register', aRegistration({ Node: 'n'.repeat(2000) }))
-  assert.throws(() => cluster.call('Catalog.ListNodes', { Filter: filterOf(WIDE) }), MATCH)
-  assert.equal(makeFilter(filterOf(WIDE), NODE_FIELDS)!({ Node: 'x' }), true)
-  assert.throws(() => makeStreamFilter(filterOf(WIDE), NODE_FIELDS), /too expensive for a stream/)
+  const Meta = { d: irregular(70).slice(0, 400) }
+  const Check = aCheck({ CheckID: 'c', Name: 'c', ServiceID: 'web', Output: Meta.d })
+  cluster.call(
+    'Catalog.Register',
+    aRegistration({ Node: 'n', NodeMeta: Meta, Service: aService({ Service: 'web', Meta }), Check }),
+  )
+  cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry: completeEntry({ Kind: 'service-defaults', Name: Meta.d }) })
+  const Sources = [{ Name: Meta.d, Action: 'allow' }]
+  cluster.call('ConfigEntry.Apply', {
+    Op: 'upsert',
+    Entry: completeEntry({ Kind: 'service-intentions', Name: 'web', Sources }),
+  })
+  const selectors = {
+    'Catalog.ListNodes': 'Meta.d',
+    'Catalog.ListServices': 'ServiceMeta.d',
+    'Catalog.ServiceNodes': 'ServiceMeta.d',
+    'Catalog.NodeServices': 'Meta.d',
+    'Catalog.NodeServiceList': 'Meta.d',
+    'Health.ChecksInState': 'Output',
+    'Health.NodeChecks': 'Output',
+    'Health.ServiceChecks': 'Output',
+    'Health.ServiceNodes': 'Service.Meta.d',
+    'Internal.NodeDump': 'Meta.d',
+    'Internal.ServiceDump': 'Service.Meta.d',
+    'ConfigEntry.List': 'Name',
+  }
+  for (const [method, selector] of Object.entries(selectors)) {
+    const Filter = Array(50).fill(`${selector} matches "1.{999}x"`).join(' or ')
+    const args = { Filter, Node: 'n', ServiceName: 'web', State: 'any', Kind: 'service-defaults' }
+    const { slices } = methods[method as Method] as Read<Method>
+    assert.ok(cluster.store.read((txn) => pausesOf(slices!(txn, args as Args<Method>, allowAll))) > 0, method)
+  }
+})
+
+test('ordinary patterns take few steps per character', () => {
+  const words = (count: number, word: (i: number) => string) =>
+    Array.from({ length: count }, (_, i) => word(i)).join('|')
+  const rows = Array.from({ length: 20_000 }, (_, i) => ({ Node: `ip-10-1-${i}-17.eu-west-1.compute.internal` }))
+  for (const [pattern, count] of [
+    ['^([a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?[.]){1,10}[a-z]{2,63}$', rows.length],
+    ['^.{1,512}$', rows.length],
+    [String.raw`(?i)^[\\pL\\pN._-]{1,253}$`, rows.length],
+    [words(300, (i) => `-${i}-17[.]`), 300],
+    [`(?i)${words(100, (i) => `${String.fromCharCode(97 + (i % 26))}word${i}`)}`, 0],
+  ] as const) {
+    const select = () => compileFilter(filterOf(pattern), NODE_FIELDS)!.select(rows)
+    assert.equal(drain(select()).length, count, pattern)
+    // Four steps for each of the 880,000 characters.
+    assert.ok(pausesOf(select()) < 9, pattern)
+  }
+})
+
+test("a stored subset's filter is served, and only for its service", () => {
+  const cluster = makeCluster()
+  cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ Service: 'web' }) }))
+  const Filter = `Node.${filterOf(EXPENSIVE)}`
+  const Entry = completeEntry({ Kind: 'service-resolver', Name: 'web', Subsets: { v1: { Filter } } })
+  cluster.store.apply(cluster.store.applied + 1, { type: 'ConfigEntry', body: { Op: 'upsert', Entry } })
+  assert.equal(cluster.call('Health.ServiceNodes', { ServiceName: 'web', Filter }).Nodes?.length, 1)
+  assert.throws(() => cluster.call('Health.ServiceNodes', { ServiceName: 'db', Filter }), COMPILE)
 })
 
 test('a selector is refused when it is new, and matches when it is stored', () => {
   assert.match(filterValidationError(filterOf(EXPENSIVE), NODE_FIELDS)!, /compile budget/)
-  assert.equal(makeStoredFilter(filterOf(EXPENSIVE), NODE_FIELDS)!({ Node: 'a' }), true)
+  assert.equal(drain(matchesStored(filterOf(EXPENSIVE), NODE_FIELDS, { Node: 'a' })), true)
 })
 
 test('a filter with thousands of syntax errors reports the first ones', () => {
   assert.throws(
-    () => makeFilter(`Node == "${'\udcff'.repeat(3000)}"`, NODE_FIELDS),
+    () => compileFilter(`Node == "${'\udcff'.repeat(3000)}"`, NODE_FIELDS),
     (error: Error) => error.message.split('\n').length === 20,
   )
 })
@@ -61,6 +155,25 @@ test('templates have both budgets, except in the log', () => {
   assert.equal(explain('api'), 'a')
 })
 
+test('a template cannot amplify a long name, except in the log', () => {
+  const cluster = makeCluster()
+  const repeating = (name: string, variable: string, ID = '') => {
+    const query = template(name, '.*', ID)
+    return { ...query, Service: { ...query.Service, Tags: Array<string>(100).fill(`\${${variable}}`) } }
+  }
+  const LIMIT = { name: 'ConsulError', message: /substitutes more than 262144 characters/ }
+  const long = 'w'.repeat(3000)
+  const create = (Query: ReturnType<typeof repeating>) => cluster.call('PreparedQuery.Apply', { Op: 'create', Query })
+  assert.throws(() => create(repeating(long, 'name.full')), LIMIT)
+  create(repeating('w', 'match(0)'))
+  assert.equal(cluster.call('PreparedQuery.Explain', { QueryIDOrName: 'web' }).Query.Service.Tags?.[99], 'web')
+  assert.throws(() => cluster.call('PreparedQuery.Explain', { QueryIDOrName: long }), LIMIT)
+
+  const Query = repeating(long, 'match(0)', '5e0ff3d2-0000-1111-2222-333344445555')
+  cluster.store.apply(cluster.store.applied + 1, { type: 'PreparedQuery', body: { Op: 'create', Query } })
+  assert.equal(cluster.call('PreparedQuery.List', {}).Queries?.length, 2)
+})
+
 test('config entries are refused for one pattern, and for their total', () => {
   const cluster = makeCluster()
   const set = (entry: Parameters<typeof completeEntry>[0]) =>
@@ -73,12 +186,13 @@ test('config entries are refused for one pattern, and for their total', () => {
       Routes: patterns.map((PathRegex) => ({ Match: { HTTP: { PathRegex } } })),
     })
   router(Array.from({ length: 1000 }, (_, i) => `/api/v1/[^/]+/resource-${i}`))
+  router(Array.from({ length: 100 }, (_, i) => `/res${i}/[^/]{1,255}/x/[^/]{1,255}`))
   assert.throws(() => router([EXPENSIVE]), COMPILE)
-  assert.throws(() => router(many(200)), COMPILE)
+  assert.throws(() => router(many(100).map((pattern) => pattern + String.raw`\pL`.repeat(100))), COMPILE)
 
   const Permissions = [{ Action: 'allow', HTTP: { Header: [{ Name: 'x', Regex: EXPENSIVE }] } }]
   assert.throws(() => set({ Kind: 'service-intentions', Name: 'web', Sources: [{ Name: 'db', Permissions }] }), COMPILE)
-  const Subsets = { v1: { Filter: filterOf(...many(30)) } }
+  const Subsets = { v1: { Filter: filterOf(...many(300)) } }
   assert.throws(() => set({ Kind: 'service-resolver', Name: 'web', Subsets }), COMPILE)
   const Rules = [{ Matches: [{ Path: { Match: 'regex', Value: EXPENSIVE } }] }]
   assert.throws(() => set({ Kind: 'http-route', Name: 'web', Rules }), COMPILE)

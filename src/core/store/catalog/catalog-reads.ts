@@ -40,20 +40,26 @@ export function* nodes(txn: ReadTxn, filters?: MetaFilters): Slices<Found<Indexe
 export function* services(
   txn: ReadTxn,
   filters?: MetaFilters,
-  predicate?: (instance: ServiceNode) => boolean,
+  select?: (instances: ServiceNode[]) => Slices<ServiceNode[]>,
 ): Slices<Found<IndexedServices>> {
   const wanted = metaPairs(filters)
   const index = txn.tableIndex('services')
-  if (predicate !== undefined) {
+  if (select !== undefined) {
     const rows = wanted.length === 0 ? txn.by('services-by-name', '') : servicesOnNodes(txn, wanted)
-    // The predicate sees node fields, so nodes with services count. If one disappears, its services raise the index.
+    // The selection sees node fields, so nodes with services count. If one disappears, its services raise the index.
     let Index = wanted.length === 0 ? index : Math.max(index, txn.tableIndex('nodes'))
-    const Services = yield* tagsByName(rows, (row) => {
+    const slice = new SliceCounter()
+    const instances: ServiceNode[] = []
+    for (const row of rows) {
       const node = nodeOfService(txn, row)
       Index = Math.max(Index, node.ModifyIndex)
-      return predicate(joined(row, node))
+      instances.push(joined(row, node))
+      if (slice.full()) yield
+    }
+    const named = ({ ServiceName, ServiceTags }: ServiceNode) => ({
+      Service: { Service: ServiceName, Tags: ServiceTags },
     })
-    return { Index, Services }
+    return { Index, Services: yield* tagsByName((yield* select(instances)).map(named)) }
   }
   if (wanted.length === 0) {
     const version = txn.get('index', SERVICES)
@@ -78,14 +84,13 @@ function* servicesOnNodes(txn: ReadTxn, wanted: MetaPairs): Iterable<ServiceRow>
   }
 }
 
-function* tagsByName(
-  rows: Iterable<ServiceRow>,
-  predicate: (row: ServiceRow) => boolean = () => true,
-): Slices<Record<string, string[]>> {
+type TaggedService = Pick<NodeService, 'Service' | 'Tags'>
+
+function* tagsByName(rows: Iterable<{ Service: TaggedService }>): Slices<Record<string, string[]>> {
   const tags = new Map<string, Set<string>>()
   const slice = new SliceCounter()
   for (const row of rows) {
-    if (predicate(row)) addTags(tags, row.Service)
+    addTags(tags, row.Service)
     if (slice.full()) yield
   }
   // No prototype, because a service may be named `__proto__`.
@@ -98,7 +103,7 @@ function* tagsByName(
   return Object.freeze(found)
 }
 
-function addTags(tags: Map<string, Set<string>>, service: NodeService): void {
+function addTags(tags: Map<string, Set<string>>, service: TaggedService): void {
   let set = tags.get(service.Service)
   if (set === undefined) {
     set = new Set()

@@ -8,18 +8,26 @@ import { compileStoredGoRegexp, type GoRegexp, GoRegexpError } from '../../../ba
 import {
   COMPILE_COST_MAX,
   compileBudgetError,
-  MatchBudget,
   MatchBudgetError,
+  MatchMeter,
   PATTERN_LENGTH_MAX,
-  withGroups,
 } from '../../../base/go-regexp-budget.ts'
-import { type PatternCost, patternCost } from '../../../base/go-regexp-cost.ts'
 import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/prepared-query.ts'
 import type { QuerySource } from '../../../model/query.ts'
 import { type Expression, evaluateHil, HilError, parseHil } from '../../hil/hil.ts'
 
 export function isTemplate(query: PreparedQuery): boolean {
   return query.Template.Type !== ''
+}
+
+/** For all uses of names and groups in one rendering. A template can repeat them thousands of times. */
+const SUBSTITUTED_CHARS_MAX = 256 << 10
+
+class SubstitutionLimitError extends Error {
+  override name = 'SubstitutionLimitError'
+  constructor() {
+    super(`the template substitutes more than ${SUBSTITUTED_CHARS_MAX} characters: use a shorter name`)
+  }
 }
 
 interface Compiled {
@@ -35,9 +43,10 @@ const compiledCache = new WeakMap<PreparedQuery, Compiled>()
 
 /**
  * Compiles a template and validates it by rendering it with its own name.
+ * @param limited whether the limits of a request apply; they never do to the log
  * @returns the compiled template, or an error message
  */
-export function compileTemplate(query: PreparedQuery): Compiled | string {
+export function compileTemplate(query: PreparedQuery, limited = false): Compiled | string {
   if (query.Template.Type !== TEMPLATE_TYPE) return `Bad Template.Type '${query.Template.Type}'`
   const expressions = new Map<string, Expression>()
   try {
@@ -56,7 +65,7 @@ export function compileTemplate(query: PreparedQuery): Compiled | string {
       expressions,
       oversized: regexp.cost.compile > COMPILE_COST_MAX ? regexp : undefined,
     }
-    const rendered = render(compiled, query.Name, {})
+    const rendered = render(compiled, query.Name, {}, limited)
     return typeof rendered === 'string' ? rendered : compiled
   } catch (error) {
     if (error instanceof HilError) return error.message
@@ -65,20 +74,25 @@ export function compileTemplate(query: PreparedQuery): Compiled | string {
   }
 }
 
-/** Refuses a new template whose pattern is too expensive. Applying the log never does. */
+/** Refuses a new template that is too expensive. Applying the log never does. */
 export function templateBudgetError(query: PreparedQuery): string | undefined {
   const { Regexp } = query.Template
   if (!isTemplate(query) || Regexp.length > PATTERN_LENGTH_MAX) return undefined
-  return compileBudgetError([Regexp]) ?? matchBudgetError(patternCost(Regexp), query.Name)
+  return (
+    compileBudgetError([Regexp]) ??
+    orLimitError(() => {
+      // Applying the entry reports any other error.
+      compileTemplate(query, true)
+      return undefined
+    })
+  )
 }
 
-function matchBudgetError(pattern: PatternCost, name: string): string | undefined {
-  const cost = withGroups(pattern)
+function orLimitError<T>(run: () => T): T | string {
   try {
-    new MatchBudget([cost]).charge(cost, name)
-    return undefined
+    return run()
   } catch (error) {
-    if (error instanceof MatchBudgetError) return error.message
+    if (error instanceof MatchBudgetError || error instanceof SubstitutionLimitError) return error.message
     throw error
   }
 }
@@ -92,16 +106,17 @@ export function renderTemplate(query: PreparedQuery, name: string, source: Query
     compiled = fresh
     compiledCache.set(query, compiled)
   }
-  return matchBudgetError(regexpOf(compiled).cost, name) ?? render(compiled, name, source)
+  return orLimitError(() => render(compiled, name, source, true))
 }
 
 function regexpOf({ query, oversized }: Compiled): GoRegexp {
   return oversized ?? compileStoredGoRegexp(query.Template.Regexp)
 }
 
-function render(compiled: Compiled, name: string, source: QuerySource): PreparedQuery | string {
+function render(compiled: Compiled, name: string, source: QuerySource, limited: boolean): PreparedQuery | string {
   const { query, expressions } = compiled
-  const groups = regexpOf(compiled).groups(name) ?? []
+  const groups = regexpOf(compiled).groups(name, limited ? new MatchMeter() : undefined) ?? []
+  let substituted = 0
   const scope = {
     names: {
       'name.full': name,
@@ -110,6 +125,10 @@ function render(compiled: Compiled, name: string, source: QuerySource): Prepared
       'agent.segment': source.Segment ?? '',
     },
     match: (index: number) => groups[index] ?? '',
+    onSubstitute({ length }: string) {
+      substituted += length
+      if (limited && substituted > SUBSTITUTED_CHARS_MAX) throw new SubstitutionLimitError()
+    },
   }
   try {
     const service = mapStrings(query.Service, (path, text) => {

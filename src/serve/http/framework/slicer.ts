@@ -1,4 +1,4 @@
-/** Processes large request bodies in time slices, yielding to the event loop between them. */
+/** Processes large request bodies, and other long work of a request, in time slices, yielding to the event loop between them. */
 import { currentActivity, startActivity } from '../../../base/activity.ts'
 import type { HttpRequest } from '../../../host/host.ts'
 import type { Backend } from '../../backend.ts'
@@ -19,22 +19,34 @@ export class Slicer {
 
   /** Rejects if a slice throws or the client disconnects. */
   run<T>({ request }: { request: HttpRequest }, slices: Slices<T>): Promise<T> {
-    const activity = currentActivity()
-    let disconnected = false
-    request.onAbort(() => {
-      disconnected = true
-    })
-    const work = async () => {
-      for (;;) {
-        await new Promise<void>((resolve) => this.#soon(resolve))
-        if (disconnected) throw new HttpError(400, 'the client has closed the connection')
-        startActivity(activity)
-        const slice = slices.next()
-        if (slice.done) return slice.value
-      }
-    }
-    const job = this.#last.then(work)
+    const job = this.#last.then(sliceRunner(this.#soon, request, slices))
     this.#last = job.catch(() => undefined)
     return job
+  }
+}
+
+/** Runs the first slice at once, and does not wait for the work of other requests. */
+export function runSlices<T>(
+  { request, backend }: { request: HttpRequest; backend: Pick<Backend, 'soon'> },
+  slices: Generator<void, T>,
+): T | Promise<T> {
+  const first = slices.next()
+  return first.done ? first.value : sliceRunner(backend.soon, request, slices)()
+}
+
+function sliceRunner<T>(soon: Backend['soon'], request: HttpRequest, slices: Generator<void, T>): () => Promise<T> {
+  const activity = currentActivity()
+  let disconnected = false
+  request.onAbort(() => {
+    disconnected = true
+  })
+  return async () => {
+    for (;;) {
+      await new Promise<void>((resolve) => soon(resolve))
+      if (disconnected) throw new HttpError(400, 'the client has closed the connection')
+      startActivity(activity)
+      const slice = slices.next()
+      if (slice.done) return slice.value
+    }
   }
 }

@@ -1,5 +1,6 @@
 /** `/v1/exported-services`, as documented for Consul 1.17 and later. */
-import { EXPORTED_SERVICE_FIELDS, makeFilter } from '../../../../core/filter/filter.ts'
+
+import { compileFilter, EXPORTED_SERVICE_FIELDS } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { exportsWildcard, type IndexedResolvedExports, resolveExports } from '../../../../model/exported-services.ts'
@@ -10,20 +11,22 @@ import { listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { permit } from '../../framework/permit.ts'
 import { contextOf } from '../../framework/read.ts'
+import { runSlices } from '../../framework/slicer.ts'
 
 const UNKNOWN_METHOD = /runs a version without ConfigEntry\.ResolveExports/
 
 export async function exportedServices(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
   const options = readOptions(exchange)
-  const filter = makeFilter(readFilter(exchange).Filter, EXPORTED_SERVICE_FIELDS) ?? (() => true)
+  const filter = compileFilter(readFilter(exchange).Filter, EXPORTED_SERVICE_FIELDS)
   const reply = await exchange.backend
     .call('ConfigEntry.ResolveExports', options, contextOf(exchange))
     .catch((error: unknown) => {
       if (error instanceof ConsulError && UNKNOWN_METHOD.test(error.message)) return resolveHere(exchange, options)
       throw error
     })
-  const rows = (reply.Services ?? []).map(({ Service, Peers }) => ({ Service, Consumers: { Peers } })).filter(filter)
+  const all = (reply.Services ?? []).map(({ Service, Peers }) => ({ Service, Consumers: { Peers } }))
+  const rows = filter === undefined ? all : await runSlices(exchange, filter.select(all))
   return listWithMeta(exchange, reply, rows, (row, depth) => atDepth(JSON.stringify(row), depth))
 }
 

@@ -1,0 +1,73 @@
+/**
+ * Runs a compiled filter on rows for one request. It counts the work, and can pause after any comparison and within a
+ * pattern's search, so that neither many rows nor one large row make a long pause.
+ */
+import type { GoRegexp } from '../../base/go-regexp.ts'
+import { MatchMeter } from '../../base/go-regexp-budget.ts'
+import type { Search } from '../../base/go-regexp-search.ts'
+
+/** The overhead of a comparison, in steps of the meter. */
+const TERM_STEPS = 8
+
+/** One comparison. `and`, `or` and `not` are compiled into where its results lead: another term, or the verdict. */
+export interface Term {
+  /** For a pattern, it only collects the selected values in `texts`. */
+  test: Predicate
+  pattern: { index: number; negated: boolean } | undefined
+  ifTrue: Term | boolean
+  ifFalse: Term | boolean
+}
+
+export type Predicate = (value: unknown, evaluation: Evaluation) => boolean
+
+export class Evaluation extends MatchMeter {
+  /** The values that the current term's pattern has yet to be tried on. */
+  readonly texts: string[] = []
+  readonly #first: Term
+  readonly #regexps: readonly GoRegexp[]
+  readonly #searches: Search[] = []
+  #row: unknown
+  #next: Term | boolean = false
+  #paused: Search | undefined
+
+  constructor(first: Term, regexps: readonly GoRegexp[], steps: number) {
+    super(steps)
+    this.#first = first
+    this.#regexps = regexps
+  }
+
+  /** Starts on a row. @returns undefined if the steps have run out first */
+  test(row: unknown): boolean | undefined {
+    this.#row = row
+    this.#next = this.#first
+    return this.resume()
+  }
+
+  /** Continues after steps were added. */
+  resume(): boolean | undefined {
+    while (typeof this.#next !== 'boolean') {
+      const holds = this.steps > 0 ? this.#compare(this.#next) : undefined
+      if (holds === undefined) return undefined
+      if (this.texts.length > 0) this.texts.length = 0
+      this.#next = holds ? this.#next.ifTrue : this.#next.ifFalse
+    }
+    return this.#next
+  }
+
+  #compare({ test, pattern }: Term): boolean | undefined {
+    if (this.#paused === undefined) {
+      this.steps -= TERM_STEPS
+      if (test(this.#row, this)) return true
+    }
+    if (pattern === undefined) return false
+    this.#searches[pattern.index] ??= this.#regexps[pattern.index]!.search(this)
+    const search = this.#searches[pattern.index]!
+    while (this.#paused !== undefined || this.texts.length > 0) {
+      const found = this.#paused === undefined ? search.test(this.texts.pop()!) : search.resume()
+      this.#paused = found === undefined ? search : undefined
+      if (found === undefined) return undefined
+      if (found !== pattern.negated) return true
+    }
+    return false
+  }
+}
