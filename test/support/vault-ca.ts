@@ -9,6 +9,8 @@ import { allowAll } from '../../src/core/acl/authorizer.ts'
 import { rootsAndConfig } from '../../src/core/store/mesh/connect-ca.ts'
 import type { OutboundRequest } from '../../src/host/host.ts'
 import { sendRequest } from '../../src/host/http-client/outbound-request.ts'
+import type { Command } from '../../src/model/command.ts'
+import type { IndexedCaRoots } from '../../src/model/connect-ca.ts'
 import type { Caller } from '../../src/model/rpc.ts'
 import { awsEnvironment } from './aws.ts'
 import { makeCluster } from './cluster.ts'
@@ -31,17 +33,30 @@ export async function csrFor(uri: string, authority = false): Promise<string> {
   return (await inProcessSigner.run('request', { names, authority, keyType: 'ec', keyBits: 256 })).request
 }
 
-export function makeCaServer() {
+/** What a secondary datacenter calls in the primary. */
+interface PrimaryCa {
+  /** Resolves when the index of the roots exceeds the given one. */
+  roots(after: number): Promise<Pick<IndexedCaRoots, 'Index'>>
+  signIntermediate(request: string): Promise<string>
+}
+
+/** @param primary makes this the CA of the secondary datacenter dc2, whose start does not wait for anything */
+export function makeCaServer(primary?: PrimaryCa) {
+  const datacenter = primary === undefined ? 'dc1' : 'dc2'
   const cluster = makeCluster()
   const logged: string[] = []
   const requests: OutboundRequest[] = []
   const timers = new Set<{ at: number; run(): void }>()
   const network = { down: false }
+  /** The way to the primary datacenter. */
+  const wan = { down: false, signs: true }
+  const clock = { aheadMs: 0 }
+  const hooks = { beforeCommit: async (_: Command) => {} }
   let now = 0
   let authority: CaManager | undefined
   const host = {
     metrics: NO_METRICS,
-    ...{ now: () => now, date: Date.now, random: seededRandom(1) },
+    ...{ now: () => now, date: () => Date.now() + clock.aheadMs, random: seededRandom(1) },
     wake(at: number, run: () => void) {
       const timer = { at, run }
       timers.add(timer)
@@ -55,25 +70,46 @@ export function makeCaServer() {
   const state = () => cluster.store.read(rootsAndConfig)
   const trustDomain = () => `${state().config!.ClusterID}.consul`
 
+  async function callPrimary(method: string, args: { MinQueryIndex: number; CSR: string }) {
+    if (wan.down) throw new Error('no path to datacenter')
+    if (method === 'ConnectCA.Roots') return primary!.roots(args.MinQueryIndex)
+    if (!wan.signs) throw new Error('Permission denied')
+    return primary!.signIntermediate(args.CSR)
+  }
+
+  async function roots(after: number) {
+    await new Promise<void>((done) => {
+      const check = () => {
+        if (state().Index <= after) return
+        unsubscribe()
+        done()
+      }
+      const unsubscribe = cluster.store.onCommit(check)
+      check()
+    })
+    return cluster.call('ConnectCA.Roots', { Datacenter: datacenter })
+  }
+
   /** Steps down and leads again, in the same process. Rejects with the error that the CA logs. */
   async function reelect(): Promise<void> {
     authority!.stop()
     const from = logged.length
     const outcome = () => logged.slice(from).find((line) => /^(initialized primary|Failed to initialize)/.test(line))
     authority!.start()
+    if (primary !== undefined) return
     await until('the CA has started', async () => outcome() !== undefined)
     if (outcome()!.startsWith('Failed')) throw new Error(outcome())
   }
 
   return {
-    ...{ logged, requests, timers, network, state, trustDomain, reelect },
+    ...{ logged, requests, timers, network, wan, clock, hooks, state, trustDomain, reelect, roots },
     activeRoot: () => state().roots.find(({ Active }) => Active)!,
     stop: () => authority?.stop(),
 
     /** Leads as a new process on the same replicated state. */
     start({ local, dirs = [], env = {} }: LeaderOptions = {}): Promise<void> {
       authority?.stop()
-      const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? {} }
+      const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? { CSRMaxPerSecond: 0 } }
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
       authority = makeCaManager({
         ...{
@@ -83,9 +119,9 @@ export function makeCaServer() {
           signer: inProcessSigner,
           tokens: { get: () => '' },
         },
-        config: { datacenter: 'dc1', primaryDatacenter: 'dc1', connect },
-        caller: {} as Caller,
-        propose: async (command) => cluster.apply(command),
+        config: { datacenter, primaryDatacenter: 'dc1', connect },
+        caller: { call: callPrimary } as unknown as Caller,
+        propose: (command) => hooks.beforeCommit(command).then(() => cluster.apply(command)),
         log: makeLog(
           'connect',
           ({ message, fields }) => void logged.push(`${message} ${Object.values(fields ?? {}).join(' ')}`),
@@ -95,19 +131,20 @@ export function makeCaServer() {
       return reelect()
     },
 
-    configure: (Config: CaConfig, Provider = 'vault') =>
+    configure: (Config: CaConfig, Provider = 'vault', ModifyIndex = 0) =>
       authority!.configure({
         ...{ ClusterID: '', Provider, Config, State: null, ForceWithoutCrossSigning: false },
-        ...{ CreateIndex: 0, ModifyIndex: 0 },
+        ...{ CreateIndex: 0, ModifyIndex },
       }),
 
     /** @returns the leaf and its intermediates, in PEM */
     async leaf(): Promise<string> {
-      return (await authority!.sign(await csrFor(`spiffe://${trustDomain()}/ns/default/dc/dc1/svc/web`), allowAll))
-        .CertPEM
+      const request = await csrFor(`spiffe://${trustDomain()}/ns/default/dc/${datacenter}/svc/web`)
+      return (await authority!.sign(request, allowAll)).CertPEM
     },
 
-    signIntermediate: async () => authority!.signIntermediate(await csrFor(`spiffe://${trustDomain()}`, true)),
+    signIntermediate: async (request?: string) =>
+      authority!.signIntermediate(request ?? (await csrFor(`spiffe://${trustDomain()}`, true))),
 
     /** Advances to the earliest timer, and waits until its task has scheduled the next run. @returns the time advanced */
     async tick(): Promise<number> {

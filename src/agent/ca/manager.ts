@@ -30,7 +30,7 @@ import { makeLeafSigner, type Sign } from './signing.ts'
 import { makeCaState } from './state.ts'
 import { vaultProvider } from './vault.ts'
 import type { FilePolicy } from './vault-files.ts'
-import { type Environment, vaultSettings } from './vault-settings.ts'
+import { checkRootKeyKept, type Environment, validVaultSettings } from './vault-settings.ts'
 import type { LoginCache } from './vault-token.ts'
 
 /** Initial retry backoff, doubled after each failure. */
@@ -108,18 +108,12 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
     }
   }
 
-  function filePolicy(): FilePolicy {
-    const settingsOf = (configuration: CaConfiguration | undefined) => {
-      try {
-        return configuration?.Provider === 'vault' ? vaultSettings(configuration, env) : undefined
-      } catch {
-        // An invalid configuration grants access to no file.
-        return undefined
-      }
-    }
-    const allowedDirs = connect.vaultCredentialDirs
-    return { allowedDirs, local: settingsOf(initialConfiguration('')), stored: settingsOf(rows.configuration()) }
-  }
+  /** An invalid configuration grants access to no file. */
+  const filePolicy = (): FilePolicy => ({
+    allowedDirs: connect.vaultCredentialDirs,
+    local: validVaultSettings(initialConfiguration(''), env),
+    stored: validVaultSettings(rows.configuration(), env),
+  })
 
   /**
    * Installs the provider if the term is still current. Stops whichever provider is left unused, so that it does not
@@ -149,12 +143,21 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       }),
   }
 
+  async function startPrimary(startedTerm: object): Promise<void> {
+    const first = () => initialConfiguration(connect.clusterId || uuid(host.random))
+    install(startedTerm, await initializePrimary(primaryDeps(startedTerm), first))
+  }
+
+  /** A new leader signs with the stored intermediate, also while the primary datacenter is unreachable. */
+  async function resumeSecondary(startedTerm: object): Promise<void> {
+    const configuration = rows.configuration()
+    if (provider === undefined && configuration !== undefined && rows.active() !== undefined)
+      install(startedTerm, await makeProvider(configuration))
+  }
+
   async function initialize(startedTerm: object, backoffMs: Millis): Promise<void> {
     try {
-      const created = await serialize(() =>
-        initializePrimary(primaryDeps(startedTerm), () => initialConfiguration(connect.clusterId || uuid(host.random))),
-      )
-      install(startedTerm, created)
+      await serialize(() => (isPrimary ? startPrimary(startedTerm) : resumeSecondary(startedTerm)))
     } catch (error) {
       if (term !== startedTerm) return
       log.error('Failed to initialize Connect CA', { error: messageOf(error) })
@@ -167,12 +170,14 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
 
   /** @param root the primary datacenter's active root */
   async function syncFromPrimary(startedTerm: object, root: CaRoot): Promise<void> {
-    if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: initialConfiguration('') })
-    const created = provider ?? (await makeProvider({ ...rows.configuration()!, ClusterID: root.ExternalTrustDomain }))
-    install(startedTerm, created)
     if (term !== startedTerm) return
+    // Set first, so that a configuration with which the provider fails can be replaced.
     primaryRoot = root
-    await adoptPrimaryRoot(secondary, created, root)
+    if (rows.configuration() === undefined) await rows.write({ Op: 'set-config', Config: initialConfiguration('') })
+    const [stored, ClusterID] = [rows.configuration()!, root.ExternalTrustDomain]
+    const created = (stored.ClusterID === ClusterID && provider) || (await makeProvider({ ...stored, ClusterID }))
+    install(startedTerm, created)
+    if (term === startedTerm) await adoptPrimaryRoot(secondary, created, root)
   }
 
   /** Schedules the periodic renewal of the intermediate that signs leaf certificates, if there is one. */
@@ -210,10 +215,8 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       const startedTerm = {}
       term = startedTerm
       scheduleRenewal(startedTerm)
-      if (isPrimary) {
-        void initialize(startedTerm, BACKOFF_MS)
-        return
-      }
+      void initialize(startedTerm, BACKOFF_MS)
+      if (isPrimary) return
       rootsWatch = watchBlocking({
         host,
         consistent: true,
@@ -234,6 +237,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       term = undefined
       provider?.stop?.()
       provider = undefined
+      primaryRoot = undefined
       cancelRetry()
       cancelRenewal()
       rootsWatch?.stop()
@@ -268,8 +272,10 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
         if (!isStateUnchanged) throw new ConsulError('refused', 'CA Provider State is read-only')
         if (isSameConfiguration(requested, before)) return syncRoot(startedTerm)
         // The cluster ID is immutable, and callers need not send it.
-        const next = { ...requested, ClusterID: before.ClusterID, State: stateOf(requested, before) }
+        const ClusterID = primaryRoot?.ExternalTrustDomain ?? before.ClusterID
+        const next = { ...requested, ClusterID, State: stateOf(requested, before) }
         if (isPrimary) {
+          if (rows.active() !== undefined) checkRootKeyKept(before, next, env)
           install(startedTerm, await reconfigurePrimary(primaryDeps(startedTerm), provider, next))
           return
         }
@@ -282,6 +288,8 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
           throw error
         }
         install(startedTerm, created)
+        // The previous configuration may be why the watch is backing off.
+        rootsWatch?.retryNow()
       }),
   }
 }

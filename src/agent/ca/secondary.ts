@@ -25,7 +25,7 @@ export interface SecondaryDeps {
 
 /**
  * Adopts the primary's root, and requests a new intermediate if one is due.
- * @throws if the primary does not sign; its root is adopted even then
+ * @throws if the primary does not sign; its root is adopted even then, unless a configuration is given
  */
 export async function adoptPrimaryRoot(
   deps: SecondaryDeps,
@@ -39,14 +39,17 @@ export async function adoptPrimaryRoot(
   const adopt = (adopted: CaRoot) =>
     rows.propose(store.read((txn) => setRootCommand(txn, { ...adopted, Active: true }, host.date(), stored())))
   if (active?.ID === root.ID && !(await isIntermediateDue(deps, provider, active))) {
-    if (configuration !== undefined) await rows.write({ Op: 'set-config', Config: withState(configuration, provider) })
+    // As in Consul, the index is not checked here, so a configuration that was read in another datacenter applies.
+    const Config = stored()
+    if (Config !== undefined) await rows.write({ Op: 'set-config', Config: { ...Config, ModifyIndex: 0 } })
     return
   }
   try {
     await adopt(await withIntermediate(deps, root, await provider.renew(root.RootCert, deps.signAtPrimary)))
     log.info('received new intermediate certificate from primary datacenter')
   } catch (error) {
-    if (active?.ID !== root.ID) await adopt(root)
+    // An update of the configuration that fails changes nothing.
+    if (active?.ID !== root.ID && configuration === undefined) await adopt(root)
     const fields = { error: messageOf(error) }
     log.warn('Primary datacenter refused to sign our intermediate CA certificate', fields)
     throw error

@@ -43,10 +43,35 @@ export function makeLeafSigner({
 }: SigningDeps): Sign {
   const limiter = makeSignLimiter(host, reportLimit)
   let cached: { configuration: CaConfiguration; settings: CaSettings } | undefined
+  let expiry: { root: CaRoot; notAfter: WallMs } | undefined
 
   function settingsOf(configuration: CaConfiguration): CaSettings {
     if (cached?.configuration !== configuration) cached = { configuration, settings: caSettings(configuration) }
     return cached.settings
+  }
+
+  /** Infinite if the root signs leaf certificates itself. */
+  async function intermediateExpiry(root: CaRoot): Promise<WallMs> {
+    if (expiry?.root !== root) {
+      const all = await Promise.all((root.IntermediateCerts ?? []).map((pem) => signer.run('factsOf', pem)))
+      const { keyId: rootKeyId } = await signer.run('factsOf', root.RootCert)
+      // The cross-signed copy of the root has the root's key, and expires long before it.
+      const signing = all.findLast(({ keyId }) => keyId === root.SigningKeyID && keyId !== rootKeyId)
+      expiry = { root, notAfter: signing?.notAfter ?? Number.POSITIVE_INFINITY }
+    }
+    return expiry.notAfter
+  }
+
+  /**
+   * The root whose intermediates complete the leaf's chain. That is not the active one while a provider's new key is
+   * not committed yet, or while a secondary datacenter lacks an intermediate of the primary's new root.
+   */
+  async function rootAbove({ signerId }: CertificateInfo): Promise<CaRoot | undefined> {
+    const find = () => {
+      const matching = rows.roots().filter(({ SigningKeyID }) => SigningKeyID === signerId)
+      return matching.find(({ Active }) => Active) ?? matching[0]
+    }
+    return find() ?? reconfigured().then(find)
   }
 
   return async (request, authorizer) => {
@@ -74,11 +99,12 @@ export function makeLeafSigner({
     if (root === undefined) throw uninitializedError('no root certificate')
     const granted = grantedNames(names, id, trustDomainOf(configuration.ClusterID))
     if (msOf(root.NotAfter) < host.date()) throw new ConsulError('refused', 'root expired')
+    if ((await intermediateExpiry(root)) < host.date()) throw new ConsulError('refused', 'intermediate expired')
     return limiter.run(settingsOf(configuration), async () => {
       const leaf = await activeProvider.signLeaf(request, granted)
       const index = await rows.propose({ type: 'ConnectCALeaf', body: { Op: 'increment-index' } })
       const uri = granted.find(({ type }) => type === 'url')!.value
-      return issued(leaf, root, id, uri, index)
+      return issued(leaf, (await rootAbove(leaf)) ?? root, id, uri, index)
     })
   }
 }

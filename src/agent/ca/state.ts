@@ -8,6 +8,7 @@ import { ConsulError } from '../../model/errors.ts'
 
 export interface CaState {
   configuration(): CaConfiguration | undefined
+  roots(): CaRoot[]
   active(): CaRoot | undefined
   /** @returns the command's numeric result, or 0. @throws ConsulError if the command fails */
   propose(command: Command): Promise<number>
@@ -28,6 +29,7 @@ export function makeCaState(
   }
   return {
     configuration: () => store.read((txn) => rootsAndConfig(txn).config),
+    roots: () => store.read((txn) => rootsAndConfig(txn).roots),
     active: () => store.read((txn) => rootsAndConfig(txn).roots.find(({ Active }) => Active)),
     propose: (command) => propose(command),
     write: (request) => propose(caCommand(request), 'ModifyIndex did not match existing'),

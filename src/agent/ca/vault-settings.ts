@@ -2,6 +2,7 @@
  * Parses the configuration of the Vault CA provider. Source: Consul's agent/connect/ca/provider_vault.go
  * (ParseVaultCAConfig).
  */
+import { isDeepStrictEqual } from 'node:util'
 import { type CaSettings, caSettings } from '../../core/leader/ca-settings.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -43,7 +44,7 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, en
   const text = (name: string) => String(raw.get(name) ?? '')
   const namespace = text('namespace') || (env.VAULT_NAMESPACE ?? '')
   const mount = (what: string, name: string, ownNamespace: string): VaultMount => {
-    const path = text(name)
+    const path = text(name).replace(/^\/+/, '')
     if (path === '') throw new ConsulError('refused', `must provide a valid path ${what} PKI backend`)
     return { namespace: text(ownNamespace) || namespace, path: path.endsWith('/') ? path : `${path}/` }
   }
@@ -63,6 +64,34 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, en
       ...{ caFile: text('cafile'), caPath: text('capath'), certFile: text('certfile'), keyFile: text('keyfile') },
       ...{ serverName: text('tlsservername'), skipVerify: text('tlsskipverify').toLowerCase() === 'true' },
     },
+  }
+}
+
+/** Undefined for another provider's configuration, or an invalid one. */
+export function validVaultSettings(
+  configuration: CaConfiguration | undefined,
+  env: Environment,
+): VaultSettings | undefined {
+  try {
+    return configuration?.Provider === 'vault' ? vaultSettings(configuration, env) : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/**
+ * A mount keeps its root, so another key needs another mount. As in Consul, a default may be replaced: it says nothing
+ * about a root that was created in Vault by hand.
+ * @throws ConsulError
+ */
+export function checkRootKeyKept(before: CaConfiguration, next: CaConfiguration, env: Environment): void {
+  const [was, is] = [validVaultSettings(before, env), validVaultSettings(next, env)]
+  if (!was || !is || was.address !== is.address || !isDeepStrictEqual(was.root, is.root)) return
+  const defaults = caSettings({ Config: {} })
+  for (const [name, field] of Object.entries({ PrivateKeyType: 'keyType', PrivateKeyBits: 'keyBits' } as const)) {
+    if (was[field] === defaults[field] || was[field] === is[field]) continue
+    const reason = `cannot update the ${name} field without changing RootPKIPath`
+    throw new ConsulError('refused', `new configuration is incompatible with previous configuration: ${reason}`)
   }
 }
 

@@ -74,7 +74,12 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
   async function renewIntermediate(sign: (request: string) => Promise<string>): Promise<string> {
     const body = { common_name: commonName('vault', configuration.ClusterID, isPrimary), uri_sans, ...key }
     const generated = await vault.write(intermediate, 'intermediate/generate/internal', body)
-    const certificate = await sign(textOf(generated, 'csr'))
+    const certificate = await sign(textOf(generated, 'csr')).catch(async (error: unknown) => {
+      // The leader retries for as long as signing fails, and each attempt would leave a key in the mount.
+      if (typeof generated.key_id === 'string')
+        await vault.delete(intermediate, `key/${generated.key_id}`).catch(() => {})
+      throw error
+    })
     const imported = await vault.write(intermediate, 'intermediate/set-signed', { certificate })
     await setDefaultIssuer(imported, generated.key_id)
     return `${await certificateAt(intermediate)}\n`

@@ -12,6 +12,8 @@ test('the key must match the certificate, and its names must be valid hostnames'
   assert.equal(validateKeyPair(bad.cert, bad.key), 'host "a..b" must be a valid DNS hostname')
   const long = await selfSigned({ names: [`${'x'.repeat(64)}.b`] })
   assert.match(validateKeyPair(long.cert, long.key)!, /must be a valid DNS hostname/)
+  const weak = await selfSigned({ key: 'weak' })
+  assert.equal(validateKeyPair(weak.cert, weak.key), 'key length must be at least 2048 bits')
   const nameless = await makeTestCa('')
   assert.equal(validateKeyPair(nameless.cert, nameless.key), 'host "" must be a valid DNS hostname')
 })

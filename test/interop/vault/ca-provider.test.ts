@@ -1,6 +1,7 @@
 /** Tests the leader's CA against Vault: credential files, token renewal, rotations and environment variables. */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
+import { X509Certificate } from 'node:crypto'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
@@ -12,6 +13,8 @@ import { makeTestCa, writeAll } from '../../support/certificates.ts'
 import { freePorts } from '../../support/process.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
 import { type CaConfig, chainsTo, makeCaServer, until } from '../../support/vault-ca.ts'
+
+const HOUR_MS = 3_600_000
 
 suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
   let vault: VaultServer
@@ -303,7 +306,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
         'an election': server.reelect,
         'the same configuration': () => server.configure(server.state().config!.Config!),
         'a changed configuration': () => server.configure({ ...local, LeafCertTTL: '48h' }),
-        'a request of another datacenter': server.signIntermediate,
+        'a request of another datacenter': () => server.signIntermediate(),
       }
       for (const [name, trigger] of Object.entries(triggers)) {
         const previous = server.activeRoot().RootCert
@@ -364,6 +367,73 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       assert.equal(server.activeRoot().RootCert, next)
       assert.ok(server.logged.some((line) => line.startsWith('Could not cross-sign the new root')))
       await server.signs()
+    })
+  })
+
+  suite('the mounts', () => {
+    const keysIn = (mount: unknown) =>
+      vault.api<{ data: { keys: string[] } }>('GET', `${mount}/keys?list=true`).then(
+        ({ data }) => data.keys.length,
+        () => 0,
+      )
+
+    test('may exist empty, follow the TTLs, and keep one key through renewals and rotations', async () => {
+      const local = configWith({ IntermediateCertTTL: '300h' })
+      const mount = local.IntermediatePKIPath
+      await vault.api('POST', `sys/mounts/${mount}`, { type: 'pki' })
+      const server = await startLeader({ local })
+      const hoursOf = (pem: string) => {
+        const { validFromDate, validToDate } = new X509Certificate(pem)
+        return Math.round((validToDate.getTime() - validFromDate.getTime()) / HOUR_MS)
+      }
+      const signingCert = () => server.activeRoot().IntermediateCerts!.at(-1)!
+      assert.deepEqual([hoursOf(signingCert()), hoursOf(await server.leaf())], [300, 72])
+
+      const longer = { ...local, IntermediateCertTTL: '2000h', LeafCertTTL: '100h' }
+      await server.configure(longer)
+      server.clock.aheadMs = 151 * HOUR_MS
+      await server.tick()
+      await until('the intermediate is renewed', async () => hoursOf(signingCert()) === 2000)
+      await server.signs()
+      assert.equal(hoursOf(await server.leaf()), 100)
+
+      await server.configure({ ...longer, RootPKIPath: `other-${serial}`, IntermediatePKIPath: `/${mount}/` })
+      await server.signs()
+      assert.equal(await keysIn(mount), 1)
+    })
+
+    test('cannot change the key of their root', async () => {
+      const local = configWith({ PrivateKeyBits: 384 })
+      const server = await startLeader({ local })
+      const next = { ...local, PrivateKeyBits: 521 }
+      await assert.rejects(
+        server.configure(next),
+        /cannot update the PrivateKeyBits field without changing RootPKIPath/,
+      )
+      await server.configure({ ...next, RootPKIPath: `other-${serial}` })
+      assert.equal(server.activeRoot().PrivateKeyBits, 521)
+    })
+
+    test('of a secondary datacenter keep no key of a refused request, and a wrong token can be replaced', async () => {
+      const primary = await startLeader({ local: configWith() })
+      const server = makeCaServer(primary)
+      const local = configWith()
+      await server.start({ local: { ...local, Token: 'wrong' } })
+      await until('the provider fails', async () => server.logged.some((line) => line.includes('403')))
+      server.wan.signs = false
+      await assert.rejects(server.configure(local), /Permission denied/)
+      assert.equal(await keysIn(local.IntermediatePKIPath), 0)
+
+      server.wan.signs = true
+      await server.configure(local)
+      assert.ok(chainsTo(await server.leaf(), primary.activeRoot().RootCert))
+      const { subjectAltName } = new X509Certificate(server.activeRoot().IntermediateCerts!.at(-1)!)
+      assert.ok(subjectAltName!.includes(`URI:spiffe://${primary.trustDomain()}`), subjectAltName)
+
+      await primary.configure(configWith())
+      await until('the new root is adopted', async () => server.activeRoot().ID === primary.activeRoot().ID)
+      assert.ok(chainsTo(await server.leaf(), primary.activeRoot().RootCert))
+      assert.equal(await keysIn(local.IntermediatePKIPath), 1)
     })
   })
 
