@@ -69,6 +69,17 @@ suite('datacenter routing', () => {
     assert.equal(target('ConfigEntry.Apply', {}, { ...NOT_REPLICATING, aclEnabled: false }), 'first')
   })
 
+  test('exports are written only by a request that is meant for the primary', () => {
+    const write = (Datacenter: string, context: RoutingContext) =>
+      target('ConfigEntry.Apply', { Datacenter, Entry: { Kind: 'exported-services' } }, context)
+    for (const context of [PRIMARY, REPLICATING]) {
+      assert.equal(write('first', context), 'first')
+      assert.equal(write('second', context), 'exported-services writes must not target secondary datacenters.')
+    }
+    assert.equal(write('', PRIMARY), '')
+    assert.match(write('', REPLICATING), /must target the primary datacenter explicitly/)
+  })
+
   test('lists only global tokens without token replication', () => {
     const request = { IncludeLocal: true, IncludeGlobal: false }
     assert.deepEqual(routeArgs('ACL.TokenList', request, NOT_REPLICATING), {

@@ -119,6 +119,7 @@ export function routeArgs<M extends Method>(method: M, args: Args<M>, context: R
   const rule = ROUTING_RULES[method]
   if (rule === undefined || (!context.aclEnabled && method.startsWith('ACL.'))) return args
   const { datacenter, primaryDatacenter: Datacenter, tokens } = context
+  if (method === 'ConfigEntry.Apply') checkExportTarget(args as Args<'ConfigEntry.Apply'>, context)
   if (rule === 'token-set') {
     const { ACLToken } = args as Args<'ACL.TokenSet'>
     if (!ACLToken.Local) return { ...args, Datacenter }
@@ -135,6 +136,15 @@ export function routeArgs<M extends Method>(method: M, args: Args<M>, context: R
   // List only the primary's global tokens: its local ones are not valid here.
   const listFilter = rule === 'token-list' && !targetsPrimary ? { IncludeLocal: false, IncludeGlobal: true } : {}
   return { ...args, ...listFilter, Datacenter }
+}
+
+/** Exports are not replicated. A write that is meant for a secondary datacenter would replace those of the primary. */
+function checkExportTarget({ Entry, Datacenter }: Args<'ConfigEntry.Apply'>, context: RoutingContext): void {
+  if (Entry?.Kind !== 'exported-services' || (Datacenter || context.datacenter) === context.primaryDatacenter) return
+  const reason = Datacenter
+    ? 'must not target secondary datacenters'
+    : 'in secondary datacenters must target the primary datacenter explicitly'
+  throw new ConsulError('refused', `exported-services writes ${reason}.`)
 }
 
 /**
