@@ -30,8 +30,8 @@ export interface SignLimiter {
 }
 
 export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = IGNORE_LIMITS): SignLimiter {
-  /** The earliest start of the next task. */
-  let next: Instant = 0
+  /** The start of the latest task. The pause after it follows the current limit, so that raising it applies at once. */
+  let latest: Instant = Number.NEGATIVE_INFINITY
   let running = 0
   const waiting: (() => void)[] = []
 
@@ -70,9 +70,9 @@ export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = 
     async run({ perSecondMax, concurrentMax }, task) {
       if (perSecondMax > 0) {
         const now = host.now()
-        const startAt = Math.max(now, next)
+        const startAt = Math.max(now, latest + 1000 / perSecondMax)
         if (startAt - now > WAIT_MS_MAX) throw tooMany()
-        next = startAt + 1000 / perSecondMax
+        latest = startAt
         if (startAt > now) await until(startAt)
         return task()
       }
