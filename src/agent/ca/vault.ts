@@ -6,7 +6,8 @@ import { X509Certificate } from 'node:crypto'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { trustDomainOf } from '../../core/mesh/ids.ts'
+import { parseMeshId, trustDomainOf } from '../../core/mesh/ids.ts'
+import type { AlternativeName } from '../../host/x509/certificate.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -159,8 +160,11 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
       return found ? `${found}\n` : ''
     },
     generateIntermediate: () => renewIntermediate(signedByRoot),
-    async signLeaf(csr) {
-      const signed = await vault.write(intermediate, `sign/${ROLE}`, { csr, ttl: duration(leafMs) })
+    async signLeaf(csr, names) {
+      checkSpelling(await signer.run('readNames', { request: csr }), names)
+      // The common name was not authorized, and Vault would add it to the DNS names.
+      const body = { csr, ttl: duration(leafMs), exclude_cn_from_sans: true }
+      const signed = await vault.write(intermediate, `sign/${ROLE}`, body)
       return signer.run('factsOf', `${textOf(signed, 'certificate')}\n`)
     },
     signIntermediate: async (csr) => `${await signedByRoot(csr, { max_path_length: 0 })}\n`,
@@ -182,6 +186,16 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
     },
     stop: vault.stop,
   }
+}
+
+/**
+ * Vault copies the SPIFFE ID from the CSR, and Envoy matches intentions against its text. An agent's first CSR has a
+ * placeholder for the trust domain, which stays in the certificate, as in Consul.
+ */
+function checkSpelling(requested: readonly AlternativeName[], granted: readonly AlternativeName[]): void {
+  const [asked, id] = [requested, granted].map((names) => names.find(({ type }) => type === 'url')!.value)
+  if (asked !== id && parseMeshId(id!).kind !== 'agent')
+    throw new ConsulError('refused', `Vault cannot correct the SPIFFE ID in a CSR: spell it ${id}`)
 }
 
 function textOf(data: VaultData, name: string): string {

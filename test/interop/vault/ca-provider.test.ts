@@ -428,7 +428,7 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
       await server.configure(local)
       assert.ok(chainsTo(await server.leaf(), primary.activeRoot().RootCert))
       const { subjectAltName } = new X509Certificate(server.activeRoot().IntermediateCerts!.at(-1)!)
-      assert.ok(subjectAltName!.includes(`URI:spiffe://${primary.trustDomain()}`), subjectAltName)
+      assert.ok(subjectAltName!.includes(`URI:spiffe://${primary.trustDomain()}`))
 
       await primary.configure(configWith())
       await until('the new root is adopted', async () => server.activeRoot().ID === primary.activeRoot().ID)

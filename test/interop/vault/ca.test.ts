@@ -46,12 +46,28 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
     const provider = await open()
     const root = await provider.root()
     const signing = await provider.generateIntermediate!()
-    const leaf = await provider.signLeaf(await newCsr(), [])
+    const leaf = await provider.signLeaf(await newCsr(), [ID])
     assert.equal(new X509Certificate(leaf.certificate).subjectAltName, `URI:${ID.value}`)
     assert.ok(issued(leaf.certificate, signing) && issued(signing, root.certificate))
     const reopened = await open()
     assert.equal((await reopened.root()).id, root.id)
     assert.equal(await reopened.signingCert(), signing)
+  })
+
+  test('signs only the names that were authorized', async () => {
+    const provider = await open({ RootPKIPath: 'names-root', IntermediatePKIPath: 'names' })
+    await provider.root()
+    await provider.generateIntermediate!()
+    // Our own CSRs have no subject.
+    const csr = async (uri_sans: string) => {
+      const request = { common_name: 'other.example', exclude_cn_from_sans: true, uri_sans, key_type: 'ec' }
+      return (await vault.api('POST', 'names/intermediate/generate/internal', request)).data.csr!
+    }
+    const leaf = await provider.signLeaf(await csr(ID.value), [ID])
+    assert.equal(new X509Certificate(leaf.certificate).subjectAltName, `URI:${ID.value}`)
+    await assert.rejects(provider.signLeaf(await csr(ID.value.replace('web', 'w%65b')), [ID]), /cannot correct/)
+    const agent = (host: string) => `spiffe://${host}/agent/client/dc/dc1/id/n`
+    await provider.signLeaf(await csr(agent('unknown')), [{ type: 'url', value: agent(`${CLUSTER}.consul`) }])
   })
 
   test('signs intermediates for other datacenters and cross-signs a new root', async () => {
@@ -60,7 +76,7 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
     const other = await open({ IntermediatePKIPath: 'other' }, false)
     const signing = await other.renew(root.certificate, (request) => provider.signIntermediate(request))
     assert.ok(issued(signing, root.certificate))
-    assert.ok(issued((await other.signLeaf(await newCsr(), [])).certificate, signing))
+    assert.ok(issued((await other.signLeaf(await newCsr(), [ID])).certificate, signing))
     const next = await open({ RootPKIPath: 'next' })
     const crossSigned = await provider.crossSign!((await next.root()).certificate, root.certificate)
     assert.ok(issued(crossSigned, root.certificate))
