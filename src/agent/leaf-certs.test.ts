@@ -15,6 +15,16 @@ suite('leaf certificates', () => {
     assert.deepEqual(signed, [id('web'), id('web'), id('db')])
   })
 
+  test('are dropped after three days without a request', async () => {
+    const { get, advance, setRateLimited } = setUpLeafCerts()
+    await get()
+    await advance(LIFE_MS)
+    await get({ service: 'db' })
+    setRateLimited(true)
+    // A cached certificate would be served in spite of the limit.
+    await assert.rejects(get(), { message: /^Rate limit reached/ })
+  })
+
   test('are renewed between 60 and 90 percent of their lifetime, for blocking and plain requests', async () => {
     const { get, advance, signed } = setUpLeafCerts()
     const { issued } = await get()

@@ -20,10 +20,11 @@ function setUp() {
     ({ message }) => errors.push(message),
     () => 'error',
   )
-  endedPeeringsDuty({ host, store, replica, log }).start()
+  const duty = endedPeeringsDuty({ host, store, replica, log })
+  duty.start()
   const rows = () =>
     (['nodes', 'imported-nodes', 'imported-services', 'imported-checks'] as const).map((table) => store.count(table))
-  return { ...importing, errors, rows, peerings: () => store.read(peeringNames) }
+  return { ...importing, duty, errors, rows, peerings: () => store.read(peeringNames) }
 }
 
 suite('cleaning up after an ended peering', () => {
@@ -96,6 +97,19 @@ suite('cleaning up after an ended peering', () => {
     cluster.write(writePeering(WEST))
     await open().send(resource)
     assert.deepEqual(rows(), [1, 300, 300, 300])
+  })
+
+  test('it stops with the leadership, and the next leader finishes it', async () => {
+    const { open, cluster, world, settle, duty, rows } = setUp()
+    await open().send(many('web', 1000, (i) => `n${i}`))
+    cluster.write(deletePeering(WEST))
+    await world.run(Infinity, () => rows()[2]! < 1000)
+    duty.stop()
+    await settle()
+    assert.ok(rows()[2]! >= 1000 - 2 * CLEANUP_ROWS)
+    duty.start()
+    await settle()
+    assert.deepEqual(rows(), [1, 0, 0, 0])
   })
 
   test('a failed command is logged and tried again', async () => {

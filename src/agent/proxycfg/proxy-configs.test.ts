@@ -18,8 +18,8 @@ const GATEWAY: NodeService = { ...webProxy(), Kind: 'terminating-gateway', Servi
 const link = (Name: string) => ({ Service: { Name }, ServiceKind: 'service', CAFile: '' })
 
 /** One proxy of an agent under default deny. Its blocking reads return on `change`. */
-async function watch(t: TestContext, service: NodeService) {
-  const state = { service, sources: ['billing'], serial: 1, token: new RevocableToken(allowAll, undefined) }
+async function watch(t: TestContext, service: NodeService, hasCa = true) {
+  const state = { service, hasCa, sources: ['billing'], serial: 1, token: new RevocableToken(allowAll, undefined) }
   const waiting: ((value?: unknown) => void)[] = []
   const nextChange = () => new Promise((done) => waiting.push(done))
   const replies: Record<string, () => object> = {
@@ -41,6 +41,7 @@ async function watch(t: TestContext, service: NodeService) {
     stopping: new Cancellation(),
     async call(method: string, { MinQueryIndex }: { MinQueryIndex?: number }) {
       if (MinQueryIndex) await nextChange()
+      while (method === 'ConnectCA.Roots' && !state.hasCa) await nextChange()
       return replies[method]?.() ?? new Promise(() => {})
     },
     async leaf({ service, index }: { service: string; index: number }) {
@@ -63,6 +64,7 @@ async function watch(t: TestContext, service: NodeService) {
   return {
     /** The encoded resources, in which strings are readable. */
     text: (type: ResourceType) => Buffer.concat([...latest![type].values()].map(({ bytes }) => bytes)).toString(),
+    isConfigured: () => latest !== undefined,
     async change(changes: Partial<typeof state>) {
       const { token } = state
       Object.assign(state, changes)
@@ -100,6 +102,13 @@ test("a proxy that is registered for another service gets no renewal of the prev
   await proxy.change({ service: webProxy({ DestinationServiceName: 'refused' }) })
   await proxy.change({ serial: 2 })
   assert.match(proxy.text('secrets'), /web 1/)
+})
+
+test('a proxy gets nothing until the CA has roots', async (t) => {
+  const proxy = await watch(t, webProxy(), false)
+  assert.equal(proxy.isConfigured(), false)
+  await proxy.change({ hasCa: true })
+  assert.match(proxy.text('secrets'), /root/)
 })
 
 test('a refused certificate does not hold up the other services of a terminating gateway', async (t) => {

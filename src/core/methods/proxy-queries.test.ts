@@ -108,3 +108,12 @@ test('imported and exported services and trust bundles follow the stored peering
   assert.deepEqual(trusted('web'), ['West'])
   assert.equal(call('Peering.TrustBundleRead', { Name: 'west' }).Bundle?.TrustDomain, 'a.consul')
 })
+
+test("a peer's service does not get the protocol of the local service with its name", () => {
+  const { call, write } = setup()
+  write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http2' })
+  const UpstreamServiceNames = ['', 'West'].map((Peer) => ({ ServiceName: { Name: 'api' }, Peer }))
+  assert.deepEqual(call('ConfigEntry.ResolveServiceConfig', { Name: 'web', UpstreamServiceNames }).UpstreamConfigs, [
+    { Upstream: UpstreamServiceNames[0], Config: { protocol: 'http2' } },
+  ])
+})

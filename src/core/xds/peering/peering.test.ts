@@ -101,6 +101,21 @@ test('upstreams in a peer: explicit, through the local gateway, by hostname and 
   assertGolden(golden('upstreams'), { ...generated, listeners: listeners.slice(1, 3) })
 })
 
+test('a failover to a peer passes the local gateway in the mode local, which resolves a hostname', async () => {
+  const meshCase = (MeshGateway: object) => ({
+    entries: [{ Kind: 'service-resolver' as const, Name: 'db', Failover: { '*': { Targets: [{ Peer: 'east' }] } } }],
+    services: [GATEWAY, sidecar('web', { Upstreams: [{ DestinationName: 'db', LocalBindPort: 9000, MeshGateway }] })],
+    answer: peered({ db: imported('db', { address: 'gateway.east.example' }) }, FROM_PEERS),
+  })
+  const hostsOf = async (proxy: string, Mode: string) => {
+    const { clusters, endpoints } = await generate({ ...meshCase({ Mode }), proxy })
+    return JSON.stringify([clusters, endpoints]).match(/gateway\.east\.example|10\.0\.0\.1(?=","port_value":8443)/g)
+  }
+  assert.deepEqual(await hostsOf('web-proxy', 'local'), ['10.0.0.1'])
+  assert.deepEqual(await hostsOf('web-proxy', 'remote'), ['gateway.east.example'])
+  assert.deepEqual(await hostsOf('gateway', ''), ['gateway.east.example'])
+})
+
 test('a transparent proxy reaches imports by their virtual IPs, and by no address that the peer chooses', async () => {
   const address = (Address: string) => ({ Address, Port: 0 })
   const { listeners } = await generate({
