@@ -3,14 +3,14 @@
  * `.cache/programs` (or PROCONSUL_TEST_PROGRAMS). Without names it installs all that those tiers use. Programs that are
  * already installed are skipped.
  */
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { messageOf } from '../../src/base/message-of.ts'
 import { ENVOY_RELEASES } from '../../test/support/envoy/binaries.ts'
-import { GO_CLIENT, goCaches, PROGRAMS, type Program } from '../../test/support/programs.ts'
+import { GO_CLIENT, goCaches, PROGRAMS, type Program, SPRING_RELEASES } from '../../test/support/programs.ts'
 import { downloadPackages, PACKAGES as IMAGE_PACKAGES } from '../package/image/debian.ts'
 import { MANIFEST } from '../package/platforms.ts'
 import { unpackDebian } from './debian.ts'
@@ -22,13 +22,21 @@ interface Recipe {
   install(folder: string, contents: string[]): void
   /** Installed only when named. */
   optional?: true
+  /** Mostly waits for the network, so a second process installs it while this one installs the rest. */
+  background?: true
 }
 
 const ATTEMPTS = 3
 const RETRY_MS = 5_000
 const TIMEOUT_MS = 300_000
 const SOAK_CLIENT = join(ROOT, 'test/system/soak/goclient')
-const H2SPEC = join(ROOT, 'test/interop/http/h2spec')
+const SPRING_APP = join(ROOT, 'test/interop/integrations/spring')
+const MAVEN_FLAGS = [
+  ...['--batch-mode', '--quiet', '-Dstyle.color=never'],
+  // By default, Maven waits 30 minutes for a stalled download and does not repeat it.
+  ...['-Dmaven.wagon.rto=30000', '-Dmaven.wagon.http.retryHandler.class=default'],
+  '-Dmaven.wagon.http.retryHandler.nonRetryableClasses=java.net.UnknownHostException',
+]
 const PYTHON_CONSUL = [
   ...['python3-consul', 'python3-requests', 'python3-six', 'python3-urllib3'],
   ...['python3-certifi', 'python3-idna', 'python3-chardet', 'python3-charset-normalizer'],
@@ -48,12 +56,50 @@ const conda = (contents: string[]): Recipe => ({
   },
 })
 
+/** Builds a command from the modules that the `go.mod` in `pins` lists. */
+const goCommand = (command: string, pins: string): Recipe => ({
+  contents: [readFileSync(join(ROOT, pins, 'go.sum'), 'utf8')],
+  install(folder) {
+    const caches = join(folder, 'go')
+    // Optimization, debug information and the compiler's garbage collection would only slow the build.
+    const flags = ['-gcflags=all=-N -l -dwarf=false', '-ldflags=-s -w']
+    const env = { ...goCaches(caches), CGO_ENABLED: '0', GOGC: '400' }
+    execute('go', ['build', ...flags, '-o', join(folder, basename(command)), command], { cwd: join(ROOT, pins), env })
+    rmSync(caches, { recursive: true })
+  },
+})
+
 const RECIPES: Record<Program, Recipe> = {
   // Debian 11 is the last release that has it: 1.8.7.
   consul: debian(['consul'], 'bullseye'),
   serf: debian(['serf']),
   prometheus: debian(['prometheus']),
+  // Debian's build lacks `consul_sd_configs`.
+  'prometheus-consul': conda(['prometheus=2.34.0']),
   'python-consul': debian(PYTHON_CONSUL),
+  // One folder for each release, with its libraries and the compiled application.
+  spring: {
+    contents: [
+      JSON.stringify(SPRING_RELEASES),
+      ...['pom.xml', 'Shop.java'].map((file) => readFileSync(join(SPRING_APP, file), 'utf8')),
+    ],
+    install(folder) {
+      const repository = join(folder, 'maven')
+      const env = { MAVEN_OPTS: `${process.env.MAVEN_OPTS ?? ''} -XX:TieredStopAtLevel=1` }
+      for (const { consul, boot } of SPRING_RELEASES) {
+        const output = join(folder, consul)
+        const versions = [`-Dconsul.version=${consul}`, `-Dboot.version=${boot}`]
+        const paths = [`-Dmaven.repo.local=${repository}`, `-DoutputDirectory=${output}`]
+        const goal = 'org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies'
+        execute('mvn', [...MAVEN_FLAGS, ...versions, ...paths, goal], { cwd: SPRING_APP, env })
+        execute('javac', ['-proc:none', '-cp', join(output, '*'), '-d', output, 'Shop.java'], { cwd: SPRING_APP })
+      }
+      rmSync(repository, { recursive: true })
+    },
+    background: true,
+  },
+  'consul-template': goCommand('github.com/hashicorp/consul-template', 'test/interop/integrations/consul-template'),
+  traefik: conda(['traefik=3.7.1']),
   'vault-nomad': conda(['vault=2.0', 'nomad=1.11']),
   opentofu: conda(['opentofu=1.11', 'terraform-provider-consul=2.23']),
   coredns: conda(['coredns=1.8.4']),
@@ -86,15 +132,7 @@ const RECIPES: Record<Program, Recipe> = {
         execute('go', ['mod', 'download'], { cwd, env })
     },
   },
-  h2spec: {
-    contents: [readFileSync(join(H2SPEC, 'go.sum'), 'utf8')],
-    install(folder) {
-      const caches = join(folder, 'go')
-      const args = ['build', '-o', join(folder, 'h2spec'), 'github.com/summerwind/h2spec/cmd/h2spec']
-      execute('go', args, { cwd: H2SPEC, env: goCaches(caches) })
-      rmSync(caches, { recursive: true })
-    },
-  },
+  h2spec: goCommand('github.com/summerwind/h2spec/cmd/h2spec', 'test/interop/http/h2spec'),
   // The Debian packages that the container image is built from.
   image: {
     contents: [process.arch === 'x64' ? 'amd64' : process.arch, ...IMAGE_PACKAGES],
@@ -169,7 +207,16 @@ if (unknown !== undefined) {
   console.error(`unknown program ${unknown}: choose from ${Object.keys(RECIPES).join(', ')}`)
   process.exit(1)
 }
-for (const [name, recipe] of Object.entries(RECIPES)) {
-  const wanted = named.length > 0 ? named.includes(name) : !recipe.optional
-  if (wanted && !(await install(name, recipe))) process.exitCode = 1
+const wanted = Object.entries(RECIPES).filter(([name, { optional }]) =>
+  named.length > 0 ? named.includes(name) : !optional,
+)
+const delegated = wanted.filter(([, { background }]) => background && wanted.length > 1)
+for (const [name] of delegated) {
+  spawn(process.execPath, [...process.execArgv, import.meta.filename, name], { stdio: 'inherit' }).on(
+    'exit',
+    (code) => {
+      if (code !== 0) process.exitCode = 1
+    },
+  )
 }
+for (const entry of wanted) if (!delegated.includes(entry) && !(await install(...entry))) process.exitCode = 1

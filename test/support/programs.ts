@@ -11,7 +11,11 @@ export type Program =
   | 'consul'
   | 'serf'
   | 'prometheus'
+  | 'prometheus-consul'
   | 'python-consul'
+  | 'spring'
+  | 'consul-template'
+  | 'traefik'
   | 'vault-nomad'
   | 'opentofu'
   | 'envoy'
@@ -29,6 +33,12 @@ export type Program =
 
 /** The version of the official Go client whose tests are run: that of Consul 1.16.4. */
 export const GO_CLIENT = 'github.com/hashicorp/consul/api@v1.25.1'
+
+/** Releases of Spring Cloud Consul, each with its Spring Boot. Version 5 has a new client for Consul's API. */
+export const SPRING_RELEASES = [
+  { consul: '4.3.0', boot: '3.5.16' },
+  { consul: '5.1.0', boot: '4.2.0' },
+]
 
 /** @returns the path of a file in the program's folder, or undefined if it is not installed */
 export function installed(program: Program, path = '.'): string | undefined {
