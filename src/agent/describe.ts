@@ -59,7 +59,13 @@ export function infoSections(info: AgentInfo): Sections {
       checks: String(local.checks),
       services: String(local.services),
     },
-    build: { prerelease: '', revision: '', version: CONSUL_API_VERSION, proconsul: PROCONSUL_VERSION },
+    build: {
+      prerelease: '',
+      revision: '',
+      version: CONSUL_API_VERSION,
+      version_metadata: '',
+      proconsul: PROCONSUL_VERSION,
+    },
     ...(role.kind === 'server'
       ? { consul: serverSection(config, role), raft: raftSection(role.raft) }
       : { consul: { acl: accessControl(config), known_servers: String(role.servers), server: 'false' } }),

@@ -1,6 +1,7 @@
 /**
  * Host information for `/v1/agent/host`, in Consul's format (the structures of shirou/gopsutil). Read from /proc on
- * Linux; elsewhere it has what Node provides, and zeros for the rest.
+ * Linux; elsewhere it has what Node provides, and zeros for the rest. Fields that Consul 1.8 spelled in lower case
+ * have both spellings.
  */
 
 import { readFile, statfs } from 'node:fs/promises'
@@ -27,30 +28,32 @@ const MEMORY: [string, string][] = [
   ['laundry', ''],
   ['buffers', 'Buffers'],
   ['cached', 'Cached'],
-  ['writeback', 'Writeback'],
+  ['writeBack', 'Writeback'],
   ['dirty', 'Dirty'],
-  ['writebacktmp', 'WritebackTmp'],
+  ['writeBackTmp', 'WritebackTmp'],
   ['shared', 'Shmem'],
   ['slab', 'Slab'],
   ['sreclaimable', 'SReclaimable'],
   ['sunreclaim', 'SUnreclaim'],
-  ['pagetables', 'PageTables'],
-  ['swapcached', 'SwapCached'],
-  ['commitlimit', 'CommitLimit'],
-  ['committedas', 'Committed_AS'],
-  ['hightotal', 'HighTotal'],
-  ['highfree', 'HighFree'],
-  ['lowtotal', 'LowTotal'],
-  ['lowfree', 'LowFree'],
-  ['swaptotal', 'SwapTotal'],
-  ['swapfree', 'SwapFree'],
+  ['pageTables', 'PageTables'],
+  ['swapCached', 'SwapCached'],
+  ['commitLimit', 'CommitLimit'],
+  ['committedAS', 'Committed_AS'],
+  ['highTotal', 'HighTotal'],
+  ['highFree', 'HighFree'],
+  ['lowTotal', 'LowTotal'],
+  ['lowFree', 'LowFree'],
+  ['swapTotal', 'SwapTotal'],
+  ['swapFree', 'SwapFree'],
   ['mapped', 'Mapped'],
-  ['vmalloctotal', 'VmallocTotal'],
-  ['vmallocused', 'VmallocUsed'],
-  ['vmallocchunk', 'VmallocChunk'],
-  ['hugepagestotal', 'HugePages_Total'],
-  ['hugepagesfree', 'HugePages_Free'],
-  ['hugepagesize', 'Hugepagesize'],
+  ['vmallocTotal', 'VmallocTotal'],
+  ['vmallocUsed', 'VmallocUsed'],
+  ['vmallocChunk', 'VmallocChunk'],
+  ['hugePagesTotal', 'HugePages_Total'],
+  ['hugePagesFree', 'HugePages_Free'],
+  ['hugePagesRsvd', 'HugePages_Rsvd'],
+  ['hugePagesSurp', 'HugePages_Surp'],
+  ['hugePageSize', 'Hugepagesize'],
 ]
 
 async function memoryInfo(): Promise<Record<string, number>> {
@@ -71,6 +74,7 @@ async function memoryInfo(): Promise<Record<string, number>> {
     usedPercent: (used / total) * 100,
     free,
     ...Object.fromEntries(MEMORY.map(([name, source]) => [name, of(source)])),
+    ...Object.fromEntries(MEMORY.map(([name, source]) => [name.toLowerCase(), of(source)])),
   }
 }
 
@@ -160,6 +164,7 @@ async function systemInfo(date: number): Promise<Record<string, unknown>> {
     kernelArch: machine,
     virtualizationSystem: '',
     virtualizationRole: '',
+    hostId: boot.trim(),
     hostid: boot.trim(),
   }
 }

@@ -55,8 +55,9 @@ suite('a client agent', { timeout: 180_000 }, () => {
     assert.match((await send(agents[0]!, 'GET', '/v1/catalog/nodes')).body, new RegExp(client.nodeName))
     const self = JSON.parse((await send(client, 'GET', '/v1/agent/self')).body) as {
       Config: { Server: boolean }
-      Stats: { consul: Record<string, string> }
+      Stats: Record<'consul' | 'build', Record<string, string>>
     }
+    assert.equal(self.Stats.build.version_metadata, '')
     assert.equal(self.Config.Server, false)
     assert.deepEqual(self.Stats.consul, { acl: 'disabled', known_servers: '1', server: 'false' })
     assert.equal((await send(client, 'GET', '/v1/agent/members?wan=1')).body, 'null')

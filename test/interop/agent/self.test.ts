@@ -26,12 +26,14 @@ suite('agent self-description', { skip }, () => {
       agents.map(async (agent) => JSON.parse((await agent.http('GET', '/v1/agent/self')).body) as Sections),
     )
     assert.deepEqual(Object.keys(ours!).sort(), Object.keys(theirs!).sort())
-    const { NodeID: _, ...config } = ours!.Config!
-    const { NodeID: __, ...realConfig } = theirs!.Config!
-    assert.deepEqual(config, realConfig)
+    for (const { Config } of [ours!, theirs!]) assert.match(String(Config!.BuildDate), /^[\d-]{10}T[\d:]{8}Z$/)
+    const config = ({ Config }: Sections) => ({ ...Config, NodeID: '', BuildDate: '' })
+    assert.deepEqual(config(ours!), config(theirs!))
     assert.deepEqual(ours!.Meta, theirs!.Meta)
     assert.deepEqual(Object.keys(ours!.Coord!), Object.keys(theirs!.Coord!))
-    assert.deepEqual(kinds(ours!.Member), kinds(theirs!.Member))
+    // These gossip tags tell Proconsul's servers from Consul's.
+    const { proconsul: _, proconsul_ft: __, ...Tags } = ours!.Member!.Tags as Record<string, string>
+    assert.deepEqual(kinds({ ...ours!.Member, Tags }), kinds(theirs!.Member))
     const stats = structuredClone(ours!.Stats!) as Record<string, Record<string, string>>
     const realStats = structuredClone(theirs!.Stats!) as Record<string, Record<string, string>>
     delete stats.build!.proconsul
@@ -48,7 +50,10 @@ suite('agent self-description', { skip }, () => {
     const [host, realHost] = await getBoth('/v1/agent/host')
     assert.deepEqual(Object.keys(host), Object.keys(realHost))
     for (const part of ['Memory', 'Host', 'Disk'] as const) {
-      assert.deepEqual(kinds(host[part]), kinds(realHost[part]), part)
+      const ours = { ...host[part] }
+      // Proconsul also has the lower-case spellings of Consul 1.8.
+      for (const name of Object.keys(ours)) if (name !== name.toLowerCase()) delete ours[name.toLowerCase()]
+      assert.deepEqual(kinds(ours), kinds(realHost[part]), part)
     }
     const { total } = host.Memory!
     assert.equal(total, realHost.Memory!.total)
