@@ -16,7 +16,7 @@ export interface Freshness {
   needsQuorum(args: QueryOptions): boolean
   /** Sets the query metadata of a response. */
   withMeta<M extends Method>(found: unknown): Reply<M>
-  /** Sets the query metadata of a response that has no index. */
+  /** Sets the query metadata of a response that has no index. It gets the lowest one, as in Consul. */
   withContact<M extends Method>(found: FoundOnce<M>): Reply<M>
   /**
    * Allows stale reads from the local state while no leader is known. That state may lack entries from before the
@@ -112,7 +112,7 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
     withContact: <M extends Method>(found: FoundOnce<M>) =>
       ({
         ...(found as object),
-        Index: 0,
+        Index: 1,
         LastContact: stateAge(host, replica),
         KnownLeader: knowsLeader(),
       }) as Reply<M>,

@@ -227,6 +227,8 @@ suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => 
     const named = { Datacenter, QueryIDOrName: 'q-ts', Agent: { Datacenter, Node: 'same' }, Source: { Datacenter } }
     await same('PreparedQuery.Explain', named)
     await same('PreparedQuery.Execute', named)
+    // Consul 1.16 never replies with the index 0, and its client agents copy it into the HTTP body.
+    assert.equal((await sides[0]!.call('PreparedQuery.Execute', named)).Index, 1)
     await same('PreparedQuery.Execute', { ...named, QueryIDOrName: 'none' })
     const [rendered] = sides.map(({ session }) => ({
       ...query,
