@@ -230,12 +230,12 @@ export async function openPools(deps: PoolsDeps): Promise<Pools> {
           throw new ConsulError('refused', 'Must be a server to force-leave a node from the WAN cluster')
         }
         // WAN names end in the datacenter. A server of another datacenter must be given by its full name.
-        const wanName = wan?.serf.member(name) === undefined ? `${name}.${config.datacenter}` : name
-        const known = pool === 'wan' ? [] : [lan.serf.member(name)]
-        if ([...known, wan?.serf.member(wanName)].every((member) => member === undefined)) {
+        const wanName = wan && (memberName(wan, name) ?? memberName(wan, `${name}.${config.datacenter}`))
+        const lanName = pool === 'wan' ? undefined : memberName(lan, name)
+        if (lanName === undefined && wanName === undefined) {
           throw new ConsulError('refused', `agent: No node found with name '${name}'`)
         }
-        await Promise.all([pool !== 'wan' && lan.forceLeave(name, prune), wan?.forceLeave(wanName, prune)])
+        await Promise.all([lanName && lan.forceLeave(lanName, prune), wanName && wan?.forceLeave(wanName, prune)])
       },
     },
     onMember(pool, run) {
@@ -272,4 +272,10 @@ function joinThroughGateways({ datacenter, primaryDatacenter, gossip, connect }:
   if (datacenter === primaryDatacenter) return join
   const retryIntervalMs = Math.min(join.retryIntervalMs, connect.gatewayFederation?.retryIntervalMs || Infinity)
   return { ...join, retry: [`*.${primaryDatacenter}/`], retryIntervalMs }
+}
+
+/** The name as the pool spells it. Node names are case-insensitive, but gossip is not, so an exact match comes first. */
+function memberName({ serf }: GossipPool, name: string): string | undefined {
+  const lower = name.toLowerCase()
+  return (serf.member(name) ?? serf.members().find((each) => each.name.toLowerCase() === lower))?.name
 }

@@ -14,6 +14,8 @@ interface UserEvent {
 /** Dev mode declares a node dead after a third of a second of silence, which is too short on a busy machine. */
 const RELAXED_GOSSIP = { probe_interval: '500ms', probe_timeout: '500ms', suspicion_mult: 8 }
 
+const [LEAVING, LEFT] = [2, 3]
+
 suite('events and members over HTTP', () => {
   let agent: Agent
   before(async () => {
@@ -87,6 +89,19 @@ suite('events and members over HTTP', () => {
     assert.equal(wan!.Name, 'x.dc1')
     assert.ok(lan!.Port > 0 && wan!.Port > 0 && lan!.Port !== wan!.Port)
     assert.equal(lan!.Tags.wan_join_port, String(wan!.Port))
+  })
+
+  test('force-leave finds a member by its name in any case', async () => {
+    const members = async () =>
+      (await (await fetch(`${agent.http}/v1/agent/members`)).json()) as { Name: string; Port: number; Status: number }[]
+    const retry_join = [`127.0.0.1:${(await members())[0]!.Port}`]
+    const gone = await startTestAgent({
+      config: { node_name: 'Gone', server: false, gossip_lan: RELAXED_GOSSIP, retry_join },
+    })
+    await gone.stop()
+    assert.equal((await put('/v1/agent/force-leave/gONE')).status, 200)
+    const { Status } = (await members()).find(({ Name }) => Name === 'Gone')!
+    assert.ok([LEAVING, LEFT].includes(Status), `status ${Status}`)
   })
 
   test('an agent starts even if start_join fails', async () => {
