@@ -56,3 +56,8 @@ test('a write by name refuses a SourcePeer in its body, instead of allowing the 
   assert.deepEqual([status, /SourcePeer/.test(text)], [500, true])
   assert.deepEqual(JSON.parse((await api.request('GET', '/v1/connect/intentions')).text), [])
 })
+
+test('a read of an exact intention reports an invalid option before a missing name, as in Consul', async () => {
+  const { status } = await makeTestHttpApi().request('GET', '/v1/connect/intentions/exact?max_stale=x')
+  assert.equal(status, 400)
+})

@@ -120,8 +120,9 @@ async function getIntention(exchange: Exchange, args: IntentionQueryRequest): Pr
 /** `/v1/connect/intentions/exact`: one intention by source and destination. */
 export async function exactIntention(exchange: Exchange): Promise<HttpResponse> {
   refuseOtherNamespace(exchange)
+  if (exchange.method === 'GET')
+    return getIntention(exchange, { ...readOptions(exchange), Exact: exactNames(exchange) })
   const names = exactNames(exchange)
-  if (exchange.method === 'GET') return getIntention(exchange, { ...readOptions(exchange), Exact: names })
   if (names.SourcePeer !== '') throw new HttpError(500, 'source is invalid: cannot specify a peer here')
   const intention =
     exchange.method === 'PUT'
