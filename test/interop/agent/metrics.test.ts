@@ -70,8 +70,8 @@ const NUMBERS =
 /** Only the names must match. */
 const NAMES =
   /^consul_(client_rpc|prepared_query|config_entry|consul_cache|health_|dns|raft_(state|barrier|verify)|leader_)/
-/** Metrics that only one of the agents may have, and why. */
-const ONE_SIDED: readonly [RegExp, why: string][] = [
+/** Metrics that are not compared, and why. */
+const NOT_COMPARED: readonly [RegExp, why: string][] = [
   [/^consul_consul_cache_connect_ca/, 'the agents cache CA roots differently'],
   [
     /^consul_(consul_cache_health_services|health_service_query)/,
@@ -81,7 +81,7 @@ const ONE_SIDED: readonly [RegExp, why: string][] = [
     /^consul_client_rpc_error_catalog_nodes/,
     'Consul counts invalid parameters but not failures; Proconsul does the reverse, as for other endpoints',
   ],
-  [/^consul_http_GET_v1_agent_metrics/, 'the request for the metrics is not counted yet'],
+  [/^consul_api_http_count.*"v1_agent_metrics"/, 'Proconsul’s response already counts the request that it answers'],
 ]
 
 async function readMetrics(agent: AgentProcess): Promise<Map<string, number>> {
@@ -91,7 +91,8 @@ async function readMetrics(agent: AgentProcess): Promise<Map<string, number>> {
     const [, name, labels = '', value] = /^(\w[\w:]*)(\{.*\})? (\S+)$/.exec(line) ?? []
     if (name === undefined || labels.includes('quantile=') || name.endsWith('_sum')) continue
     // Proconsul also exports metrics that are still 0.
-    if (value !== '0' && !ONE_SIDED.some(([pattern]) => pattern.test(name))) found.set(name + labels, Number(value))
+    if (value !== '0' && !NOT_COMPARED.some(([pattern]) => pattern.test(name + labels)))
+      found.set(name + labels, Number(value))
   }
   return found
 }

@@ -37,6 +37,7 @@ export class SideBySide {
   readonly #ours: Live
   readonly #theirs: Live | Recording
   readonly #explained: readonly KnownDifference[]
+  readonly #withEquivalents: readonly KnownDifference[]
   readonly #recorder = new Recorder()
   /** The ignored fields that occurred. */
   readonly smoothed = new Set<IgnoredField>()
@@ -64,6 +65,7 @@ export class SideBySide {
     this.#ours = new Live(ours, kind, token)
     this.#theirs = theirs instanceof Recording ? theirs : new Live(theirs, kind, token)
     this.#explained = explained
+    this.#withEquivalents = explained.filter((each) => each.equivalent !== undefined)
   }
 
   /** Waits until both agents have finished their startup writes. */
@@ -114,9 +116,18 @@ export class SideBySide {
       if (isRandom && ++retries < RANDOM_RETRIES_MAX && !same) continue
       if (recorded !== undefined) this.onResponse('theirs', request, theirs)
       this.#recorder.add(request, isRandom ? [...seen.values()] : [theirs])
-      found.push(...this.#compare(request, ours, theirs))
+      found.push(...this.#compare(request, ours, await this.#afterEquivalent(request, ours, theirs)))
       return found
     }
+  }
+
+  /** Consul's response to the equivalent of a write that only Proconsul accepts; otherwise `theirs`. */
+  async #afterEquivalent(request: Request, ours: RawResponse, theirs: RawResponse): Promise<RawResponse> {
+    if (this.#theirs instanceof Recording) return theirs
+    const known = this.#explain(request, ours, theirs, this.#withEquivalents)
+    const equivalent = known?.equivalent?.(request, theirs)
+    if (equivalent === undefined) return theirs
+    return this.#afterEquivalent(equivalent, ours, (await this.#theirs.send(equivalent)).response)
   }
 
   async #responseOf(sideName: 'ours' | 'theirs', side: Live, request: Request, found: string[]): Promise<RawResponse> {
@@ -153,8 +164,13 @@ export class SideBySide {
     return true
   }
 
-  #explain(request: Request, ours: RawResponse, theirs: RawResponse): boolean {
-    const found = this.#explained.find(({ request: sent, applies, exceptHeaders }) => {
+  #explain(
+    request: Request,
+    ours: RawResponse,
+    theirs: RawResponse,
+    among = this.#explained,
+  ): KnownDifference | undefined {
+    const found = among.find(({ request: sent, applies, exceptHeaders }) => {
       if (!sent.test(`${request.method} ${request.url}`) || applies?.(ours, theirs, request) === false) return false
       return (
         exceptHeaders === undefined ||
@@ -165,7 +181,7 @@ export class SideBySide {
       )
     })
     if (found !== undefined) this.used.add(found)
-    return found !== undefined
+    return found
   }
 
   #correspond({ kind, value }: Atom, { value: counterpart }: Atom, loose = false): string[] {

@@ -55,16 +55,6 @@ export const IGNORED_FIELDS: readonly IgnoredField[] = [
     reason: 'the UI lists still include ProxyFor',
     is: (name) => name === 'ProxyFor',
   },
-  {
-    request: /^GET \/v1\/catalog\/gateway-services\//,
-    reason: 'ServiceKind of gateway services depends on mesh destinations, which are not implemented',
-    is: (name) => name === 'ServiceKind',
-  },
-  {
-    request: /^GET \/v1\/operator\/raft\/configuration/,
-    reason: 'LastIndex is known only after autopilot has polled the server',
-    is: (name) => name === 'LastIndex',
-  },
 ]
 
 /**

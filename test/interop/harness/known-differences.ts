@@ -11,8 +11,13 @@ export interface KnownDifference {
   reason: string
   /** The condition under which the entry applies. */
   applies?(ours: RawResponse, theirs: RawResponse, request: Request): boolean
-  /** Headers that may differ or be missing; everything else must be equal. If absent, `holds` alone decides. */
+  /** Headers that may differ or be missing; everything else must be equal. If absent, `applies` alone decides. */
   exceptHeaders?: RegExp
+  /**
+   * For a write that only Proconsul accepts: the request that has the same effect in Consul. A live Consul gets it next,
+   * so that both keep the same state, and its response is compared instead.
+   */
+  equivalent?(request: Request, theirs: RawResponse): Request
 }
 
 const isErrorResponse = ({ status, headers }: RawResponse) => {
@@ -21,6 +26,18 @@ const isErrorResponse = ({ status, headers }: RawResponse) => {
 
 /** The indexes of a transaction's failed operations. */
 const failed = ({ body }: RawResponse) => [...body.toString().matchAll(/"OpIndex": ?(\d+)/g)].map(([, at]) => at).join()
+
+const EMPTY = String.raw`(?:null|false|0|""|\[\]|\{\})`
+
+/** The body without the field that Consul reports as unknown, if its value is empty or has only empty fields. */
+function withoutUnknownField({ body }: Request, theirs: RawResponse): string {
+  const [, field, key] =
+    /unknown field "([^"]*)"|invalid config key "(?:[^"]*\.)?([^"]*)"/.exec(String(theirs.body)) ?? []
+  const name = field ?? key
+  if (name === undefined) return String(body)
+  const pair = String.raw`"${name.replace(/\W/g, '\\$&')}":\s*(?:${EMPTY}|\{(?:"\w+":${EMPTY},?)+\})`
+  return String(body).replace(new RegExp(String.raw`${pair}\s*,|,?\s*${pair}(?=\s*\})`, 'i'), '')
+}
 
 export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
@@ -50,9 +67,10 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => theirs.status === 301 && ours.status !== 301,
   },
   {
-    request: /^\w+ \/v1\/acl\//,
-    reason: 'the removed legacy ACL routes still report that ACLs are disabled',
-    applies: (ours, theirs) => ours.status === 401 && theirs.status === 404,
+    request: /^\w+ \/(v1|%76%31)\/(acl\/(create|update|destroy|info|clone|list|rules|oidc|explain)|features|follow)/,
+    reason: 'routes that Consul 1.16 lacks: legacy ACLs, OIDC logins, and Proconsul’s own',
+    applies: (_, theirs) =>
+      theirs.status === 404 && (theirs.body.length === 0 || theirs.body.includes('Invalid URL path')),
   },
   {
     request: /^GET \/v1\/agent\/metrics\?format=prometheus/,
@@ -68,7 +86,8 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /^\w+ [^?]*\?.*;/,
     reason: 'a semicolon still separates query parameters, as in older versions',
-    applies: (ours, theirs) => theirs.status === 500 && theirs.body.length === 0 && ours.status < 500,
+    applies: (ours, theirs) =>
+      theirs.status === 500 && theirs.body.length === 0 && (ours.status < 500 || ours.body.length > 0),
   },
   {
     request: /^PUT \/v1\/agent\/(service|check)\/deregister\/./,
@@ -78,8 +97,19 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
   {
     request: /^(PUT|POST) /,
     reason: 'unknown fields with zero values are ignored, because newer clients send them',
+    applies: (ours, theirs, request) =>
+      ours.status < 300 && theirs.status === 400 && withoutUnknownField(request, theirs) !== String(request.body),
+    equivalent: (request, theirs) => ({ ...request, body: withoutUnknownField(request, theirs) }),
+  },
+  {
+    request: /^PUT \/v1\/config/,
+    reason: 'the indexes of a config entry may be spelled in snake case, like its other fields',
     applies: (ours, theirs) =>
-      ours.status < 300 && theirs.status === 400 && /unknown field|invalid config key/.test(String(theirs.body)),
+      ours.status === 200 && /invalid config key "(create|modify)_index"/.test(String(theirs.body)),
+    equivalent: (request) => ({
+      ...request,
+      body: String(request.body).replace(/,"(create|modify)_index":\d+/g, ''),
+    }),
   },
   {
     request: /^PUT \/v1\/txn/,
@@ -92,24 +122,9 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 500 && theirs.status === 503,
   },
   {
-    request: /^GET \/v1\/.*filter=.*TaggedAddresses%20is%20/,
-    reason: 'Consul adds virtual IPs to the tagged addresses of instances, and Proconsul does not',
-    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200,
-  },
-  {
-    request: /^GET \/v1\/discovery-chain\/.*cached&index=1/,
-    reason: 'Consul writes config entries at startup, so index 1 is already outdated there',
-    exceptHeaders: /^(X-Cache|Age): /,
-  },
-  {
     request: /^GET .*\(%3F%3C/,
     reason: 'this Consul binary was built with a newer Go, which accepts more regular expressions',
     applies: (ours, theirs) => ours.status === 500 && theirs.status === 200,
-  },
-  {
-    request: /^GET \/v1\/((catalog|internal\/ui)\/gateway-services|health\/ingress|(catalog|health)\/connect)/,
-    reason: 'in Consul, the "*" of a gateway matches services by mesh membership, which is not implemented yet',
-    applies: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
   },
   {
     request: /^PUT \/v1\/config/,
@@ -117,16 +132,41 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('only "global" is supported'),
   },
   {
+    request: /^PUT \/v1\/config/,
+    reason: 'service-defaults named "*" are accepted with a warning',
+    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('service-defaults name must be the name of'),
+  },
+  {
+    request: /^DELETE \/v1\/config\/.*cas=/,
+    reason: 'only the servers know the kinds of later versions, so an invalid cas is reported before an unknown kind',
+    applies: (ours, theirs) =>
+      ours.body.includes('strconv.ParseUint') && theirs.body.includes('invalid config entry kind'),
+  },
+  {
+    request: /^(GET|DELETE) \/v1\/connect\/intentions\/(?!(exact|match|check)\?)[^?]*\?(.*&)?ns=[^&]/,
+    reason: 'a namespace is refused also where an intention is named by its ID',
+    applies: (ours) => ours.status === 400 && ours.body.includes('Namespaces are a Consul Enterprise feature'),
+  },
+  {
+    request: /^PUT \/v1\/agent\/force-leave\/x\?(.*&)?wan/i,
+    reason: 'in the WAN pool, a server of this datacenter may be named without the datacenter',
+    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('No node found'),
+  },
+  {
+    request: /^GET \/v1\/operator\/usage\?(.*&)?dc=/,
+    reason: 'Consul counts its own datacenter, whichever is named',
+    applies: (ours, theirs) => ours.body.includes('No path to datacenter') && theirs.status === 200,
+  },
+  {
+    request: /^GET \/v1\/peering.*wait=1us/,
+    reason: 'Consul fails to pass a wait below a millisecond to its peering service, because of the letter µ',
+    applies: (ours, theirs) =>
+      ours.status < 500 && theirs.body.includes('"max-query-time" contains value with non-printable'),
+  },
+  {
     request: /./,
     reason: 'Consul panics on a null and closes the connection, while Proconsul responds',
     applies: (ours, theirs, { body }) => theirs.status === 0 && ours.status > 0 && String(body).includes('null'),
-  },
-  {
-    request: /^GET \/v1\/(health\/(ingress|connect)|catalog\/connect)\/.*cached/,
-    reason: "Consul's cache confuses Connect and ingress queries with plain service queries",
-    applies: (ours, theirs) =>
-      theirs.body.includes('response type not correct') ||
-      (ours.status === 200 && ours.body.length < 4 && theirs.headers.includes('X-Cache: HIT')),
   },
   {
     request: /^GET \/v1\/(health|catalog)\/.*(cached.*near|near.*cached)/,
@@ -137,25 +177,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     request: /^PUT \/v1\/coordinate\/update/,
     reason: 'Consul panics on a missing coordinate and closes the connection, while Proconsul returns an error',
     applies: (ours, theirs, { body }) => theirs.status === 0 && ours.status === 500 && !String(body).includes('Coord'),
-  },
-  {
-    request: /^PUT /,
-    reason: 'Proconsul drains an oversized body and keeps the connection open',
-    applies: (_ours, _theirs, { body }) => (body?.length ?? 0) > 512 * 1024,
-    exceptHeaders: /^Connection: close$/,
-  },
-  {
-    request: /^(PUT|POST) \/v1\//,
-    reason: 'for a wrong type, Proconsul names the expected type, while Consul prints an anonymous type of its decoder',
-    applies: (ours, theirs) => {
-      const upTo = (response: RawResponse) => response.body.toString().split(' of type ')[0]
-      return ours.status === theirs.status && theirs.body.includes('; *structs.Alias }') && upTo(ours) === upTo(theirs)
-    },
-  },
-  {
-    request: /^GET \/v1\/catalog\/datacenters/,
-    reason: 'after rejecting a header or parameter, Consul still appends the datacenters',
-    applies: (ours, theirs) => ours.status === 400 && theirs.body.toString().startsWith(ours.body.toString()),
   },
   {
     request: /^\w+ \/v1\/catalog\/node(-services)?\/sidecars$/,

@@ -23,7 +23,7 @@ export interface Atom {
 export const IGNORED_HEADERS = /^(Date|Content-Length|Transfer-Encoding|X-Consul-Fencing-Token): /
 
 const ATOMS =
-  /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b|(?<="(?:Create|Modify|Last)Index": ?)[1-9]\d*|(?<=^X-Consul-Index: )\d+|(?<=^Conflicting flags: .*\bcas=)[1-9]\d*|(?<="ContentHash": ?")\w+|(?<=^X-Consul-Contenthash: )\w+/gm
+  /\b[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}\b|(?<="(?:Create|Modify|PrimaryModify|Last)Index": ?)[1-9]\d*|(?<=^X-Consul-Index: )\d+|(?<=^Conflicting flags: .*\bcas=)[1-9]\d*|(?<="ContentHash": ?")\w+|(?<=^X-Consul-Contenthash: )\w+/gm
 
 export function comparable(
   request: Request,
@@ -47,7 +47,13 @@ export function comparable(
   if (/^\/v1\/acl\/token\/.*expanded/.test(url)) text = sortedParts(text.replace(ATOMS, '<atom>'))
   // These are sorted by random IDs.
   if (/^\/v1\/acl\/(tokens|binding-rules|roles\?policy)/.test(url)) text = sortedList(text, byAge)
-  if (/^\/v1\/(connect\/intentions|operator\/autopilot\/health)/.test(url)) text = maskTimes(text)
+  if (/^\/v1\/(connect\/intentions|operator\/autopilot\/(health|state)|internal\/federation-state)/.test(url)) {
+    text = maskTimes(text)
+  }
+  if (url.startsWith('/v1/agent/version')) text = text.replace(/("BuildDate": ?")[\d-]+T[\d:]+Z/, '$1<moment>')
+  // The body repeats the index of the header.
+  if (url.startsWith('/v1/operator/usage'))
+    text = text.replace(new RegExp(`("Index": ?)${/^X-Consul-Index: (\d+)/m.exec(text)?.[1]}\\b`), '$1<index>')
   // These cache entries are not refreshed, so their age grows and may tick over earlier on one agent.
   if (/^\/v1\/(catalog\/datacenters|query\/)/.test(url)) text = text.replace(/^Age: \d+$/m, 'Age: <seconds>')
   const atoms: Atom[] = []

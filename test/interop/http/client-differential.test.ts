@@ -8,21 +8,13 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { GOLDEN_REQUESTS } from '../../support/http-requests.ts'
 import { type AgentProcess, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { SideBySide } from '../harness/differential.ts'
-import { KNOWN_DIFFERENCES } from '../harness/known-differences.ts'
+import { KNOWN_DIFFERENCES, type KnownDifference } from '../harness/known-differences.ts'
 import type { Request } from '../harness/request-table.ts'
 import { randomRequests } from './random-requests.ts'
-import { AGENT_REQUESTS } from './requests/agent.ts'
-import { CACHE_REQUESTS } from './requests/cache.ts'
-import { CATALOG_REQUESTS } from './requests/catalog.ts'
-import { HEALTH_REQUESTS } from './requests/health.ts'
-import { KV_REQUESTS } from './requests/kv.ts'
-import { LARGE_REQUESTS } from './requests/large.ts'
-import { PROTOCOL_REQUESTS } from './requests/protocol.ts'
-import { SESSION_REQUESTS } from './requests/session.ts'
+import { TABLES as ALL_TABLES } from './tables.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 const skip = NO_CONSUL_1_16
@@ -31,27 +23,33 @@ const skip = NO_CONSUL_1_16
 const SEED = Number(process.env.INTEROP_SEED ?? 2)
 const RANDOM_REQUESTS = 300
 
+const TABLE_NAMES = ['golden', 'kv', 'catalog', 'health', 'cache', 'session', 'agent', 'large', 'protocol']
 const TABLES: Record<string, readonly Request[]> = {
-  'the requests of the golden responses': GOLDEN_REQUESTS.map(({ save, ...rest }) => ({
-    ...rest,
-    saveId: save,
-  })),
-  'the key/value store': KV_REQUESTS,
-  'the catalog': CATALOG_REQUESTS,
-  health: HEALTH_REQUESTS,
-  'the cache': CACHE_REQUESTS,
-  sessions: SESSION_REQUESTS,
-  'agent endpoints': AGENT_REQUESTS,
-  'bodies of more than a MiB': LARGE_REQUESTS,
-  'methods, paths, headers and unknown routes': PROTOCOL_REQUESTS,
+  ...Object.fromEntries(TABLE_NAMES.map((name) => [name, ALL_TABLES[name]!])),
   [`random, seed ${SEED}`]: randomRequests(SEED, RANDOM_REQUESTS),
 }
 
+/** These agents are not in dev mode, so profiles are disabled. */
+const DISABLED_PROFILES: KnownDifference = {
+  request: /^\w+ \/debug\/pprof\//,
+  reason: 'disabled profiles give 401, as in Consul 1.8',
+  applies: (ours, theirs) => ours.status === 401 && theirs.status === 404,
+}
+
 /**
- * Requests that are tested only on servers: a null check forwarded by a client crashes Consul's server, nested sidecars
- * differ, and a TTL of one nanosecond races with the check's registration.
+ * Consul's servers mark the refresh of a cached list of services as "not modified" although it has changed, so Consul's
+ * clients keep the first list. A token per table gives each a cache entry of its own.
  */
-const FOR_SERVERS = /"Checks?":\[null\]|"SidecarService"|"TTL":1\}/
+function withOwnCacheEntry(table: string, request: Request): Request {
+  if (!/^\/v1\/catalog\/services\?.*cached/.test(request.url)) return request
+  return { ...request, headers: { ...request.headers, 'X-Consul-Token': table } }
+}
+
+/**
+ * Requests that are tested only on servers: a null check forwarded by a client crashes Consul's server, and nested
+ * sidecars differ.
+ */
+const FOR_SERVERS = /"Checks?":\[null\]|"SidecarService"/
 /** Requests that depend on measured coordinates, which are random and keep changing. */
 const MEASURED = /near=(_agent|\{node\}|x|s)\b|^\/v1\/coordinate\/node/
 
@@ -103,7 +101,7 @@ for (const kind of ['ours', 'theirs'] as const) {
           return { ...agent, ports: { ...agent.ports, server: rpc, serverLan, serverWan } }
         }),
       )
-      both = new SideBySide(sides[0]!, sides[1]!, KNOWN_DIFFERENCES, 'client')
+      both = new SideBySide(sides[0]!, sides[1]!, [...KNOWN_DIFFERENCES, DISABLED_PROFILES], 'client')
       await both.begin()
     })
     after(async () => {
@@ -115,7 +113,7 @@ for (const kind of ['ours', 'theirs'] as const) {
     for (const [name, requests] of Object.entries(TABLES)) {
       test(`${name}: ${requests.length} requests get the same responses`, async () => {
         const selected = requests.filter(({ body, url }) => !FOR_SERVERS.test(String(body)) && !MEASURED.test(url))
-        const found = await both.differences(selected)
+        const found = await both.differences(selected.map((each) => withOwnCacheEntry(name, each)))
         assert.equal(found.length, 0, `${found.length} differ:\n${found.join('\n')}`)
       })
     }

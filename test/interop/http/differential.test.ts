@@ -32,6 +32,23 @@ const ARGS = ['-dev', '-node=x', '-log-level=err', '-hcl=enable_central_service_
 const OUR_ID = '-node-id=77777777-7777-4777-8777-777777777777'
 const REAL_ID = '-node-id=99999999-9999-4999-8999-999999999999'
 
+/** Operations that no table gets a successful response from. The tests of their subjects cover them. */
+const NEVER_SUCCESSFUL = [
+  // Left out in random-routes.ts.
+  'GET /v1/agent/metrics/certificates',
+  'GET /v1/agent/metrics/stream',
+  'GET /v1/agent/connect/ca/roots',
+  'GET /v1/agent/connect/ca/leaf/{service}',
+  'POST /v1/operator/raft/transfer-leader',
+  'GET /debug/pprof/trace',
+  // They need a valid read, a mesh, a metrics backend or a peer.
+  'GET /v1/follow',
+  'GET /v1/internal/ui/service-topology/{service}',
+  'GET /v1/internal/ui/metrics-proxy/{path}',
+  'POST /v1/peering/token',
+  'POST /v1/peering/establish',
+]
+
 suite('HTTP API compared with Consul', () => {
   const described = new OpenApiChecker()
   const used = new Set<KnownDifference | IgnoredField>()
@@ -79,12 +96,8 @@ suite('HTTP API compared with Consul', () => {
   test('every described operation was requested', {
     skip: NO_CONSUL_1_16 || (!isFullRun && 'only some tables are compared'),
   }, () => {
-    const uncovered = described.uncovered()
-    assert.deepEqual(
-      uncovered.filter((operation) => !ELSEWHERE.test(operation)),
-      [],
-    )
-    assert.ok(uncovered.length > 0)
+    const uncovered = described.uncovered().filter((operation) => !ELSEWHERE.test(operation))
+    assert.deepEqual(uncovered.sort(), NEVER_SUCCESSFUL.toSorted())
   })
 
   test('every known difference still occurs', {

@@ -8,7 +8,7 @@ import { operationsOf, type RouteOperation } from '../../../src/serve/http/frame
 import { ROUTES as ALL_ROUTES } from '../../../src/serve/http/routes.ts'
 import type { Request } from '../harness/request-table.ts'
 
-/** Routes of later Consul versions are left out, so that the seeded requests stay those that were recorded. */
+/** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
     !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/metrics\/certificates|exported-services|operator\/backups|kv-)/.test(
@@ -181,7 +181,7 @@ const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|cou
 
 const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
   if (each.pattern.startsWith('/v1/acl/') && each.operation.parameters?.includes('cas')) {
-    // `cas` is Proconsul's own, and the recorded requests that create an object have no `dc`.
+    // `cas` is Proconsul's own, and the requests that create an object have no `dc`.
     return { ...each, operation: { ...each.operation, parameters: each.pattern.endsWith('/') ? ['dc' as const] : [] } }
   }
   if (!/^\/v1\/(kv\/|txn)/.test(each.pattern)) return each
@@ -309,7 +309,8 @@ class RequestGenerator {
 
 /** A mutated path may turn into that of an excluded operation. */
 function harmless({ method, url }: Request): boolean {
-  return !Object.keys(NOT_COVERED).some((each) => each === `${method} ${url}`)
+  const title = `${method} ${url.replace('/%76%31/', '/v1/')}`
+  return !Object.keys(NOT_COVERED).some((each) => (each.endsWith('/') ? title.startsWith(each) : title === each))
 }
 
 /** The routes, methods and parameters that none of the requests covers. */

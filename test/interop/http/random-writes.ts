@@ -7,7 +7,9 @@ import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { ask, put, type Request } from '../harness/request-table.ts'
 
 const KEYS = ['n/a', 'n/b', 'n/b/c', 'n/', 'n']
-const SERVICES = ['rn-web', 'rn-api', 'rn-db', '*']
+/** For service-defaults: only Proconsul stores those named `*`, which the `malformed` table covers. */
+const NAMED_SERVICES = ['rn-web', 'rn-api', 'rn-db']
+const SERVICES = [...NAMED_SERVICES, '*']
 const NODES = ['rn1', 'rn2']
 /** Omits `check-index`, whose error contains an index that differs between agents. */
 const KV_VERBS = ['set', 'cas', 'get', 'get-tree', 'check-not-exists', 'delete', 'delete-tree', 'delete-cas', 'lock']
@@ -91,7 +93,7 @@ class World {
   #entry(): Request {
     const name = () => this.#one(SERVICES)
     const entry = this.#one<() => object>([
-      () => ({ Kind: 'service-defaults', Name: name(), Protocol: this.#one(PROTOCOLS) }),
+      () => ({ Kind: 'service-defaults', Name: this.#one(NAMED_SERVICES), Protocol: this.#one(PROTOCOLS) }),
       () => ({
         Kind: 'service-resolver',
         Name: name(),

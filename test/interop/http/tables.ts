@@ -60,7 +60,7 @@ export const TABLES: Readonly<Record<string, readonly Request[]>> = {
   protocol: PROTOCOL_REQUESTS,
 }
 
-/** Generated from the seed. The responses for seed 1 are recorded. */
+/** Generated from the seed. */
 export const RANDOM_TABLES: Readonly<Record<string, readonly Request[]>> = {
   'random-filter': randomFilters(SEED, RANDOM_FILTERS),
   'random-newer': randomWrites(SEED, RANDOM_REQUESTS),

@@ -22,6 +22,9 @@ const LENGTH = 60
 const MISSED_CHANGES =
   /^\/v1\/((catalog|health)\/(service|connect|ingress)|discovery-chain|internal\/ui\/gateway-services-nodes)\//
 
+/** An intention without metadata has this field only in Proconsul (docs/reference/compatibility.md). */
+const EMPTY_META = '"Meta":{},'
+
 /** Tries sequences until the time is up. If one differs, fails with its shortest form that still does. */
 async function fuzz(level: Level, share: number, differ: (steps: readonly Step[]) => Promise<string[]>): Promise<void> {
   const end = performance.now() + SECONDS * 1000 * share
@@ -79,7 +82,10 @@ suite('followers with the same log', { skip: missing('1.16.4'), timeout: SECONDS
             // entries.
             if (expected.status === 500 || (!isMigrated && path.includes('intentions'))) return false
             const isLater = MISSED_CHANGES.test(path) && Number(response.index) > Number(expected.index)
-            return textOf(isLater ? { ...response, index: expected.index } : response) !== textOf(expected)
+            const body = path.startsWith('/v1/connect/intentions')
+              ? response.body.replaceAll(EMPTY_META, '')
+              : response.body
+            return textOf({ ...response, index: isLater ? expected.index : response.index, body }) !== textOf(expected)
           })
           .map(([path, response]) => `${path}\n  ours:   ${textOf(response)}\n  theirs: ${textOf(theirs!.get(path))}`)
       })

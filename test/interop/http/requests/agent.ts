@@ -178,8 +178,12 @@ const CHECKS: Request[] = [
     { ID: 'i', Name: 'i', TTL: '1h', Notes: 'notes', Status: 'passing' },
     { ID: 'i', Name: 'renamed', TTL: '1h' },
     { id: 'j', name: 'j', ttl: '1h', status: 'critical', notes: 'n', service_id: '' },
-    { Name: 'k', TTL: 36e11 },
+    // A TTL of one nanosecond may or may not have expired when it is read, so that check is replaced first.
     { Name: 'k', TTL: 1 },
+  ]),
+  put('/v1/agent/check/deregister/k'),
+  ...puts('/v1/agent/check/register', [
+    { Name: 'k', TTL: 36e11 },
     { Name: 'l', TTL: '' },
     {
       Name: 'm',
@@ -218,7 +222,10 @@ const CHECKS: Request[] = [
   ...get('/v1/health/', ['node/{node}', 'state/any'], { settles: true }),
 ]
 
-/** The catalog entry is changed directly, and the agent's next registration repairs it. */
+/**
+ * The catalog entry is changed directly, and the agent's next registration repairs it. That registration has a new port,
+ * since Consul does not sync an identical one.
+ */
 const REPAIRED: Request[] = [
   put('/v1/agent/service/register', { Name: 'mine', Tags: ['agent'] }),
   ...settled('mine'),
@@ -229,7 +236,7 @@ const REPAIRED: Request[] = [
     Service: { Service: 'mine', Tags: ['foreign'] },
   }),
   ask('GET', '/v1/catalog/service/mine'),
-  put('/v1/agent/service/register', { Name: 'mine', Tags: ['agent'] }),
+  put('/v1/agent/service/register', { Name: 'mine', Tags: ['agent'], Port: 1 }),
   ...settled('mine'),
   put('/v1/agent/service/deregister/mine'),
   ...settled('mine'),

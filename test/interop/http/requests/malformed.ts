@@ -275,7 +275,8 @@ const MESH: Request[] = [
     put('/v1/config', { Kind: 'service-defaults', Name: 'spoilt', Protocol: 'http', Meta }),
     ask('GET', '/v1/config/service-defaults/spoilt'),
   ]),
-  ...del('/v1/config/', ['service-defaults/spoilt', 'proxy-defaults/global']),
+  put('/v1/config', { Kind: 'service-defaults', Name: '*' }),
+  ...del('/v1/config/', ['service-defaults/*', 'service-defaults/spoilt', 'proxy-defaults/global']),
   ...malformed({
     method: 'POST',
     url: '/v1/discovery-chain/spoilt',
@@ -295,7 +296,7 @@ const MESH: Request[] = [
       Action: 'allow',
       DefaultAddr: '',
       DefaultPort: 0,
-      Meta: { a: 'b' },
+      Meta: {},
       CreatedAt: '2020-01-01T00:00:00Z',
       UpdatedAt: '2020-01-01T00:00:00Z',
       Hash: 'q',

@@ -242,7 +242,10 @@ export const PROTOCOL_REQUESTS: readonly Request[] = [
   ...PATHS.flatMap((path) => METHODS.map((method) => ask(method, path))),
   ask('DELETE', '/v1/kv/m'),
   ...PROBED_PATHS.flatMap((path) => ['OPTIONS', 'PATCH', 'HEAD', 'GET'].map((method) => ask(method, path))),
-  ...UNKNOWN.flatMap((path) => ['GET', 'PUT', 'HEAD', 'OPTIONS'].map((method) => ask(method, path))),
+  ...UNKNOWN.flatMap((path) => ['GET', 'HEAD', 'OPTIONS'].map((method) => ask(method, path))),
+  // Some of these writes store a key only in Proconsul. Afterwards both agents delete all keys, of which both have one.
+  ...[...UNKNOWN, '/v1/kv/a'].map((path) => ask('PUT', path)),
+  ask('DELETE', '/v1/kv/?recurse'),
   ask('OPTIONS', '*'),
   ...PROFILES,
   ...HEADERS,
