@@ -233,6 +233,23 @@ suite('the CA manager', { timeout: 60_000 }, () => {
     assert.equal((await Promise.all(signing)).length, 3)
   })
 
+  test('a secondary datacenter that has just seen a new root gets an intermediate of that root', async () => {
+    const { authority: ca, domain, cluster, roots } = await ready()
+    const names = [{ type: 'url', value: `spiffe://${domain}` } as const]
+    const { request } = await inProcessSigner.run('request', { names, authority: true, keyType: 'ec', keyBits: 256 })
+    const signing: Promise<string>[] = []
+    const { apply } = cluster
+    cluster.apply = (command) => {
+      const applied = apply(command)
+      if (/set-roots|delete-provider-state/.test(opOf(command))) signing.push(ca.signIntermediate(request))
+      return applied
+    }
+    await ca.configure({ ...CONFIGURATION, Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } })
+    const root = new X509Certificate(roots().Roots!.find(({ Active }) => Active)!.RootCert)
+    const verified = (await Promise.all(signing)).map((pem) => new X509Certificate(pem).verify(root.publicKey))
+    assert.deepEqual(verified, [true, true])
+  })
+
   test('stores the provider state that client test suites set through test_state', async () => {
     const { authority: ca, cluster } = await ready()
     const state = async (Config: Record<string, unknown>) => {

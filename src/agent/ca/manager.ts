@@ -254,14 +254,16 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       reconfigured: () => queue,
     }),
 
-    async signIntermediate(request) {
-      const startedTerm = term
-      // Adopt a root rotated in the provider first, or the secondary could get an intermediate from a root that is not
-      // trusted yet.
-      if (provider?.externalRoot) await serialize(() => syncRoot(startedTerm))
-      if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
-      return provider.signIntermediate(request)
-    },
+    // Serialized with rotations: a secondary asks as soon as the new root is committed, before its provider is installed.
+    // After a refusal, Consul's secondaries adopt the root without an intermediate, and can no longer sign.
+    signIntermediate: (request) =>
+      serialize(async () => {
+        // Adopt a root rotated in the provider first, or the secondary could get an intermediate from a root that is not
+        // trusted yet.
+        await syncRoot(term)
+        if (provider === undefined) throw new ConsulError('refused', 'CA has not finished initializing')
+        return provider.signIntermediate(request)
+      }),
 
     configure: (requested) =>
       serialize(async () => {
