@@ -6,6 +6,8 @@ export const agent = () => import('./commands/agent.ts')
 export const connectEnvoy = () => import('./commands/connect-envoy.ts')
 export const connectRedirect = () => import('./commands/connect-redirect.ts')
 export const debug = () => import('./commands/debug.ts')
+/** Not large itself, but it waits seconds for its nodes, so a slower start goes unnoticed. */
+export const exec = () => import('./commands/exec.ts')
 export const migrate = () => import('./commands/migrate.ts')
 export const services = () => import('./commands/services.ts')
 export const snapshot = () => import('./commands/snapshot.ts')
