@@ -9,6 +9,7 @@ import type { Limit, ReportLimit } from '../base/limits.ts'
 import type { Log } from '../base/log.ts'
 import type { Metrics } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
+import type { TransferLimits } from '../base/transfer-budget.ts'
 import type { Index, Instant, Millis, Term, WallMs } from '../base/units.ts'
 import type { Entry, HardState, LogEnd } from '../core/raft/messages.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/check-settings.ts'
@@ -159,11 +160,8 @@ export interface HttpLimits {
   connsPerClientMax?: number
   /** Maximum size of the request line and headers. Defaults to 1 MiB. */
   headBytesMax?: number
-  /**
-   * Memory budget for all large request bodies, each counted until its response is sent. Reading pauses when it is
-   * exhausted. Defaults to 64 MiB.
-   */
-  heldBytesMax?: number
+  /** The budgets for requests and for unread responses. By default they follow the memory limit. */
+  transfers?: TransferLimits
   closeGraceMs?: number
   requestTimeoutMs?: number
   /**
@@ -257,6 +255,8 @@ export interface StreamLimits {
   connectionsLimit?: Limit
   /** Who connects. Only other agents, the default, may use reserved file descriptors. */
   peers?: 'agent' | 'client'
+  /** For `messages`: the budgets for requests and for unread responses. By default they follow the memory limit. */
+  transfers?: TransferLimits
   socket?: SocketPermissions
   reportLimit?: ReportLimit
 }

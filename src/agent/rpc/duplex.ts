@@ -2,10 +2,10 @@
  * A byte stream between two agents that carries RPCs: either a whole connection or one stream of a multiplexed
  * connection (mux.ts).
  */
-import type { Transfer, TransferBudget } from '../../base/transfer-budget.ts'
-import type { Instant } from '../../base/units.ts'
+import type { ResponseBudget } from '../../base/response-budget.ts'
+import type { Transfer } from '../../base/transfer-budget.ts'
+import type { Instant, Millis } from '../../base/units.ts'
 import type { Conn, ConnHandler } from '../../host/host.ts'
-import { RESPONSE_TIMEOUT_MS } from './transfers.ts'
 
 export interface Duplex {
   /** The remote address, for logging: `10.0.0.1:41234`. */
@@ -32,6 +32,9 @@ export interface DuplexHandler {
   close(error: Error | undefined): void
 }
 
+/** How long a client may read nothing of a response. */
+export const RESPONSE_TIMEOUT_MS: Millis = 300_000
+
 /** Maximum unprocessed bytes before reading is paused. Equals the window of a multiplexed stream. */
 const WAITING_BYTES_MAX = 256 * 1024
 
@@ -43,7 +46,7 @@ export function plainDuplex(
   conn: Conn,
   from: string,
   serve: (duplex: Duplex) => DuplexHandler,
-  server?: { responses: TransferBudget; now(): Instant },
+  server?: { responses: ResponseBudget; now(): Instant },
 ): ConnHandler {
   let written = 0
   const response: Transfer = {

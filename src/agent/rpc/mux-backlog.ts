@@ -1,9 +1,10 @@
 /** The responses of a multiplexed connection that its client has not read: their share of the budget, and their timeout. */
-import type { Transfer, TransferBudget } from '../../base/transfer-budget.ts'
+import type { ResponseBudget } from '../../base/response-budget.ts'
+import type { Transfer } from '../../base/transfer-budget.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Conn } from '../../host/host.ts'
 import type { Yamux } from '../../wire/rpc/yamux.ts'
-import { RESPONSE_TIMEOUT_MS } from './transfers.ts'
+import { RESPONSE_TIMEOUT_MS } from './duplex.ts'
 
 /** No further call is served while this much is unread; and the same while the budget is exceeded. */
 const BYTES_MAX = 64 << 20
@@ -19,7 +20,7 @@ interface Waiting {
 
 export class MuxBacklog implements Transfer {
   readonly client: string
-  readonly #budget: TransferBudget
+  readonly #budget: ResponseBudget
   readonly #conn: Conn
   readonly #session: Yamux
   readonly #reset: (stream: number) => void
@@ -30,7 +31,7 @@ export class MuxBacklog implements Transfer {
   #unflushedBytes = 0
   #flushedBytes = 0
 
-  constructor(budget: TransferBudget, conn: Conn, session: Yamux, reset: (stream: number) => void) {
+  constructor(budget: ResponseBudget, conn: Conn, session: Yamux, reset: (stream: number) => void) {
     this.client = conn.remote.host
     this.#budget = budget
     this.#conn = conn

@@ -1,11 +1,11 @@
 /** Tests how a multiplexed connection batches its writes, and bounds the responses that its client does not read. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { afterOn, makeTransfers } from '../../base/transfers.ts'
 import type { Conn } from '../../host/host.ts'
 import { Yamux } from '../../wire/rpc/yamux.ts'
 import type { Duplex } from './duplex.ts'
 import { makeMux } from './mux.ts'
-import { rpcTransfers } from './transfers.ts'
 
 /** One side of a connection, whose event loop ticks the test ends. */
 function side(role: 'client' | 'server', serve?: Parameters<typeof makeMux>[0]['serve']) {
@@ -62,7 +62,7 @@ test('a client that gives its streams no window loses them: over the budget soon
   const host = { now: () => now, wake, soon: (run: () => void) => void wake(now, run) }
   const reported: string[] = []
   const reportLimit = ({ name }: { name: string }) => void reported.push(name)
-  const { responses } = rpcTransfers(host, reportLimit, { requestBytes: 0, responseBytes: 4 << 20 })
+  const { responses } = makeTransfers('RPC', reportLimit, afterOn(host), { requestBytes: 0, responseBytes: 4 << 20 })
   const client = new Yamux({ role: 'client', now })
   const write = (bytes: Uint8Array) => client.receive(bytes.slice()) !== undefined
   const conn = { remote: { host: 'a', port: 1 }, unsent: 0, write, cork() {}, uncork() {} } as Conn
@@ -84,7 +84,7 @@ test('a client that gives its streams no window loses them: over the budget soon
   client.open()
   advance(1_000)
   assert.deepEqual([mux.streams, served[3]!.unsent], [4, Number.POSITIVE_INFINITY])
-  advance(4_000)
+  advance(20_000)
   assert.deepEqual([mux.streams, served[3]!.unsent, responses.bytes], [1, 0, 0])
   request()
   advance(290_000)

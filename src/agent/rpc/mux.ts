@@ -3,12 +3,11 @@
  * and dispatches its streams to their handlers. The frames of one event loop tick are written together.
  */
 import type { Limit, ReportLimit } from '../../base/limits.ts'
-import type { TransferBudget } from '../../base/transfer-budget.ts'
+import type { ResponseBudget } from '../../base/response-budget.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { Yamux, YamuxError, type YamuxEvent } from '../../wire/rpc/yamux.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { MuxBacklog } from './mux-backlog.ts'
-import { RESPONSE_TIMEOUT } from './transfers.ts'
 
 /** The connection is closed if the peer reads nothing for this long. */
 const WRITE_TIMEOUT_MS = 30_000
@@ -17,6 +16,10 @@ const UNSENT_BYTES_MAX = 4 << 20
 const STREAMS: Limit = {
   name: 'rpc_max_streams',
   message: 'rejected RPC stream: too many on one connection; spread blocking queries over more agents',
+}
+const RESPONSE_TIMEOUT: Limit = {
+  name: 'rpc_response_timeout',
+  message: 'aborted RPC: the client stopped reading its response; check the client and its network',
 }
 
 export interface Mux {
@@ -40,7 +43,7 @@ export interface MuxDeps {
   closed(error: Error | undefined): void
   reportLimit?: ReportLimit
   /** A server's budget for unread responses. */
-  responses?: TransferBudget
+  responses?: ResponseBudget | undefined
 }
 
 export function makeMux({ host, conn, role, from, serve, closed, reportLimit, responses }: MuxDeps): Mux {

@@ -10,7 +10,6 @@ import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import type { Entry } from '../../core/raft/messages.ts'
 import type { Host, UdpPort } from '../../host/host.ts'
-import { BODY_BUDGET_BYTES } from '../../host/http-server/body-budget.ts'
 import { Broadcast } from '../../host/workers/broadcast.ts'
 import { shareUdp } from '../../host/workers/shared-udp.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -89,7 +88,6 @@ export function makePool(deps: PoolDeps) {
     const subscriber = feed.subscribe()
     let worker: WorkerHandle
     try {
-      const bodyBudgetBytes = Math.floor(BODY_BUDGET_BYTES / siblingsMax)
       const cacheBudgetBytes = Math.floor(CACHES.bytesMax / siblingsMax)
       // Half, not an equal part: one HTTP/2 connection can bring all of a client's requests to one worker.
       const transferLimits = {
@@ -102,7 +100,6 @@ export function makePool(deps: PoolDeps) {
         nodeId,
         settings: deps.settings(),
         status: status.memory,
-        bodyBudgetBytes,
         cacheBudgetBytes,
       }
       worker = new WorkerHandle(services, subscriber, data)

@@ -27,8 +27,6 @@ export interface WorkerData {
   port: ChannelPort
   /** `SocketSender.adopted`. */
   adopted: Int32Array
-  /** This worker's share of the memory for large request bodies. */
-  bodyBudgetBytes: number
   /** This worker's budget for caches. */
   cacheBudgetBytes: number
   transferLimits: TransferLimits

@@ -3,11 +3,10 @@ import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { suite, test } from 'node:test'
+import { manualTransfers } from '../../base/transfers.testing.ts'
 import type { HttpHandler } from '../host.ts'
-import { BodyBudget } from './body-budget.ts'
 import { HttpConnection } from './connection.ts'
 import type { ListenerState } from './listener-state.ts'
-import { httpTransfers } from './transfers.ts'
 
 const TIMEOUT_SWEEPS = 10
 
@@ -17,8 +16,7 @@ function connection(bytesMax: number, handle: HttpHandler) {
     handle,
     bodyBytesMax: () => bytesMax,
     connections: new Set(),
-    bodyBudget: new BodyBudget(),
-    transfers: httpTransfers(() => {}),
+    transfers: manualTransfers('HTTP').transfers,
     headBytesMax: 1000,
     reportLimit() {},
     contain: (_, error) => assert.ifError(error),

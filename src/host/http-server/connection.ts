@@ -31,8 +31,8 @@ import {
   supportsChunked,
   writeInPieces,
 } from './response.ts'
-import { SocketTransfers } from './socket-transfers.ts'
-import { streamBytes } from './transfers.ts'
+import { type RequestOwner, SocketTransfers } from './socket-transfers.ts'
+import { streamBytes } from './stream-bytes.ts'
 
 /** Maximum buffered bytes of pipelined requests; beyond it the socket is paused. */
 const UNREAD_BYTES_MAX = 64 << 10
@@ -42,7 +42,7 @@ const PIPELINED_BATCH_MAX = 50
 const HEADER_STRING_BYTES = 32
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
 
-export class HttpConnection implements ServerConnection, Batched, BodyOwner {
+export class HttpConnection implements ServerConnection, Batched, BodyOwner, RequestOwner {
   readonly socket: Socket
   readonly #listener: ListenerState
   readonly #closer: Closer
@@ -89,10 +89,6 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     socket.on('close', () => this.#guard(this.#onClose))
   }
 
-  get client(): string {
-    return this.#held().client
-  }
-
   isIdle(): boolean {
     return this.#since === 0
   }
@@ -129,10 +125,6 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#end()
   }
 
-  onBudgetFreed(): void {
-    this.#updateBackpressure()
-  }
-
   /** Runs the method that handles an event. An exception ends only this connection. */
   #guard(method: () => void): void
   #guard<T>(method: (argument: T) => void, argument: T): void
@@ -151,21 +143,16 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
   }
 
   #held(): SocketTransfers {
-    this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.socket, () => this.#shedRequest())
+    this.#transfers ??= new SocketTransfers(this.#listener.transfers, this.socket, this)
     return this.#transfers
   }
 
   /** A request that its handler has is aborted only if it is a read. */
-  #shedRequest(): boolean {
+  shedRequest(): boolean {
     if (!this.#responding) this.#reject(TOO_MUCH_MEMORY)
     else if (this.#request?.method === 'GET') this.destroy()
     else return false
     return true
-  }
-
-  #releaseRequest(): void {
-    this.#listener.bodyBudget.release(this)
-    this.#transfers?.releaseRequest()
   }
 
   #onRead(buffer: Buffer, length: number): void {
@@ -205,7 +192,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     }
     if (corked) this.socket.uncork()
     this.#advancing = false
-    this.#updateBackpressure()
+    this.updateBackpressure()
   }
 
   #yield(): void {
@@ -216,10 +203,10 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     })
   }
 
-  #updateBackpressure(): void {
+  updateBackpressure(): void {
     const full = this.#incoming === undefined ? this.#unread.bytes.length > UNREAD_BYTES_MAX : this.#streamIsFull()
     const busy = this.#responding || this.#needsDrain || this.#yielding
-    const hold = ((full && busy) || this.#bodyMustWait()) && !this.#ending
+    const hold = ((full && busy) || this.#transfers?.mustWait === true) && !this.#ending
     if (hold === this.#paused) return
     this.#paused = hold
     if (hold) this.socket.pause()
@@ -228,10 +215,6 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
 
   #streamIsFull(): boolean {
     return this.#incoming?.mode === 'stream' && this.#request?.chunks?.full === true
-  }
-
-  #bodyMustWait(): boolean {
-    return this.#incoming?.mode === 'collect' && !this.#listener.bodyBudget.mayGrow(this)
   }
 
   /** @returns false if more input is needed */
@@ -253,7 +236,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     const unread = this.#unread.bytes
     const error = firstLineError(unread)
     if (error !== undefined) this.#reject(error)
-    else if (unread.length > UNCOUNTED_BYTES_MAX) this.#held().holdHead(unread.buffer.byteLength)
+    else if (unread.length > UNCOUNTED_BYTES_MAX) this.#held().receive(unread.buffer.byteLength, -1)
   }
 
   #begin(head: RequestHead): void {
@@ -278,7 +261,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     const incoming = new IncomingBody(this, head.length, bytesMax)
     this.#incoming = incoming
     if (incoming.mode === 'stream') {
-      request.chunks = new BodyStream(() => this.#updateBackpressure())
+      request.chunks = new BodyStream(() => this.updateBackpressure())
       this.#dispatch(request)
     } else if (incoming.mode === 'discard') this.onTooLarge()
   }
@@ -286,7 +269,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
   /** Responds immediately, while the rest of the body is discarded. */
   onTooLarge(): void {
     const request = this.#request!
-    this.#releaseRequest()
+    this.#transfers?.releaseRequest()
     request.tooLarge = true
     this.#report('bodySize')
     this.#dispatch(request)
@@ -327,16 +310,16 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     return true
   }
 
-  #holdBody({ collectedBytes, length }: IncomingBody): void {
+  #holdBody({ collectedBytes, dueBytes, isComplete }: IncomingBody): void {
     if (collectedBytes <= UNCOUNTED_BYTES_MAX) return
-    this.#listener.bodyBudget.hold(this, collectedBytes, length)
-    this.#held().holdBody(collectedBytes)
+    if (isComplete) this.#held().holdBody(collectedBytes)
+    else this.#held().receive(collectedBytes, dueBytes)
   }
 
   /** Handles malformed chunked encoding. The framing is lost, so the connection cannot be reused. */
   #onMalformedBody({ mode }: IncomingBody): void {
     this.#incoming = undefined
-    this.#releaseRequest()
+    this.#transfers?.releaseRequest()
     this.#persistent = false
     this.#unread.clear()
     if (mode === 'stream') this.#request!.chunks!.fail(new Error('malformed chunked encoding'))
@@ -416,7 +399,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#responding = false
     this.#sending = false
     this.#request = undefined
-    this.#releaseRequest()
+    this.#transfers?.releaseRequest()
     // Before the socket is ended, after which it no longer reports this.
     if (this.socket.writableNeedDrain) {
       this.#needsDrain = true
@@ -464,8 +447,8 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#ending = true
     this.#unread.clear()
     this.#incoming = undefined
-    this.#releaseRequest()
-    this.#updateBackpressure()
+    this.#transfers?.releaseRequest()
+    this.updateBackpressure()
   }
 
   #halfClose(): void {
@@ -488,7 +471,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner {
     this.#listener.connections.delete(this)
     this.#unread.clear()
     this.#incoming = undefined
-    this.#releaseRequest()
+    this.#transfers?.releaseRequest()
     this.#transfers?.holdResponse(0)
     const request = this.#request
     if (request === undefined) return

@@ -4,14 +4,12 @@
  */
 import type { Socket } from 'node:net'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
-import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
+import { makeTransfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpLimits } from '../host.ts'
-import { BODY_BUDGET_BYTES, BodyBudget } from './body-budget.ts'
+import { afterUnref } from '../net/timer.ts'
 import { HttpConnection } from './connection.ts'
-import { HTTP_LIMITS } from './limits.ts'
 import type { ListenerState } from './listener-state.ts'
-import { httpTransfers } from './transfers.ts'
 
 /** Timeouts for receiving the headers and the entire request. */
 const HEADERS_TIMEOUT_MS: Millis = 60_000
@@ -40,15 +38,13 @@ export async function openConnections(
   limits: HttpLimits,
 ): Promise<Connections> {
   const { reportLimit = IGNORE_LIMITS, contain = rethrow, secure } = limits
-  const largeBodyBytes = Math.min(limits.heldBytesMax ?? BODY_BUDGET_BYTES, TRANSFER_LIMITS.requestBytes / 2)
   const listener: ListenerState = {
     handle,
     reportLimit,
     contain,
     bodyBytesMax,
     connections: new Set(),
-    bodyBudget: new BodyBudget(largeBodyBytes, () => reportLimit(HTTP_LIMITS.bodyMemory)),
-    transfers: httpTransfers(reportLimit),
+    transfers: makeTransfers('HTTP', reportLimit, afterUnref, limits.transfers),
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     sweeps: 1,
     closing: false,

@@ -6,14 +6,13 @@ import { Duplex, Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
+import { manualTransfers } from '../../base/transfers.testing.ts'
 import { HeadParser } from '../../wire/http.ts'
 import * as h2 from '../../wire/http2/client.testing.ts'
 import type { HttpResponse } from '../host.ts'
-import { BodyBudget } from './body-budget.ts'
 import { HttpConnection } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { ListenerState } from './listener-state.ts'
-import { httpTransfers } from './transfers.ts'
 
 function bug(): never {
   throw new Error('bug')
@@ -43,8 +42,7 @@ function listen(protocol: 'HTTP/1' | 'HTTP/2') {
     handle: ({ url }) => RESPONSES[url]!(),
     bodyBytesMax: bug,
     connections: new Set(),
-    bodyBudget: new BodyBudget(),
-    transfers: httpTransfers(IGNORE_LIMITS),
+    transfers: manualTransfers('HTTP').transfers,
     reportLimit: IGNORE_LIMITS,
     contain: (scope, error) => void contained.push(`${scope}: ${error}`),
     headBytesMax: 1000,

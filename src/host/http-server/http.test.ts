@@ -374,7 +374,7 @@ suite('requests', () => {
         return { status: 200, headers: [], body: `${url} is done` }
       },
       4 << 20,
-      { closeGraceMs: 20, heldBytesMax: 2 << 20 },
+      { closeGraceMs: 20, transfers: { requestBytes: 4 << 20, responseBytes: 4 << 20 } },
     )
     const put = (url: string, bytes: number) =>
       `PUT ${url} HTTP/1.1\r\nHost: x\r\nContent-Length: ${bytes}\r\n\r\n${'x'.repeat(bytes)}`

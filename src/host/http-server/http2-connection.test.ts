@@ -6,6 +6,7 @@ import { buffer } from 'node:stream/consumers'
 import { suite, type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { TRANSFER_LIMITS } from '../../base/transfer-budget.ts'
+import { manualTransfers } from '../../base/transfers.testing.ts'
 import {
   data,
   frame,
@@ -23,10 +24,8 @@ import {
 import { ERROR } from '../../wire/http2/errors.ts'
 import { FRAME, SETTING } from '../../wire/http2/frames.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
-import { BodyBudget } from './body-budget.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { ListenerState } from './listener-state.ts'
-import { httpTransfers } from './transfers.ts'
 
 const HEADER_SWEEPS = 2
 const REQUEST_SWEEPS = 10
@@ -40,17 +39,9 @@ const never = () => new Promise<HttpResponse>(() => {})
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i))
 const mebibyte = (id: number) => times(64, () => data(id, FULL))
 
-async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new BodyBudget(), limits = TRANSFER_LIMITS) {
+async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LIMITS) {
   const reported: string[] = []
-  const timers = new Set<() => void>()
-  const after = (_: number, run: () => void) => {
-    timers.add(run)
-    return () => void timers.delete(run)
-  }
-  /** Lets time pass for the budgets. */
-  const tickBudgets = (count: number) => {
-    for (let i = 0; i < count; i++) for (const run of [...timers]) if (timers.delete(run)) run()
-  }
+  const { transfers, tick: tickBudgets } = manualTransfers('HTTP', limits, reported)
   const requests: HttpRequest[] = []
   const listener: ListenerState = {
     handle(request) {
@@ -59,8 +50,7 @@ async function connect(t: TestContext, handle: HttpHandler, bodyBudget = new Bod
     },
     bodyBytesMax: (_, url) => (url === STREAMED ? Number.POSITIVE_INFINITY : BODY_BYTES_MAX),
     connections: new Set(),
-    bodyBudget,
-    transfers: httpTransfers(({ name }) => void reported.push(name), limits, after),
+    transfers,
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),
     contain: (_, error) => assert.ifError(error),
@@ -199,27 +189,28 @@ suite('request bodies', () => {
     assert.deepEqual(reported, ['http_body_size'])
   })
 
-  test('over the budget, only the oldest large body gets a window', async (t) => {
-    const { send } = await connect(t, () => ok(), new BodyBudget(1))
-    const updates = async (...frames: Buffer[]) =>
-      (await send(...frames)).filter((each) => /^windowUpdate [^0]/.test(each))
-    await send(put(1), put(3), ...mebibyte(1), ...mebibyte(3))
-    assert.deepEqual(
-      await updates(...mebibyte(1), ...mebibyte(3)),
-      times(2, () => 'windowUpdate 1 524288'),
-    )
-    assert.deepEqual(await updates(data(1, '', true)), ['windowUpdate 3 1048576'])
+  test('a body gets more than the initial window only when the budget has room for it', async (t) => {
+    const { send, reported } = await connect(t, () => ok(), { requestBytes: 4 << 20, responseBytes: 0 })
+    const events = async (...frames: Buffer[]) =>
+      (await send(...frames)).filter((each) => !/^windowUpdate 0/.test(each))
+    const starts = [1, 3, 5].flatMap((id) => [put(id), ...times(3, () => data(id, FULL))])
+    assert.deepEqual(await events(...starts), ['windowUpdate 1 1015809', 'windowUpdate 3 1015809'])
+    assert.deepEqual(await events(data(3, '', true)), [
+      'windowUpdate 5 1032193',
+      'headers 3 :status=200 content-length=0 end',
+    ])
+    assert.deepEqual(reported, ['http_body_memory'])
   })
 
   test('a streamed body gets a window only as it is read, and does not time out meanwhile', async (t) => {
     const { send, sweep, requests } = await connect(t, never)
-    assert.deepEqual(
-      await send(put(1, STREAMED), ...mebibyte(1)),
-      times(2, () => 'windowUpdate 0 524288'),
-    )
+    assert.deepEqual(await send(put(1, STREAMED), ...mebibyte(1)), [
+      'windowUpdate 1 1015809',
+      ...times(2, () => 'windowUpdate 0 524288'),
+    ])
     assert.deepEqual(await sweep(2 * REQUEST_SWEEPS), [])
     const body = buffer(requests[0]!.chunks!)
-    assert.deepEqual(await send(), ['windowUpdate 1 1048576'])
+    assert.deepEqual(await send(), ['windowUpdate 1 1015808'])
     await send(...mebibyte(1))
     await send(data(1, 'end', true))
     assert.ok((await body).equals(Buffer.concat([Buffer.alloc(2 << 20), Buffer.from('end')])))
@@ -274,7 +265,7 @@ suite('limits', () => {
 
   test('unfinished small bodies share a budget, and the oldest are refused', async (t) => {
     const limits = { requestBytes: 100_000, responseBytes: 100_000 }
-    const { send, listener, reported, requests } = await connect(t, () => ok(), undefined, limits)
+    const { send, listener, reported, requests } = await connect(t, () => ok(), limits)
     const frames = await send(...times(10, (i) => [put(2 * i + 1), data(2 * i + 1, FULL)]).flat())
     assert.deepEqual(
       frames.filter((each) => each.startsWith('rst')),
@@ -288,9 +279,9 @@ suite('limits', () => {
   test('over the budget, a connection with unread responses gets no more, and then loses them', async (t) => {
     const limits = { requestBytes: 1 << 20, responseBytes: 4 << 20 }
     const body = Buffer.alloc(3 << 20)
-    const { send, tickBudgets, listener, reported } = await connect(t, () => ok(body), undefined, limits)
+    const { send, tickBudgets, listener, reported } = await connect(t, () => ok(body), limits)
     assert.equal((await send(NO_WINDOW, get(1), get(3), get(5))).at(-1), 'rstStream 5 7')
-    tickBudgets(10)
+    tickBudgets(100)
     assert.deepEqual((await send()).slice(0, 2), ['rstStream 1 8', 'rstStream 3 8'])
     assert.deepEqual([reported.at(-1), listener.transfers.responses.bytes], ['http_response_memory', 0])
   })

@@ -15,7 +15,7 @@ import type { Stream } from '../../wire/http2/stream.ts'
 import type { Address } from '../host.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
-import { Exchange, type ExchangeOwner } from './http2-exchange.ts'
+import { Exchange, type ExchangeOwner, WINDOW_BYTES } from './http2-exchange.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import type { ListenerState, ServerConnection } from './listener-state.ts'
 
@@ -26,8 +26,6 @@ const STREAMS_MAX = 250
  * reaches it (CVE-2023-44487).
  */
 const HANDLERS_MAX = 4 * STREAMS_MAX
-/** Flow control window for request bodies; large enough for any KV value. */
-const WINDOW_BYTES = 1 << 20
 /** New streams are refused while this much response data is unsent. */
 const QUEUED_DATA_BYTES_MAX = 64 << 20
 /** The same, while the listener's budget for responses is exceeded. */
@@ -86,7 +84,12 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     this.remote = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
     this.onReady = onReady
     this.#socket = socket
-    const options = { streamsMax: STREAMS_MAX, windowBytes: WINDOW_BYTES, headerListBytesMax: listener.headBytesMax }
+    const options = {
+      streamsMax: STREAMS_MAX,
+      windowBytes: WINDOW_BYTES,
+      startsSmall: true,
+      headerListBytesMax: listener.headBytesMax,
+    }
     this.session = new ServerSession(options, this)
     const client = this.remote.host
     this.#headerBlock = { client, movedBytes: () => this.session.pendingHeaderBytes, shed: () => this.#shedHeaders() }

@@ -5,20 +5,23 @@
  * The hot path is a request without a body and a synchronous handler: it needs no promise, event or timer.
  */
 import { ByteCollector } from '../../base/byte-collector.ts'
-import { type Transfer, UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
+import type { ArrivingRequest } from '../../base/request-budget.ts'
+import { UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
 import { httpDate } from '../../wire/http.ts'
 import { ERROR } from '../../wire/http2/errors.ts'
 import { type RequestHead, responseFields } from '../../wire/http2/messages.ts'
-import type { ServerSession } from '../../wire/http2/session.ts'
+import { FIRST_CREDIT_BYTES, type ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { Address, BodyChunks, HttpRequest, HttpResponse } from '../host.ts'
 import { BodyStream } from './body-stream.ts'
 import { HTTP_LIMITS } from './limits.ts'
 import type { ListenerState } from './listener-state.ts'
 import { internalError, untilFailure } from './response.ts'
-import { streamBytes } from './transfers.ts'
+import { streamBytes } from './stream-bytes.ts'
 
 const NO_BODY = new Uint8Array(0)
+/** Flow control window for request bodies; large enough for any KV value. */
+export const WINDOW_BYTES = 1 << 20
 /** A flow control window, and the buffer of a `BodyStream`. */
 const STREAMED_BYTES_MAX = 1280 << 10
 const CONTINUE = [':status', '100']
@@ -46,9 +49,11 @@ interface Incoming {
   readonly bytesMax: number
   /** The value of `listener.sweeps` at the start of the request, or at the last data of a streamed body. */
   since: number
+  /** The listener's budget has no room for the rest. */
+  mustWait: boolean
 }
 
-export class Exchange implements HttpRequest, StreamHandler, Transfer {
+export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
   readonly method: string
   readonly url: string
   readonly remote: Address
@@ -122,7 +127,7 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     const bytesMax = listener.bodyBytesMax(this.method, this.url)
     if ((this.#head.contentLength ?? 0) > bytesMax) return this.#rejectBody()
     if (this.header('expect')?.toLowerCase() === '100-continue') session.sendHeaders(this.#stream, CONTINUE, false)
-    this.#incoming = { buffer: new ByteCollector(), bytesMax, since: listener.sweeps }
+    this.#incoming = { buffer: new ByteCollector(), bytesMax, since: listener.sweeps, mustWait: false }
     if (bytesMax !== Number.POSITIVE_INFINITY) return
     this.chunks = new BodyStream(() => this.#updateBackpressure())
     this.#dispatch()
@@ -138,10 +143,14 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     // Most bodies are one frame, which ends the stream.
     if (this.chunks === undefined && data.length === contentLength && this.#stream.requestEnding) this.body = data
     else incoming.buffer.append(data)
-    if (this.chunks === undefined) listener.bodyBudget.hold(this, bytes, contentLength)
     // A streamed body has no size or total time limit; it times out only when it stalls.
-    else incoming.since = listener.sweeps
-    this.#holdRequest(this.#requestBytes + data.length)
+    if (this.chunks !== undefined) incoming.since = listener.sweeps
+    if (this.chunks !== undefined || bytes < FIRST_CREDIT_BYTES) this.#holdRequest(this.#requestBytes + data.length)
+    else {
+      this.#requestBytes += data.length
+      const nextBytes = Math.min((contentLength ?? incoming.bytesMax) - bytes, WINDOW_BYTES)
+      incoming.mustWait = !listener.transfers.requests.receive(this, this.#requestBytes, nextBytes)
+    }
     this.#updateBackpressure()
   }
 
@@ -150,6 +159,8 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     if (parts === undefined) return
     this.#incoming = undefined
     if (this.chunks === undefined) {
+      this.#holdRequest(this.#requestBytes)
+      if (this.#stream.closed) return
       if (parts.length > 0) this.body = Buffer.concat(parts)
       return this.#dispatch()
     }
@@ -163,7 +174,6 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
 
   onClose(complete: boolean): void {
     this.#incoming = undefined
-    this.#owner.listener.bodyBudget.release(this)
     this.#holdRequest(0)
     this.#holdResponse(0)
     this.chunks?.fail(new Error('stream closed before the request body was complete'))
@@ -171,7 +181,8 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     if (!complete) this.#abort()
   }
 
-  onBudgetFreed(): void {
+  resume(): void {
+    if (this.#incoming !== undefined) this.#incoming.mustWait = false
     this.#updateBackpressure()
   }
 
@@ -207,7 +218,7 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     const { requests } = this.#owner.listener.transfers
     // A streamed body is passed on, so only a window of it is held.
     const held = this.chunks === undefined ? bytes : Math.min(bytes, STREAMED_BYTES_MAX)
-    requests.hold(this, requests.counted(held))
+    requests.hold(this, held)
   }
 
   /** A body counts in full until its last byte is sent, since its remainder keeps all of it alive. */
@@ -225,12 +236,11 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
   }
 
   #updateBackpressure(): void {
-    const buffer = this.#incoming?.buffer
-    if (buffer === undefined) return
+    if (this.#incoming === undefined) return
+    const { buffer, mustWait } = this.#incoming
     const { chunks } = this
     if (chunks !== undefined && !chunks.full) for (const part of buffer.takeParts()) chunks.push(part)
-    const { listener, session } = this.#owner
-    session.setPaused(this.#stream, chunks?.full ?? !listener.bodyBudget.mayGrow(this))
+    this.#owner.session.setPaused(this.#stream, chunks?.full ?? mustWait)
     this.#owner.scheduleFlush()
   }
 
@@ -240,7 +250,6 @@ export class Exchange implements HttpRequest, StreamHandler, Transfer {
     this.#incoming = undefined
     this.tooLarge = true
     listener.reportLimit(HTTP_LIMITS.bodySize, { client: this.remote.host })
-    listener.bodyBudget.release(this)
     this.#holdRequest(0)
     this.#dispatch()
   }

@@ -12,27 +12,30 @@ export interface BodyOwner {
 
 export class IncomingBody {
   mode: 'collect' | 'stream' | 'discard'
-  /** The `Content-Length`; -1 for a chunked body. */
-  readonly length: number
+  /** Bytes still to come; -1 for a chunked body. */
+  dueBytes: number
+  readonly #length: number
   readonly #owner: BodyOwner
   readonly #bytesMax: number
   readonly #chunked: ChunkedReader | undefined
-  #remaining: number
   /** The body if it has arrived in one read, or else its parts so far. */
   #collected: Uint8Array | ByteCollector | undefined
 
-  /** @param bytesMax with Infinity the body is streamed */
+  /**
+   * @param length the `Content-Length`; -1 for a chunked body
+   * @param bytesMax with Infinity the body is streamed
+   */
   constructor(owner: BodyOwner, length: number, bytesMax: number) {
     this.mode = bytesMax === Number.POSITIVE_INFINITY ? 'stream' : length > bytesMax ? 'discard' : 'collect'
-    this.length = length
+    this.#length = length
     this.#owner = owner
     this.#bytesMax = bytesMax
     this.#chunked = length < 0 ? new ChunkedReader() : undefined
-    this.#remaining = length
+    this.dueBytes = length
   }
 
   get isComplete(): boolean {
-    return this.#chunked === undefined ? this.#remaining === 0 : this.#chunked.done
+    return this.#chunked === undefined ? this.dueBytes === 0 : this.#chunked.done
   }
 
   get collectedBytes(): number {
@@ -42,8 +45,8 @@ export class IncomingBody {
   /** @returns how many of the bytes belong to the body; undefined if its chunked encoding is malformed */
   read(unread: Buffer): number | undefined {
     if (this.#chunked !== undefined) return this.#chunked.read(unread, (data) => this.#onData(data))
-    const end = Math.min(this.#remaining, unread.length)
-    this.#remaining -= end
+    const end = Math.min(this.dueBytes, unread.length)
+    this.dueBytes -= end
     if (end > 0) this.#onData(end === unread.length ? unread : unread.subarray(0, end))
     return end
   }
@@ -65,7 +68,7 @@ export class IncomingBody {
     else if (this.collectedBytes + data.length > this.#bytesMax) {
       this.discard()
       this.#owner.onTooLarge()
-    } else if (data.length === this.length) this.#collected = data
+    } else if (data.length === this.#length) this.#collected = data
     else {
       if (!(this.#collected instanceof ByteCollector)) this.#collected = new ByteCollector()
       this.#collected.append(data)

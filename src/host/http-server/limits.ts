@@ -20,18 +20,6 @@ export const HTTP_LIMITS = {
     name: 'http_body_size',
     message: 'rejected HTTP request: body too large for this endpoint; send less data per request',
   },
-  bodyMemory: {
-    name: 'http_body_memory',
-    message: 'paused reading HTTP request bodies: too many large uploads at once; send fewer in parallel',
-  },
-  requestMemory: {
-    name: 'http_request_memory',
-    message: 'rejected HTTP request: unfinished requests take too much memory, most of it for this client; check it',
-  },
-  responseMemory: {
-    name: 'http_response_memory',
-    message: 'aborted HTTP response: unread responses take too much memory, most of it for this client; check it',
-  },
   requestTimeout: {
     name: 'http_request_timeout',
     message: 'aborted HTTP request: it did not arrive completely in time; check the client and its network',

@@ -1,9 +1,8 @@
 /** What a listener (connections.ts) and its HTTP/1 and HTTP/2 connections know of each other. */
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
+import type { Transfers } from '../../base/transfers.ts'
 import type { HttpHandler } from '../host.ts'
-import type { BodyBudget } from './body-budget.ts'
-import type { HttpTransfers } from './transfers.ts'
 
 /** A connection, as seen by its listener. */
 export interface ServerConnection {
@@ -25,8 +24,7 @@ export interface ListenerState {
   readonly handle: HttpHandler
   readonly bodyBytesMax: (method: string, url: string) => number
   readonly connections: Set<ServerConnection>
-  readonly bodyBudget: BodyBudget
-  readonly transfers: HttpTransfers
+  readonly transfers: Transfers
   readonly reportLimit: ReportLimit
   readonly contain: Contain
   /** Maximum size of the request line and headers. */

@@ -1,31 +1,47 @@
 /** What an HTTP/1 connection holds in its listener's budgets, and whether its client is reading. */
 import type { Socket } from 'node:net'
+import type { ArrivingRequest } from '../../base/request-budget.ts'
 import type { Transfer } from '../../base/transfer-budget.ts'
-import type { HttpTransfers } from './transfers.ts'
+import type { Transfers } from '../../base/transfers.ts'
+
+/** The most that is reserved ahead of a body; more than any KV value by default. */
+const RESERVED_BYTES_MAX = 1 << 20
+/** What is reserved if the rest is unknown: one read. */
+const READ_BYTES = 64 << 10
+
+export interface RequestOwner {
+  /** Rejects the current request. @returns false if it cannot */
+  shedRequest(): boolean
+  /** `mustWait` has changed. */
+  updateBackpressure(): void
+}
 
 export class SocketTransfers {
-  readonly client: string
-  readonly #budgets: HttpTransfers
+  /** The rest of the request must not be read for now. */
+  mustWait = false
+  readonly #budgets: Transfers
   readonly #socket: Socket
-  readonly #request: Transfer
+  readonly #request: ArrivingRequest
   readonly #response: Transfer
   #headBytes = 0
   /** The bytes sent at the last call of `unreadSweeps`, and the sweep that first saw this number. */
   #sent = { bytes: -1, since: 0 }
 
-  /** @param shedRequest rejects the current request; returns false if it cannot */
-  constructor(budgets: HttpTransfers, socket: Socket, shedRequest: () => boolean) {
+  constructor(budgets: Transfers, socket: Socket, owner: RequestOwner) {
     const client = socket.remoteAddress ?? ''
-    this.client = client
     this.#budgets = budgets
     this.#socket = socket
     this.#request = {
       client,
       movedBytes: () => socket.bytesRead,
       shed: () => {
-        if (!shedRequest()) return false
+        if (!owner.shedRequest()) return false
         this.releaseRequest()
         return true
+      },
+      resume: () => {
+        this.mustWait = false
+        owner.updateBackpressure()
       },
     }
     this.#response = { client, movedBytes: () => this.#sentBytes(), shed: () => this.#shedResponse() }
@@ -36,9 +52,19 @@ export class SocketTransfers {
     this.holdBody(0)
   }
 
+  /** The body is complete. */
   holdBody(bytes: number): void {
-    const { requests } = this.#budgets
-    requests.hold(this.#request, requests.counted(this.#headBytes + bytes))
+    this.mustWait = false
+    this.#budgets.requests.hold(this.#request, this.#headBytes + bytes)
+  }
+
+  /**
+   * The head or the body is incomplete.
+   * @param dueBytes the size of the rest; negative if it is unknown
+   */
+  receive(bytes: number, dueBytes: number): void {
+    const nextBytes = dueBytes < 0 ? READ_BYTES : Math.min(dueBytes, RESERVED_BYTES_MAX)
+    this.mustWait = !this.#budgets.requests.receive(this.#request, this.#headBytes + bytes, nextBytes)
   }
 
   releaseRequest(): void {

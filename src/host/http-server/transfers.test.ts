@@ -4,11 +4,10 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
+import { manualTransfers } from '../../base/transfers.testing.ts'
 import type { HttpHandler } from '../host.ts'
-import { BodyBudget } from './body-budget.ts'
 import { HttpConnection } from './connection.ts'
 import type { ListenerState } from './listener-state.ts'
-import { httpTransfers } from './transfers.ts'
 
 const MB = 1 << 20
 const TIMEOUT_SWEEPS = 10
@@ -57,20 +56,19 @@ class FakeSocket extends Duplex {
 }
 
 function listen(handle: HttpHandler) {
-  const reported = new Set<string>()
-  const reportLimit = ({ name }: { name: string }) => void reported.add(name)
-  const timers = new Set<() => void>()
-  const transfers = httpTransfers(reportLimit, { requestBytes: MB, responseBytes: 8 * MB }, (_, run) => {
-    timers.add(run)
-    return () => void timers.delete(run)
-  })
+  const reported: string[] = []
+  const reportLimit = ({ name }: { name: string }) => void reported.push(name)
+  const { transfers, tick: tickBudgets } = manualTransfers(
+    'HTTP',
+    { requestBytes: MB, responseBytes: 8 * MB },
+    reported,
+  )
   const listener: ListenerState = {
     handle,
     reportLimit,
     transfers,
     bodyBytesMax: () => MB,
     connections: new Set(),
-    bodyBudget: new BodyBudget(),
     headBytesMax: MB,
     contain: (_, error) => assert.ifError(error),
     sweeps: 1,
@@ -86,9 +84,7 @@ function listen(handle: HttpHandler) {
       await socket.send(text)
       return socket
     },
-    tickBudgets() {
-      for (const run of [...timers]) if (timers.delete(run)) run()
-    },
+    tickBudgets,
     async sweep() {
       listener.sweeps += 1
       for (const connection of listener.connections) connection.expire(2, TIMEOUT_SWEEPS)
@@ -113,15 +109,28 @@ for (const [what, text] of [
       greedy.push(await connect('greedy', text))
       assert.ok(transfers.requests.bytes <= MB)
     }
-    assert.match(greedy[0]!.received, /^HTTP\/1.1 429 .*http_request_memory/s)
+    assert.match(greedy.find(({ received }) => received !== '')!.received, /^HTTP\/1.1 429 .*http_request_memory/s)
     await honest.send('x'.repeat(100_000))
     assert.match(honest.received, /^HTTP\/1.1 200 .*200000$/s)
-    assert.deepEqual([...reported], ['http_request_memory'])
+    assert.deepEqual(new Set(reported), new Set(['http_body_memory', 'http_request_memory']))
     for (const socket of greedy) socket.destroy()
     await tick()
     assert.equal(transfers.requests.bytes, 0)
   })
 }
+
+test('bodies that do not fit together wait, and all complete', async () => {
+  const { connect, transfers } = listen(({ body }) => ({ status: 200, headers: [], body: `${body.length}` }))
+  const piece = 'x'.repeat(10_000)
+  const sockets: FakeSocket[] = []
+  for (let n = 0; n < 20; n++) sockets.push(await connect('a', put(20 * piece.length) + piece))
+  for (let n = 1; n < 20; n++) {
+    await Promise.all(sockets.map((socket) => socket.send(piece)))
+    assert.ok(transfers.requests.bytes <= MB)
+  }
+  while (sockets.some(({ received }) => received === '')) await tick()
+  for (const { received } of sockets) assert.match(received, /^HTTP\/1.1 200 .*200000$/s)
+})
 
 test('the long URLs of blocking queries count too', async () => {
   let running = 0
@@ -141,13 +150,13 @@ test('over the budget, unread responses are aborted, while a slow reader gets al
   const idle = [await connect('a', GET, false), await connect('a', GET, false), await connect('a', GET, false)]
   while (slow.received.length < body.length) {
     await slow.readOnce()
-    tickBudgets()
+    tickBudgets(5)
     assert.equal(slow.destroyed, false)
   }
   await tick()
   assert.ok(idle.filter(({ destroyed }) => destroyed).length >= 2)
   assert.ok(transfers.responses.bytes <= 4 * MB)
-  assert.deepEqual([...reported], ['http_response_memory'])
+  assert.deepEqual(new Set(reported), new Set(['http_response_memory']))
 })
 
 test('a response times out only without progress, and its source is then closed', async () => {

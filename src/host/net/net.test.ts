@@ -119,6 +119,37 @@ suite('messages over tcp', () => {
     )
   })
 
+  test('incomplete messages share a budget; over it, their connections are closed, and others are served', async () => {
+    const reported = new Set<string>()
+    const limits = {
+      transfers: { requestBytes: 200_000, responseBytes: 0 },
+      reportLimit: ({ name }: { name: string }) => void reported.add(name),
+    }
+    const listener = await listenMessages(LOOPBACK, echo, 600_000, limits)
+    const stalled = await Promise.all(Array.from({ length: 12 }, () => open(listener.address.port)))
+    for (const socket of stalled) socket.resume().write(frame(new Uint8Array(60_000)).subarray(0, 30_000))
+    await Promise.race(stalled.map(waitClosed))
+    const other = await open(listener.address.port)
+    other.write(frame(text('small')))
+    assert.equal(await messagesOf(other).next(), 'small')
+    assert.deepEqual(reported, new Set(['dns_body_memory', 'dns_request_memory']))
+    await listener.close()
+  })
+
+  test('over the budget, a connection with unread answers is closed', async () => {
+    const reported = Promise.withResolvers<string>()
+    const limits = {
+      transfers: { requestBytes: 1 << 20, responseBytes: 10_000 },
+      reportLimit: ({ name }: { name: string }) => reported.resolve(name),
+    }
+    const listener = await listenMessages(LOOPBACK, () => new Uint8Array(60_000), 600_000, limits)
+    const socket = await open(listener.address.port)
+    socket.write(Buffer.concat(Array.from({ length: 1000 }, () => frame(text('q')))))
+    assert.equal(await reported.promise, 'dns_response_memory')
+    await waitClosed(socket.resume())
+    await listener.close()
+  })
+
   test('stopping returns the rest of the chunk', () => {
     const received: string[] = []
     const read = makeFrameReader((message) => received.push(Buffer.from(message).toString()) % 2 === 1)

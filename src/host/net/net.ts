@@ -5,15 +5,18 @@
 
 import { once } from 'node:events'
 import { createServer, type Socket } from 'node:net'
+import { ByteCollector } from '../../base/byte-collector.ts'
+import { IGNORE_LIMITS } from '../../base/limits.ts'
+import type { ArrivingRequest } from '../../base/request-budget.ts'
+import { type Transfer, UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
+import { makeTransfers, type Transfers } from '../../base/transfers.ts'
 import type { Address, Listener, MessageHandler, StreamLimits } from '../host.ts'
 import { shedConnection } from '../process/descriptors.ts'
 import { bindServer } from './bind.ts'
 import { limitConnections } from './stream.ts'
+import { afterUnref } from './timer.ts'
 
-/**
- * Maximum open connections per listener; further ones are closed immediately. Each can hold one partial message of 64
- * KiB.
- */
+/** Maximum open connections per listener; further ones are closed immediately. */
 const CONNECTIONS_MAX = 1024
 /** Idle timeout of a connection; only a complete query resets it. Same as in miekg/dns. */
 const IDLE_MS = 8000
@@ -31,11 +34,12 @@ export async function listenMessages(
   limits: StreamLimits = {},
 ): Promise<Listener> {
   const sockets = new Set<Socket>()
+  const transfers = makeTransfers('DNS', limits.reportLimit ?? IGNORE_LIMITS, afterUnref, limits.transfers)
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
     if (shedConnection(socket, 'client', limits.reportLimit)) return
     sockets.add(socket)
     socket.on('close', () => sockets.delete(socket))
-    serve(socket, handle, idleMs)
+    serve(socket, handle, idleMs, transfers)
   })
   limitConnections(server, { connectionsMax: CONNECTIONS_MAX, ...limits })
   return {
@@ -50,29 +54,61 @@ export async function listenMessages(
   }
 }
 
-function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
+function serve(socket: Socket, handle: MessageHandler, idleMs: number, { requests, responses }: Transfers): void {
   const from: Address = { host: socket.remoteAddress ?? '', port: socket.remotePort ?? 0 }
-  const read = makeFrameReader(onMessage)
+  let partial = { bytes: 0, dueBytes: 0 }
+  const read = makeFrameReader(onMessage, (bytes, dueBytes) => {
+    partial = { bytes, dueBytes }
+  })
+  const client = from.host
+  const request: ArrivingRequest = {
+    client,
+    movedBytes: () => socket.bytesRead,
+    shed,
+    resume: () => queueMicrotask(proceed),
+  }
+  const response: Transfer = { client, movedBytes: () => socket.bytesWritten - socket.writableLength, shed }
+  /** The size of the queries in flight. */
+  let inFlightBytes = 0
   /** Received bytes that are held back until the client reads its answers. */
   let rest: Uint8Array | undefined
   let inFlight = 0
   let ended = false
+  let mustWait = false
   const timer = setTimeout(() => {
-    if (inFlight > 0) timer.refresh()
+    if (inFlight > 0 || mustWait) timer.refresh()
     else socket.destroy()
   }, idleMs)
 
   const isFull = () => inFlight >= IN_FLIGHT_MAX || socket.writableLength > UNSENT_BYTES_MAX
 
+  function shed(): boolean {
+    socket.destroy()
+    updateBudgets()
+    return true
+  }
+
+  function updateBudgets(): void {
+    const counted = (bytes: number) => (socket.destroyed || bytes <= UNCOUNTED_BYTES_MAX ? 0 : bytes)
+    const bytes = counted(partial.bytes + inFlightBytes + (rest?.length ?? 0))
+    const isArriving = counted(partial.bytes) > 0
+    if (!isArriving) requests.hold(request, bytes)
+    mustWait = isArriving && !requests.receive(request, bytes, partial.dueBytes)
+    responses.hold(response, counted(socket.writableNeedDrain ? socket.writableLength : 0))
+  }
+
   /** @returns true if the next message may be processed */
   function onMessage(message: Uint8Array): boolean {
     timer.refresh()
+    if (partial.bytes > 0) partial = { bytes: 0, dueBytes: 0 }
     const answer = handle(message, from)
     if (answer instanceof Promise) {
       inFlight += 1
+      inFlightBytes += message.length
       answer.then(
         (bytes) => {
           inFlight -= 1
+          inFlightBytes -= message.length
           send(bytes)
           proceed()
         },
@@ -103,7 +139,8 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
       }
       socket.uncork()
     }
-    if (rest !== undefined || isFull()) socket.pause()
+    updateBudgets()
+    if (rest !== undefined || isFull() || mustWait) socket.pause()
     else if (!ended) socket.resume()
     else if (inFlight === 0) socket.end()
   }
@@ -118,31 +155,39 @@ function serve(socket: Socket, handle: MessageHandler, idleMs: number): void {
     proceed()
   })
   socket.on('error', () => socket.destroy())
-  socket.on('close', () => clearTimeout(timer))
+  socket.on('close', () => {
+    clearTimeout(timer)
+    updateBudgets()
+  })
 }
 
 /**
- * Splits a stream into length-prefixed messages. A fragmented message is assembled in a buffer of its exact length.
+ * Splits a stream into length-prefixed messages.
  * @param onMessage returns false to stop; the rest of the chunk is then returned and must be passed in again
+ * @param onPartial called with what has arrived of an incomplete message, and what is still due
  */
 export function makeFrameReader(
   onMessage: (message: Uint8Array) => boolean,
+  onPartial: (bytes: number, dueBytes: number) => void = () => {},
 ): (chunk: Uint8Array) => Uint8Array | undefined {
   /** First byte of an incomplete length prefix, or -1. */
   let lengthHigh = -1
-  let partial: Uint8Array | undefined
-  let filled = 0
+  let partial: ByteCollector | undefined
+  let dueBytes = 0
   return (chunk) => {
     let at = 0
     while (at < chunk.length) {
       let message: Uint8Array | undefined
       if (partial !== undefined) {
-        const taken = Math.min(partial.length - filled, chunk.length - at)
-        partial.set(chunk.subarray(at, at + taken), filled)
-        filled += taken
+        const taken = Math.min(dueBytes, chunk.length - at)
+        partial.append(chunk.subarray(at, at + taken))
+        dueBytes -= taken
         at += taken
-        if (filled < partial.length) return undefined
-        message = partial
+        if (dueBytes > 0) {
+          onPartial(partial.length, dueBytes)
+          return undefined
+        }
+        message = Buffer.concat(partial.takeParts())
         partial = undefined
       } else if (lengthHigh === -1) lengthHigh = chunk[at++]!
       else {
@@ -152,8 +197,8 @@ export function makeFrameReader(
           message = chunk.subarray(at, at + length)
           at += length
         } else {
-          partial = new Uint8Array(length)
-          filled = 0
+          partial = new ByteCollector()
+          dueBytes = length
         }
       }
       if (message !== undefined && !onMessage(message) && at < chunk.length) return chunk.subarray(at)

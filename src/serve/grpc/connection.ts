@@ -5,6 +5,8 @@
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import { TokenBucket } from '../../base/token-bucket.ts'
+import type { Transfer } from '../../base/transfer-budget.ts'
+import type { Transfers } from '../../base/transfers.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Conn, ConnHandler } from '../../host/host.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
@@ -13,13 +15,13 @@ import type { RequestHead } from '../../wire/http2/messages.ts'
 import { ServerSession, type SessionHandler } from '../../wire/http2/session.ts'
 import type { Stream } from '../../wire/http2/stream.ts'
 import { GRPC_LIMITS } from './limits.ts'
-import { type CallOwner, type ServerState, StreamCall } from './stream-call.ts'
+import { type CallOwner, type ServerState, StreamCall, WINDOW_BYTES } from './stream-call.ts'
 
-/** Flow control window for requests. */
-const WINDOW_BYTES = 256 << 10
 const METADATA_BYTES_MAX = 64 << 10
 /** New calls are refused while this much response data is unsent. Fits many copies of a large service's instances. */
 const QUEUED_DATA_BYTES_MAX = 256 << 20
+/** The same, while the server's budget for responses is exceeded. */
+const CONGESTED_BYTES_MAX = 16 << 20
 /** Input is not read while this much of headers and control frames is unsent. */
 const QUEUED_FRAME_BYTES_MAX = 256 << 10
 /** Response data per write. With the frame that exceeds it, it fits a buffer of 128 KiB. */
@@ -38,10 +40,12 @@ export interface ConnectionOwner extends ServerState {
   onClosed(connection: GrpcConnection): void
 }
 
-export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, CallOwner {
+export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, CallOwner, Transfer {
   readonly server: ConnectionOwner
   readonly session: ServerSession<StreamCall>
   readonly remoteAddress: string
+  readonly client: string
+  readonly transfers: Transfers | undefined
   readonly #conn: Conn
   readonly #cancellations: TokenBucket
   readonly #stopMeter: () => void
@@ -56,16 +60,18 @@ export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, 
   #lastReadAt: Instant
   #pingedAt: Instant | undefined
 
-  constructor(server: ConnectionOwner, conn: Conn) {
+  constructor(server: ConnectionOwner, conn: Conn, transfers: Transfers | undefined) {
     const { streamsMax } = server.limits
     const { host, port } = conn.remote
     this.server = server
     this.remoteAddress = joinHostPort(host, port)
+    this.client = host
+    this.transfers = transfers
     this.#conn = conn
     this.#lastReadAt = server.host.now()
     this.#cancellations = new TokenBucket(streamsMax, CANCEL_BURST_ROUNDS * streamsMax, this.#lastReadAt)
     this.#stopMeter = server.meters.connection()
-    const options = { streamsMax, windowBytes: WINDOW_BYTES, headerListBytesMax: METADATA_BYTES_MAX }
+    const options = { streamsMax, windowBytes: WINDOW_BYTES, startsSmall: true, headerListBytesMax: METADATA_BYTES_MAX }
     this.session = new ServerSession(options, this)
     this.scheduleFlush()
   }
@@ -92,6 +98,7 @@ export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, 
   close(): void {
     this.#ended = true
     this.session.destroy()
+    this.#holdResponses()
     this.#stopMeter()
     this.server.onClosed(this)
   }
@@ -139,13 +146,26 @@ export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, 
     }
   }
 
+  movedBytes(): number {
+    return this.session.sentDataBytes
+  }
+
+  /** Cancels the calls whose responses wait for the client. */
+  shed(): boolean {
+    for (const { queuedBytes, handler } of this.session.streams.values()) if (queuedBytes > 0) handler?.cancelUnread()
+    this.#holdResponses()
+    return true
+  }
+
   onReady(): void {
     this.#ready = true
   }
 
   admits(): boolean {
     const { session, server } = this
-    const overloaded = session.queuedDataBytes >= QUEUED_DATA_BYTES_MAX
+    this.#holdResponses()
+    const bytesMax = this.transfers?.responses.isExceeded ? CONGESTED_BYTES_MAX : QUEUED_DATA_BYTES_MAX
+    const overloaded = session.queuedDataBytes >= bytesMax
     if (overloaded || session.streams.size + 1 >= server.limits.streamsMax) {
       server.reportLimit(GRPC_LIMITS.streams, { client: this.remoteAddress, max: server.limits.streamsMax })
     }
@@ -189,11 +209,16 @@ export class GrpcConnection implements ConnHandler, SessionHandler<StreamCall>, 
     this.#scheduled = false
     if (this.#ended) return
     if (session.hasOutput && (this.#writable || session.finished)) this.#write()
+    this.#holdResponses()
     if (session.finished) return this.#finish()
     this.#framesThisTick = 0
     // With too much output queued, `drain` schedules the next attempt.
     if (this.#paused && session.queuedFrameBytes < QUEUED_FRAME_BYTES_MAX) this.#readFrames()
     if (session.hasOutput && this.#writable) this.scheduleFlush()
+  }
+
+  #holdResponses(): void {
+    this.transfers?.responses.hold(this, this.session.queuedDataBytes)
   }
 
   #write(): void {

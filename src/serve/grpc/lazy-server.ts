@@ -43,14 +43,14 @@ export function lazyGrpcServer(
   })
 
   return {
-    accept(conn) {
+    accept(conn, isFromServer) {
       let handler: ConnHandler | undefined
       const buffered: ((to: ConnHandler) => void)[] = []
       const deliver = (event: (to: ConnHandler) => void) => (handler ? event(handler) : void buffered.push(event))
       function start(loaded: GrpcServer): void {
         if (stopped) return conn.destroy()
         conn.resume()
-        handler = guardedHandler(loaded.accept(conn), (error) => {
+        handler = guardedHandler(loaded.accept(conn, isFromServer), (error) => {
           contain('connection', error, { client: conn.remote.host })
           conn.destroy()
         })

@@ -1,5 +1,6 @@
 /** The limits of a gRPC server, and how reaching them is reported (docs/reference/grpc.md). */
 import type { Limit } from '../../base/limits.ts'
+import type { TransferLimits } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
 
 export interface GrpcLimits {
@@ -9,8 +10,8 @@ export interface GrpcLimits {
   handshakeMs: Millis
   /** Timeout of a call whose request is incomplete, or whose response is not being read. */
   stallMs: Millis
-  /** Memory budget for the incomplete request messages of all connections. */
-  requestBytesMax: number
+  /** The budgets for requests and for unread responses. By default they follow the memory limit. */
+  transfers?: TransferLimits
   /** A connection is pinged after it has been silent for `intervalMs`, and closed if it stays so for `timeoutMs`. */
   keepalive: { intervalMs: Millis; timeoutMs: Millis }
 }
@@ -20,7 +21,6 @@ export const DEFAULT_LIMITS: Omit<GrpcLimits, 'keepalive'> = {
   streamsMax: 2048,
   handshakeMs: 10_000,
   stallMs: 60_000,
-  requestBytesMax: 128 << 20,
 }
 
 export const GRPC_LIMITS = {
@@ -44,10 +44,6 @@ export const GRPC_LIMITS = {
   messageSize: {
     name: 'grpc_max_message_bytes',
     message: 'ended gRPC call: the request is too large; check the client',
-  },
-  requestMemory: {
-    name: 'grpc_request_memory',
-    message: 'ended gRPC call: too many large requests are arriving at once; the client should retry',
   },
   stall: {
     name: 'grpc_stall_timeout',

@@ -76,9 +76,11 @@ function setup(options: Partial<GrpcMethod> & { limits?: Partial<GrpcLimits>; op
     ),
   })
 
-  function connect(hello: Buffer = h2.HELLO) {
+  function connect(hello: Buffer = h2.HELLO, isFromServer = false) {
     const parser = new h2.ServerFrames()
     const frames: h2.ServerFrame[] = []
+    /** The streams that have got a window update. */
+    const credited: number[] = []
     const state = { closed: false, paused: false, reading: true }
     const close = () => {
       if (!state.closed) queueMicrotask(() => handler.close(undefined))
@@ -97,7 +99,7 @@ function setup(options: Partial<GrpcMethod> & { limits?: Partial<GrpcLimits>; op
         return state.reading
       },
     }
-    const handler = server.accept(conn as Conn)
+    const handler = server.accept(conn as Conn, isFromServer)
     handler.data(hello)
     /** @returns the server's frames since the last exchange, without settings and window updates */
     async function exchange(...input: Uint8Array[]): Promise<string[]> {
@@ -109,9 +111,11 @@ function setup(options: Partial<GrpcMethod> & { limits?: Partial<GrpcLimits>; op
         await new Promise(setImmediate)
       }
       const summaries = frames.splice(0).map(({ summary }) => summary)
+      for (const summary of summaries)
+        if (/^windowUpdate [^0]/.test(summary)) credited.push(Number(summary.split(' ')[1]))
       return summaries.filter((summary) => !/^(settings|windowUpdate)/.test(summary))
     }
-    return { state, handler, exchange, read, close }
+    return { state, handler, exchange, read, close, credited }
   }
 
   function advance(ms: number): void {
@@ -218,17 +222,49 @@ test('a client that floods without reading is no longer read', async () => {
 })
 
 test('incomplete requests share a memory budget, and time out', async () => {
-  const { connect, advance, events, logged } = setup({ limits: { requestBytesMax: 15_000 } })
+  const { connect, advance, events, logged } = setup({
+    limits: { transfers: { requestBytes: 40_000, responseBytes: 0 } },
+  })
   const [first, second] = [connect(), connect()]
-  const partial = msg('x'.repeat(10_000)).subarray(0, 9_000)
-  assert.deepEqual(await first.exchange(open(1), h2.data(1, partial), open(3)), [])
-  assert.match((await second.exchange(open(1), h2.data(1, partial)))[0]!, /grpc-status=8/)
-  await second.exchange(open(3), h2.data(3, msg('small')))
-  assert.deepEqual(events, ['close', 'small'])
+  const partial = (id: number) => [open(id), h2.data(id, msg('x'.repeat(10_000)).subarray(0, 9_000))]
+  assert.deepEqual(await first.exchange(...partial(1), open(3)), [])
+  assert.match((await second.exchange(...[1, 3, 5, 7].flatMap(partial)))[0]!, /^headers 1 .*grpc-status=8/)
+  assert.match((await first.read())[0]!, /grpc-status=8/)
+  await second.exchange(open(9), h2.data(9, msg('small')))
+  assert.deepEqual(events, ['close', 'close', 'small'])
   advance(65_000)
-  assert.equal((await first.read()).filter((line) => line.includes('grpc-status=4')).length, 2)
-  assert.deepEqual(await second.exchange(open(5), h2.data(5, partial)), [])
+  assert.equal((await second.read()).filter((line) => line.includes('grpc-status=4')).length, 3)
   assert.deepEqual(logged, ['grpc_request_memory', 'grpc_stall_timeout'])
+})
+
+test('a large request waits for its window until a stalled one is ended', async () => {
+  const transfers = { requestBytes: 600_000, responseBytes: 0 }
+  const { connect, advance, events } = setup({ messageBytesMax: 1 << 20, limits: { transfers } })
+  const { exchange, read, credited } = connect()
+  const request = msg('x'.repeat(80_000))
+  const pieces = (id: number, from: number, to: number) =>
+    Array.from({ length: to - from }, (_, i) =>
+      h2.data(id, request.subarray((from + i) * 16_384, (from + i + 1) * 16_384)),
+    )
+  await exchange(...[1, 3, 5].flatMap((id) => [open(id), ...pieces(id, 0, 3)]))
+  assert.deepEqual(credited, [1, 3])
+  advance(3_100)
+  assert.equal((await read()).filter((line) => line.includes('grpc-status=8')).length, 2)
+  assert.deepEqual(credited, [1, 3, 5])
+  await exchange(...pieces(5, 3, 5))
+  assert.equal(events.at(-1)?.length, 80_000)
+})
+
+test('over the budget, unread responses are cancelled, except those for another server', async () => {
+  const transfers = { requestBytes: 1 << 20, responseBytes: 100_000 }
+  const { connect, advance, calls, logged } = setup({ limits: { transfers } })
+  const [client, server] = [connect(), connect(h2.HELLO, true)]
+  for (const each of [client, server]) await each.exchange(open(1), h2.data(1, msg('a')))
+  for (const call of calls) call.send(new Uint8Array(1 << 20))
+  for (const each of [client, server]) await each.read()
+  advance(3_000)
+  assert.deepEqual([await client.read(), await server.read()], [['rstStream 1 8'], []])
+  assert.deepEqual(logged, ['grpc_response_memory'])
 })
 
 test('streams per connection and the rate of cancellations are limited', async () => {

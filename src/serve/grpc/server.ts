@@ -6,6 +6,7 @@
 import { containment } from '../../base/containment.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
+import { afterOn, makeTransfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
@@ -34,8 +35,12 @@ export interface GrpcServerOptions {
 }
 
 export interface GrpcServer {
-  /** Takes over a connection. @returns the handler for its events */
-  accept(conn: Conn): ConnHandler
+  /**
+   * Takes over a connection.
+   * @param isFromServer exempts it from the budgets for requests and unread responses
+   * @returns the handler for its events
+   */
+  accept(conn: Conn, isFromServer?: boolean): ConnHandler
   /** Ends all calls with UNAVAILABLE, and resolves when all connections are closed. Idempotent. */
   stop(): Promise<void>
 }
@@ -49,11 +54,12 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
   let stopping: Promise<void> | undefined
   let onEmpty = () => {}
 
+  const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
+  const transfers = makeTransfers('gRPC', reportLimit, afterOn(host), limits.transfers)
   const owner: ConnectionOwner = {
     ...{ host, limits, meters, observe, log },
-    reportLimit: limitReporter({ now: () => host.now(), metrics: host.metrics, log }),
+    reportLimit,
     contain: containment(host, log),
-    requestBytes: 0,
     methodAt(path) {
       if (stopping !== undefined) throw STOPPING
       const method = methodAt(path)
@@ -105,8 +111,8 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
   }
 
   return {
-    accept(conn) {
-      const connection = new GrpcConnection(owner, conn)
+    accept(conn, isFromServer) {
+      const connection = new GrpcConnection(owner, conn, isFromServer ? undefined : transfers)
       connections.add(connection)
       cancelSweep ??= host.wake(host.now() + sweepMs, sweep)
       if (stopping !== undefined) connection.destroy()

@@ -4,17 +4,22 @@ import { type Activity, startActivity } from '../../base/activity.ts'
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
+import type { ArrivingRequest } from '../../base/request-budget.ts'
+import { UNCOUNTED_BYTES_MAX } from '../../base/transfer-budget.ts'
+import type { Transfers } from '../../base/transfers.ts'
 import type { Instant } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { frameParts, GRPC, GrpcError, MessageReader, messageHeader } from '../../wire/grpc/frames.ts'
 import { ERROR } from '../../wire/http2/errors.ts'
 import type { RequestHead } from '../../wire/http2/messages.ts'
-import type { ServerSession } from '../../wire/http2/session.ts'
+import { FIRST_CREDIT_BYTES, type ServerSession } from '../../wire/http2/session.ts'
 import type { Stream, StreamHandler } from '../../wire/http2/stream.ts'
 import type { CallListener, FramedCall, GrpcMethod, ServerCall } from './call.ts'
 import { GRPC_LIMITS, type GrpcLimits } from './limits.ts'
 import { parseTimeout, statusOf } from './status.ts'
 
+/** Flow control window for requests. */
+export const WINDOW_BYTES = 256 << 10
 /** `send` reports backpressure from this many unsent bytes. */
 const HIGH_WATER_BYTES = 64 << 10
 /** Status messages can quote the request, and clients reject large trailers. */
@@ -48,20 +53,22 @@ export interface ServerState {
   readonly contain: Contain
   /** @throws GrpcError if the method is not served */
   methodAt(path: string): GrpcMethod<FramedCall>
-  /** The size of all incomplete request messages. */
-  requestBytes: number
 }
 
 export interface CallOwner {
   readonly server: ServerState
   readonly session: ServerSession<StreamCall>
   readonly remoteAddress: string
+  /** The address without the port. */
+  readonly client: string
+  /** The server's budgets; undefined if the connection is exempt. */
+  readonly transfers: Transfers | undefined
   scheduleFlush(): void
   /** The client has caused a call to end before its method did. */
   onCancelled(): void
 }
 
-export class StreamCall implements FramedCall, StreamHandler {
+export class StreamCall implements FramedCall, StreamHandler, ArrivingRequest {
   readonly #owner: CallOwner
   readonly #stream: Stream
   readonly #head: RequestHead
@@ -79,8 +86,10 @@ export class StreamCall implements FramedCall, StreamHandler {
   #cancelDeadline: Cancel | undefined
   #stopMeter: (() => void) | undefined
   #onStatus: ReturnType<CallObserver>
-  /** This call's share of `ServerState.requestBytes`. */
-  #requestBytes = 0
+  #receivedBytes = 0
+  /** The request is paused by its method, and by the budget. */
+  #isPaused = false
+  #mustWait = false
   /** Since when a request message has been due: the first one, or one that has begun. */
   #requestDueSince: Instant | undefined
   #writtenBytes = 0
@@ -105,6 +114,10 @@ export class StreamCall implements FramedCall, StreamHandler {
     return this.#owner.remoteAddress
   }
 
+  get client(): string {
+    return this.#owner.client
+  }
+
   get metadata(): Readonly<Record<string, string | undefined>> {
     if (this.#metadata !== undefined) return this.#metadata
     const metadata: Record<string, string> = Object.create(null)
@@ -116,8 +129,10 @@ export class StreamCall implements FramedCall, StreamHandler {
 
   /** Opens the method. */
   begin(): void {
-    const { server, session } = this.#owner
+    const { server } = this.#owner
     const { host } = server
+    this.#holdRequest(0)
+    if (this.#ended) return
     try {
       const method = server.methodAt(this.path)
       startActivity(this.#activity)
@@ -131,7 +146,7 @@ export class StreamCall implements FramedCall, StreamHandler {
       this.#requestDueSince = host.now()
       const opened = method.open(this)
       if (!(opened instanceof Promise)) return this.#onOpened(opened)
-      session.setPaused(this.#stream, true)
+      this.setPaused(true)
       opened.then(
         (listener) => this.#onOpened(listener),
         (error: unknown) => this.#fail(error),
@@ -179,12 +194,31 @@ export class StreamCall implements FramedCall, StreamHandler {
 
   setPaused(paused: boolean): void {
     if (this.#ended) return
-    this.#owner.session.setPaused(this.#stream, paused)
+    this.#isPaused = paused
+    this.#owner.session.setPaused(this.#stream, paused || this.#mustWait)
     this.#owner.scheduleFlush()
   }
 
   setMessageBytesMax(bytes: number): void {
     if (this.#reader !== undefined) this.#reader.bytesMax = bytes
+  }
+
+  movedBytes(): number {
+    return this.#receivedBytes
+  }
+
+  shed(): boolean {
+    this.end(NO_MEMORY)
+    return true
+  }
+
+  resume(): void {
+    this.#setMustWait(false)
+  }
+
+  cancelUnread(): void {
+    this.#error ??= UNREAD
+    this.cancel()
   }
 
   /** Called periodically. Ends the call if the client has stalled. */
@@ -195,12 +229,12 @@ export class StreamCall implements FramedCall, StreamHandler {
     const bytes = this.#writtenBytes - queuedBytes
     if (queuedBytes === 0) this.#progress = undefined
     else if (this.#progress?.bytes !== bytes) this.#progress = { bytes, at: now }
+    if (this.#mustWait) this.#requestDueSince = now
     const isUnread = now - (this.#progress?.at ?? now) >= stallMs
     if (!isUnread && now - (this.#requestDueSince ?? now) < stallMs) return
     server.reportLimit(GRPC_LIMITS.stall, { client, method: this.path })
-    if (!isUnread) return this.end(REQUEST_TIMEOUT)
-    this.#error ??= UNREAD
-    this.cancel()
+    if (isUnread) this.cancelUnread()
+    else this.end(REQUEST_TIMEOUT)
   }
 
   onData(data: Buffer): void {
@@ -217,14 +251,10 @@ export class StreamCall implements FramedCall, StreamHandler {
       return this.#abort(statusOf(error))
     }
     if (messages.length > 0) this.#requestDueSince = undefined
-    this.#setRequestBytes(reader.heldBytes)
-    if (reader.isWithinMessage) {
-      this.#requestDueSince ??= server.host.now()
-      if (reader.heldBytes > 0 && server.requestBytes > server.limits.requestBytesMax) {
-        server.reportLimit(GRPC_LIMITS.requestMemory, { client, max: server.limits.requestBytesMax })
-        return this.#abort(NO_MEMORY)
-      }
-    }
+    if (reader.isWithinMessage) this.#requestDueSince ??= server.host.now()
+    this.#receivedBytes += data.length
+    this.#holdRequest(reader.heldBytes)
+    if (this.#ended) return
     this.#listener?.progress?.()
     for (const message of messages) {
       if (this.#listener === undefined) this.#held.push(message)
@@ -257,8 +287,7 @@ export class StreamCall implements FramedCall, StreamHandler {
     for (const message of this.#held.splice(0)) this.#deliver(() => listener.message(message))
     if (stream.requestEnded) this.onEnd()
     if (stream.queuedBytes === 0) this.onDrain()
-    this.#owner.session.setPaused(stream, false)
-    this.#owner.scheduleFlush()
+    this.setPaused(false)
   }
 
   #deliver(event: (listener: CallListener) => void): void {
@@ -288,9 +317,21 @@ export class StreamCall implements FramedCall, StreamHandler {
     this.#owner.session.sendHeaders(this.#stream, fields, false)
   }
 
-  #setRequestBytes(bytes: number): void {
-    this.#owner.server.requestBytes += bytes - this.#requestBytes
-    this.#requestBytes = bytes
+  /** Counts the incomplete message, and large metadata. This can end the call. */
+  #holdRequest(messageBytes: number): void {
+    const requests = this.#owner.transfers?.requests
+    if (requests === undefined) return
+    const metadataBytes = this.#head.bytes
+    const bytes = messageBytes + (metadataBytes > UNCOUNTED_BYTES_MAX ? metadataBytes : 0)
+    const isLarge = messageBytes >= FIRST_CREDIT_BYTES
+    if (!isLarge) requests.hold(this, bytes)
+    this.#setMustWait(isLarge && !requests.receive(this, bytes, WINDOW_BYTES))
+  }
+
+  #setMustWait(mustWait: boolean): void {
+    if (mustWait === this.#mustWait) return
+    this.#mustWait = mustWait
+    this.setPaused(this.#isPaused)
   }
 
   #release(status: number): void {
@@ -298,7 +339,7 @@ export class StreamCall implements FramedCall, StreamHandler {
     this.#reader = undefined
     this.#held = []
     this.#requestDueSince = undefined
-    this.#setRequestBytes(0)
+    this.#owner.transfers?.requests.hold(this, 0)
     this.#cancelDeadline?.()
     this.#stopMeter?.()
     this.#onStatus?.(status)

@@ -41,6 +41,11 @@ export interface SessionOptions {
   streamsMax: number
   /** The receive window of each stream, and of the connection; more than the default of 65,535. */
   windowBytes: number
+  /**
+   * Streams start with the default window, and get `windowBytes` once half of it is used, unless they are paused. This
+   * bounds what a peer can send unasked on many streams.
+   */
+  startsSmall?: boolean
   /** Maximum decoded size of a request's headers. A larger request gets a 431. */
   headerListBytesMax: number
 }
@@ -63,6 +68,12 @@ export interface SessionHandler<Handler extends StreamHandler> {
  * the final GOAWAY is sent. `destroyed`: no stream is left, and input is ignored.
  */
 type Phase = 'open' | 'notified' | 'draining' | 'destroyed'
+
+/** With `startsSmall`, a stream's window is not credited before it has received this much. */
+export const FIRST_CREDIT_BYTES = DEFAULT_WINDOW_BYTES >> 1
+
+const initialWindowBytes = ({ startsSmall, windowBytes }: SessionOptions) =>
+  startsSmall ? DEFAULT_WINDOW_BYTES : windowBytes
 
 /** All methods that take a stream ignore a closed one. */
 export class ServerSession<Handler extends StreamHandler = StreamHandler> {
@@ -89,7 +100,7 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
     this.#blocks = new HeaderBlocks(options.headerListBytesMax)
     this.#writer.settings([
       [SETTING.maxConcurrentStreams, options.streamsMax],
-      [SETTING.initialWindowSize, options.windowBytes],
+      [SETTING.initialWindowSize, initialWindowBytes(options)],
       [SETTING.maxHeaderListSize, Math.min(options.headerListBytesMax, 2 ** 32 - 1)],
     ])
     this.#writer.windowUpdate(0, options.windowBytes - DEFAULT_WINDOW_BYTES)
@@ -310,6 +321,9 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
     const head = parseRequest(fields)
     if (head === undefined || (endStream && head.contentLength)) return this.#streamError(id, ERROR.protocol)
     stream.bytesDue = head.contentLength
+    const initialBytes = initialWindowBytes(this.#options)
+    stream.unacknowledgedBytes = this.#options.windowBytes - initialBytes
+    stream.creditAtBytes = stream.unacknowledgedBytes + (initialBytes >> 1)
     this.#streams.set(id, stream)
     this.#guard.onRequest()
     this.#handler.onRequest(stream, head)
@@ -345,10 +359,11 @@ export class ServerSession<Handler extends StreamHandler = StreamHandler> {
   }
 
   #creditWindow(stream: Stream): void {
-    if (stream.unacknowledgedBytes < this.#options.windowBytes / 2) return
+    if (stream.unacknowledgedBytes < stream.creditAtBytes) return
     if (stream.paused || stream.closed || stream.requestEnded) return
     this.#writer.windowUpdate(stream.id, stream.unacknowledgedBytes)
     stream.unacknowledgedBytes = 0
+    stream.creditAtBytes = this.#options.windowBytes >> 1
   }
 
   #endRequest(stream: Stream): void {

@@ -29,6 +29,8 @@ export class Stream<Handler extends StreamHandler = StreamHandler> {
   bytesDue: number | undefined
   /** Bytes received that the peer's window has not been credited for. */
   unacknowledgedBytes = 0
+  /** The window is credited when they reach this. */
+  creditAtBytes = 0
   /** The peer's window is not credited for now. */
   paused = false
 

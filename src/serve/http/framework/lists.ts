@@ -4,7 +4,7 @@
  */
 import { sizeOf } from '../../../base/heap-size.ts'
 import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
-import type { SizedResponse } from '../../../host/http-server/transfers.ts'
+import type { SizedResponse } from '../../../host/http-server/stream-bytes.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { type Depth, inside, jsonArray, lineBreak } from '../../../wire/json/json.ts'
 import { BodyCache } from './cached-body.ts'
