@@ -9,6 +9,7 @@ import type { Log } from '../../base/log.ts'
 import type { ServerId } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
+import type { LogSize } from '../../core/raft/log.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -17,7 +18,7 @@ import type { Disk, Host } from '../../host/host.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { isAtLeast, watchMemory } from '../telemetry/memory.ts'
+import { watchMemory } from '../telemetry/memory.ts'
 import { restoreMeter } from '../telemetry/raft-meters.ts'
 import { findUnreadableEntry } from './apply.ts'
 import { limitGrowth } from './growth.ts'
@@ -87,7 +88,9 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = disposables.adopt(makeStore(rows), close)
-  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
+  let logSize: (() => LogSize) | undefined
+  const raftLog = () => logSize?.()
+  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, raftLog, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
@@ -108,6 +111,7 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
     saved,
     now: host.now(),
   })
+  logSize = raft.logSize
   const { logDisk, snapshots, retained, chunks } = opened
   const state = { host, store, snapshots, retained, chunks }
   const installs = { ...state, restored, replica: () => replica }
@@ -138,12 +142,11 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
-  const isMemoryFull = () => isAtLeast(memory.pressure(), 'full')
   disposables.defer(
     startSnapshotter({
       ...state,
       logDisk,
-      isMemoryFull,
+      logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
       config: snapshotSettings,
       replica,
       log: log.named('snapshot'),

@@ -1,6 +1,7 @@
 /** Takes periodic snapshots, to keep the log short and restarts fast. */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { LogSize } from '../../core/raft/log.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host, LogDisk, SnapshotDisk } from '../../host/host.ts'
 import { encodeState } from '../../wire/archive/snapshot.ts'
@@ -41,13 +42,14 @@ export interface SnapshotterDeps {
   snapshots: SnapshotDisk
   retained: RetainedSnapshots
   chunks: ChunkAssembler
-  isMemoryFull?(): boolean
+  /** The log in memory, and the room for it. Beyond that, a snapshot is taken at once. */
+  logMemory?: { size(): LogSize; bytesMax(): number }
   log: Log
 }
 
 /** @returns a stop function, which resolves when any snapshot in progress has finished */
 export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
-  const { config, host, replica, logDisk, log, isMemoryFull = () => false } = deps
+  const { config, host, store, replica, logDisk, log, logMemory } = deps
   const meters = snapshotMeters(host.metrics)
   let running: Promise<void> = Promise.resolve()
   let cancel: Cancel = () => {}
@@ -55,17 +57,15 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   let pauseMs = 0
   let deferrals = 0
   let failed: { entries: number; retryAt: number } | undefined
-  /**
-   * Whether a snapshot has dropped the trailing log entries since memory became full, in which case another would free
-   * nothing.
-   */
-  let isTrimmed = false
+  let isRunning = false
+  let isCheckEarly = false
+
+  const isLogTooLarge = () => logMemory !== undefined && logMemory.size().bytes > logMemory.bytesMax()
 
   function due(): boolean {
-    if (!isMemoryFull()) isTrimmed = false
     const { entries, bytes } = replica.sinceSnapshot()
     if (failed?.entries === entries && host.now() < failed.retryAt) return false
-    if (failed !== undefined || replica.isDiskFull() || (isMemoryFull() && !isTrimmed)) return entries > 0
+    if (failed !== undefined || replica.isDiskFull() || isLogTooLarge()) return entries > 0
     if (entries < config.raftSnapshotThreshold && bytes < LOG_BYTES_MAX) return false
     deferrals = deps.chunks.pending().length > 0 && deferrals < DEFERRALS_MAX ? deferrals + 1 : 0
     return deferrals === 0
@@ -74,8 +74,11 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
   function snapshot(): Promise<void> {
     const isFull = replica.isDiskFull()
     const trailingLogs = () => {
-      isTrimmed = isMemoryFull()
-      return isFull || isTrimmed ? 0 : config.raftTrailingLogs
+      const { raftTrailingLogs } = config
+      if (isFull) return 0
+      if (logMemory === undefined || raftTrailingLogs === undefined) return raftTrailingLogs
+      // Half of the room, so that the next snapshot is not due at once.
+      return Math.min(raftTrailingLogs, logMemory.size().entriesWithin(logMemory.bytesMax() / 2))
     }
     const take = () => takeSnapshot({ ...deps, meters, trailingLogs }, isFull)
     return isFull && logDisk.withReserve !== undefined ? logDisk.withReserve(take) : take()
@@ -88,27 +91,42 @@ export function startSnapshotter(deps: SnapshotterDeps): () => Promise<void> {
       replica.isDiskFull() ? DISK_FULL_CHECK_INTERVAL_MS_MAX : CHECK_INTERVAL_MS_MAX,
     )
     const wait = Math.max(interval * (1 + host.random.float()), pauseMs)
-    cancel = host.wake(host.now() + wait, () => {
-      pauseMs = 0
-      if (!due()) return schedule()
-      const startedAt = host.now()
-      const { entries } = replica.sinceSnapshot()
-      failed = undefined
-      running = snapshot()
-        .catch((error: unknown) => {
-          failed = { entries, retryAt: host.now() + RETRY_MS }
-          log.error('failed to take snapshot', { error: messageOf(error) })
-        })
-        .then(() => {
-          pauseMs = (host.now() - startedAt) * PAUSE_FACTOR
-          schedule()
-        })
-    })
+    cancel = host.wake(host.now() + wait, check)
+  }
+
+  function check(): void {
+    isCheckEarly = false
+    pauseMs = 0
+    if (!due()) return schedule()
+    const startedAt = host.now()
+    const { entries } = replica.sinceSnapshot()
+    failed = undefined
+    isRunning = true
+    running = snapshot()
+      .catch((error: unknown) => {
+        failed = { entries, retryAt: host.now() + RETRY_MS }
+        log.error('failed to take snapshot', { error: messageOf(error) })
+      })
+      .then(() => {
+        isRunning = false
+        pauseMs = (host.now() - startedAt) * PAUSE_FACTOR
+        schedule()
+      })
+  }
+
+  /** Large writes can fill the memory between two periodic checks. */
+  function checkEarly(): void {
+    if (isRunning || isCheckEarly || failed !== undefined || !isLogTooLarge()) return
+    isCheckEarly = true
+    cancel()
+    cancel = host.wake(host.now(), check)
   }
 
   schedule()
+  const unsubscribe = store.onCommit(checkEarly)
   return () => {
     stopped = true
+    unsubscribe()
     cancel()
     return running
   }

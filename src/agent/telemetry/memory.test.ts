@@ -12,6 +12,7 @@ const MB = 1 << 20
 function setUp() {
   const state = { now: 0, heap: 10, buffers: 0, free: 0, collections: 0, collected() {} }
   const timers = new Set<{ at: number; run(): void }>()
+  const raftLog = { bytes: 0, droppedBytes: 0 }
   const records: LogRecord[] = []
   const caches = new CacheBudget(0)
   const watch = watchMemory({
@@ -37,6 +38,7 @@ function setUp() {
     config: { memoryLimitMb: 100 },
     onReload() {},
     caches,
+    raftLog: () => raftLog,
     rows: { freeBytes: () => state.free * MB, reclaim: () => false },
     log: makeLog(
       'agent',
@@ -54,7 +56,7 @@ function setUp() {
     advance(50)
     return watch.pressure()
   }
-  return { state, timers, records, watch, caches, advance, liveAt }
+  return { state, raftLog, timers, records, watch, caches, advance, liveAt }
 }
 
 test('garbage triggers a collection without raising the pressure', () => {
@@ -95,6 +97,18 @@ test('caches get an eighth of the limit, and are dropped before memory counts as
   assert.ok(records.every(({ level }) => level !== 'error'))
   assert.deepEqual([liveAt(73), caches.bytesMax < MB], ['high', true])
   assert.deepEqual([liveAt(50), caches.bytesMax], ['normal', 12.5 * MB])
+})
+
+test('the Raft log gets the room until the warning, and up to a fifth of the limit it causes no refusal', () => {
+  const { state, raftLog, watch, liveAt } = setUp()
+  state.buffers = 35
+  raftLog.bytes = 35 * MB
+  assert.deepEqual([liveAt(10), watch.logBytesMax()], ['normal', 40 * MB])
+  assert.deepEqual([liveAt(60), watch.logBytesMax()], ['high', (100 * MB) / 32])
+  // A collection that began before the compaction does not free the entries.
+  Object.assign(raftLog, { bytes: 0, droppedBytes: 35 * MB })
+  assert.equal(liveAt(60), 'high')
+  assert.equal(liveAt(50), 'full')
 })
 
 test('a full server keeps requesting collections, and memory of deleted values counts as free', () => {

@@ -1,7 +1,7 @@
 /**
  * Tracks live memory against the agent's limit. Every server holds the same state, so a state that outgrew the limit would abort
  * all of them together: the leader stops accepting growth before that (raft/growth.ts).
- * It also sets the budgets of transfers and caches, and drops the caches before the leader refuses anything.
+ * It also sets the budgets of transfers, caches and the Raft log, so that these give way before the leader refuses anything.
  *
  * Only a full collection tells live data from garbage, so the estimate rises only after one. V8 collects more often as the heap
  * nears its own limit; for a lower limit, and to notice deletions, a collection is requested.
@@ -10,6 +10,7 @@ import { CACHES, type CacheBudget } from '../../base/cache-budget.ts'
 import type { Fields, Log } from '../../base/log.ts'
 import { TRANSFER_LIMITS, transferLimitsOf } from '../../base/transfer-budget.ts'
 import type { Millis } from '../../base/units.ts'
+import type { LogSize } from '../../core/raft/log.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import type { Host } from '../../host/host.ts'
 import type { MemoryUsage } from '../../host/process/memory.ts'
@@ -26,6 +27,11 @@ export const MEMORY_SHARE = 0.75
 export const CACHE_SHARE = 1 / 8
 /** What remains of it once memory has been full: enough for the tokens and filters in use. */
 const REDUCED_CACHE_SHARE = 1 / 128
+
+/** The Raft log may always take this fraction of the limit before a snapshot shortens it. */
+const LOG_SHARE_MIN = 1 / 32
+/** The log does not count as used up to this fraction, so that writes go on while that snapshot is taken. */
+const UNCOUNTED_LOG_SHARE = 1 / 5
 
 /**
  * Memory pressure levels, in rising order. `high` only warns; `full` rejects writes that add rows to the state store;
@@ -46,6 +52,7 @@ const SWEEP_MS: Millis = 50
 const WARN_INTERVAL_MS: Millis = 300_000
 const RECLAIM_SLICE_MS: Millis = 2
 const MB = 1 << 20
+const NO_LOG = { bytes: 0, droppedBytes: 0 }
 
 export interface MemoryWatchDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
@@ -53,19 +60,23 @@ export interface MemoryWatchDeps {
   onReload: OnReload
   /** The state store, on servers. */
   rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
+  /** The Raft log, on servers, once it is loaded. */
+  raftLog?(): Pick<LogSize, 'bytes' | 'droppedBytes'> | undefined
   caches?: CacheBudget
   log: Log
 }
 
 export interface MemoryWatch {
   pressure(): Pressure
+  /** The room for the Raft log: what remains until the pressure would be high. */
+  logBytesMax(): number
   stop(): void
 }
 
 export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
-  const { host, config, onReload, rows, caches = CACHES, log } = deps
+  const { host, config, onReload, rows, raftLog, caches = CACHES, log } = deps
   const { memory, metrics } = host
-  if (memory === undefined) return { pressure: () => 'normal', stop() {} }
+  if (memory === undefined) return { pressure: () => 'normal', logBytesMax: () => Number.POSITIVE_INFINITY, stop() {} }
   const heapLimit = memory.heapLimitBytes()
   const limitOf = (mb: number) => (mb > 0 ? mb * MB : Math.floor(memory.totalBytes() * MEMORY_SHARE))
   let limit = limitOf(config.memoryLimitMb)
@@ -80,9 +91,13 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
   const shareOf = ({ heapBytes, bufferBytes }: MemoryUsage) =>
     Math.max(heapBytes / heapLimit, (heapBytes + bufferBytes) / limit)
 
+  /** Entries that were dropped since the last collection can survive the next one, if it had already begun. */
+  let collectedLogBytes = 0
   const measure = (): MemoryUsage => {
     const { heapBytes, bufferBytes } = memory.usage()
-    return { heapBytes, bufferBytes: Math.max(0, bufferBytes - (rows?.freeBytes() ?? 0)) }
+    const { bytes, droppedBytes } = raftLog?.() ?? NO_LOG
+    const logBytes = Math.min(bytes + droppedBytes - collectedLogBytes, limit * UNCOUNTED_LOG_SHARE)
+    return { heapBytes, bufferBytes: Math.max(0, bufferBytes - logBytes - (rows?.freeBytes() ?? 0)) }
   }
 
   function pressureOf(usage: MemoryUsage): Pressure {
@@ -104,6 +119,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
     const before = pressure
     live = fitCaches(usage)
     pressure = pressureOf(live)
+    TRANSFER_LIMITS.isMemoryFull = isAtLeast(pressure, 'full')
     if (pressure === before && (pressure === 'normal' || host.now() < warnAt)) return
     warnAt = host.now() + WARN_INTERVAL_MS
     logPressure(log, pressure, rows !== undefined, {
@@ -138,6 +154,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
   let cancelSweep = () => {}
   const unsubscribe = memory.onCollected(() => {
     const collected = measure()
+    collectedLogBytes = (raftLog?.() ?? NO_LOG).droppedBytes
     cancelSweep()
     if (isAtLeast(pressure, pressureOf(collected))) update(collected)
     else cancelSweep = host.wake(host.now() + SWEEP_MS, () => update(lowerOf(collected, measure())))
@@ -155,6 +172,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
 
   return {
     pressure: () => pressure,
+    logBytesMax: () => Math.max(limit * LOG_SHARE_MIN, limit * THRESHOLDS.high - live.heapBytes - live.bufferBytes),
     stop() {
       cancelPoll()
       cancelSweep()

@@ -73,6 +73,21 @@ suite('the log', () => {
     assert.equal(log.lastIndex, 1)
   })
 
+  test('keeps count of its bytes, and of those that it has dropped', () => {
+    const entries = [1000, 100, 10, 1].map((size, n) => command(n + 1, 1, 'x'.repeat(size)))
+    const log = new RaftLog(0, 0, entries.slice(0, 3))
+    log.append(entries[3]!)
+    assert.deepEqual(
+      [0, 11, 1110, 1111].map((bytes) => log.entriesWithin(bytes)),
+      [0, 2, 3, 4],
+    )
+    log.compactTo(1)
+    log.truncateFrom(4)
+    assert.deepEqual([log.bytes, log.droppedBytes], [110, 1001])
+    log.reset(9, 1)
+    assert.deepEqual([log.bytes, log.droppedBytes], [0, 1111])
+  })
+
   test('limits batches by count and size, but returns at least one entry', () => {
     const log = new RaftLog(
       0,

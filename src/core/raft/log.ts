@@ -14,7 +14,20 @@ export function endsBefore(a: LogEnd, b: LogEnd): boolean {
   return a.term === b.term ? a.index < b.index : a.term < b.term
 }
 
-export class RaftLog {
+/** The memory that a log's entries take with their data. */
+export interface LogSize {
+  readonly bytes: number
+  /** The sum over all entries that were ever removed. */
+  readonly droppedBytes: number
+  /** How many of the last entries fit into `bytesMax`. */
+  entriesWithin(bytesMax: number): number
+}
+
+const dataBytes = (entries: readonly Entry[]) => entries.reduce((sum, { data }) => sum + data.length, 0)
+
+export class RaftLog implements LogSize {
+  bytes: number
+  droppedBytes = 0
   /** Index just before the first entry; 0 if nothing has been compacted. */
   private base: Index
   /** Term at `base`; undefined if that entry was compacted before this process started. */
@@ -25,6 +38,7 @@ export class RaftLog {
     this.base = base
     this.baseTerm = baseTerm
     this.entries = entries
+    this.bytes = dataBytes(entries)
     assert(entries.length > 0 || baseTerm !== undefined, 'an empty log needs a base term')
     for (let i = 0; i < entries.length; i++) assert(entries[i]!.index === base + 1 + i, 'log entries have a gap')
   }
@@ -77,15 +91,25 @@ export class RaftLog {
     return this.entries.slice(start, end)
   }
 
+  entriesWithin(bytesMax: number): number {
+    if (this.bytes <= bytesMax) return this.entries.length
+    let count = 0
+    for (let bytes = 0; ; count++) {
+      bytes += this.entries[this.entries.length - 1 - count]!.data.length
+      if (bytes > bytesMax) return count
+    }
+  }
+
   append(entry: Entry): void {
     assert(entry.index === this.base + this.entries.length + 1, 'appended entry does not follow the last one')
     this.entries.push(entry)
+    this.bytes += entry.data.length
   }
 
   /** Drops the entries from `index` on. */
   truncateFrom(index: Index): void {
     assert(index > this.base, 'truncation below the first entry')
-    this.entries.length = Math.min(this.entries.length, index - this.base - 1)
+    this.onDropped(dataBytes(this.entries.splice(index - this.base - 1)))
   }
 
   /** Drops the entries up to and including `index`, which must be present. */
@@ -93,13 +117,14 @@ export class RaftLog {
     if (index <= this.base) return
     const term = this.termAt(index)
     assert(term !== undefined, 'compaction beyond the last entry')
-    this.entries.splice(0, index - this.base)
+    this.onDropped(dataBytes(this.entries.splice(0, index - this.base)))
     this.base = index
     this.baseTerm = term
   }
 
   /** Drops all entries and continues after a snapshot's last index and term. */
   reset(index: Index, term: Term): void {
+    this.onDropped(this.bytes)
     this.entries = []
     this.base = index
     this.baseTerm = term
@@ -114,5 +139,10 @@ export class RaftLog {
     let at = index
     while (at > floor && at > this.base && this.termAt(at) === term) at--
     return at
+  }
+
+  private onDropped(bytes: number): void {
+    this.bytes -= bytes
+    this.droppedBytes += bytes
   }
 }

@@ -12,6 +12,7 @@
  * See the Raft paper (Ongaro and Ousterhout, 2014); Ongaro's thesis for pre-vote (9.6), transfer (3.10), membership
  * changes (4) and reads (6.4); and docs/internals/raft.md for hashicorp/raft's wire behaviour.
  */
+
 import { assert, unreachable } from '../../base/assert.ts'
 import type { Core } from '../../base/core.ts'
 import type { Index, Instant, Millis, Term } from '../../base/units.ts'
@@ -40,6 +41,7 @@ import {
   transferLeadership,
   verify,
 } from './leader-requests.ts'
+import type { LogSize } from './log.ts'
 import type {
   Configuration,
   RaftEffect,
@@ -95,6 +97,7 @@ export interface Raft extends Core<RaftInput, RaftEffect> {
   voterSilenceMs(now: Instant): Millis[]
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
+  logSize(): LogSize
 }
 
 export function makeRaft(options: RaftOptions): Raft {
@@ -109,6 +112,7 @@ export function makeRaft(options: RaftOptions): Raft {
     lastContact: (now) => lastContact(raft, now),
     voterSilenceMs: (now) => voterSilenceMs(raft, now),
     isCaughtUp: () => isCaughtUp(raft),
+    logSize: () => raft.log,
   }
 }
 

@@ -102,7 +102,7 @@ test("a catalog that would outgrow V8's heap does not abort the server", { timeo
   }
 })
 
-test('the log that is retained for followers is dropped when memory is full', { timeout: 400_000 }, async (t) => {
+test('the log that is retained for followers is dropped before a write is refused', { timeout: 400_000 }, async (t) => {
   const folder = tempFolder(t)
   const ports = [await freePorts(), await freePorts()]
   const agents = await Promise.all(
@@ -121,15 +121,13 @@ test('the log that is retained for followers is dropped when memory is full', { 
   try {
     // One key, so that only the log grows.
     const value = 'x'.repeat(400_000)
-    await until('memory is full', async () => {
-      await Promise.all(Array.from({ length: 8 }, () => put('same', value)))
-      return agents.every((agent) => agent.output().includes('memory is full'))
-    })
-    // A server that dropped its log early has grown a new one meanwhile, which may stay until memory is full again.
-    await until('the log is dropped', async () =>
-      (await Promise.all(agents.map((agent) => gauge(agent, 'memory_utilization')))).every((share) => share < 0.8),
-    )
-    await until('a new key is accepted', async () => (await put('new', 'x')).status === 200)
+    await until('there is a leader', async () => (await put('same', value)).status === 200)
+    // Twice the limit in all.
+    for (let round = 0; round < 125; round++) {
+      const responses = await Promise.all(Array.from({ length: 8 }, () => put('same', value)))
+      for (const { status, body } of [...responses, await put(`new/${round}`, 'x')]) assert.equal(status, 200, body)
+    }
+    for (const agent of agents) assert.doesNotMatch(agent.output(), /memory is full/)
   } finally {
     await Promise.all(agents.map((agent) => agent.kill()))
   }
