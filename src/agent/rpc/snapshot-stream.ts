@@ -10,6 +10,7 @@ import type { Millis } from '../../base/units.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { SnapshotCaller, SnapshotRequest, SnapshotResponse } from '../../model/snapshot.ts'
+import { verifyingGzip } from '../../wire/archive/gzip.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { ValueScanner } from '../../wire/msgpack/stream.ts'
 import { shortError } from '../../wire/rpc/rpc.ts'
@@ -221,7 +222,9 @@ export async function requestSnapshot(
     // Close the connection if the caller does not start reading the archive, as when its own client has disconnected.
     // It would otherwise leak, since a paused connection does not see the server's FIN.
     if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
-    return { meta, archive: closing(conn, after(first, chunks), () => cancelUnread?.()) }
+    // A server that gives up closes the connection just as at the archive's end.
+    const saved = Op === 'save' ? verifyingGzip(after(first, chunks)) : after(first, chunks)
+    return { meta, archive: closing(conn, saved, () => cancelUnread?.()) }
   } catch (error) {
     conn.destroy()
     if (error instanceof ConsulError) throw error

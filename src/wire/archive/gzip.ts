@@ -9,6 +9,8 @@ const HEADER_BYTES = 10
 /** Largest body that is compressed synchronously. Compressing this much takes well under a millisecond. */
 const SYNC_BYTES_MAX = 32 << 10
 
+/** Output that is only discarded comes in large pieces, each of which costs the main thread a callback. */
+const VERIFIED_CHUNK_BYTES = 256 << 10
 /** Up to this size, setting up zlib's default window and tables costs as much as compressing. */
 const SMALL_BYTES_MAX = 4 << 10
 const SMALL_OPTIONS = { windowBits: 13, memLevel: 6, chunkSize: SMALL_BYTES_MAX }
@@ -55,6 +57,35 @@ export function acceptsGzip(header: string | undefined): boolean {
     return weight === undefined || Number(weight.slice(2)) > 0
   }
   return false
+}
+
+/** Passes compressed chunks on unchanged, and throws if they turn out to be truncated or corrupt. */
+export async function* verifyingGzip(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const plain = zlib().createGunzip({ chunkSize: VERIFIED_CHUNK_BYTES })
+  let failure: Error | undefined
+  let resume = (): void => {}
+  const waitFor = async (start: () => void): Promise<void> => {
+    if (!plain.closed) {
+      await new Promise<void>((resolve) => {
+        resume = resolve
+        start()
+      })
+    }
+    if (failure !== undefined) throw failure
+  }
+  plain.on('error', (error) => {
+    failure = error
+  })
+  plain.on('close', () => resume()).resume()
+  try {
+    for await (const chunk of chunks) {
+      await waitFor(() => plain.write(chunk, () => resume()))
+      yield chunk
+    }
+    await waitFor(() => plain.end())
+  } finally {
+    plain.destroy()
+  }
 }
 
 /**
