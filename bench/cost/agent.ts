@@ -113,9 +113,6 @@ export class ProbedAgent {
 
   #loss(status: number | string | null): AgentLost {
     if (this.#frozen) return new AgentLost('freeze', `the ${this.name} did not respond for ${FROZEN_MS} ms of CPU time`)
-    return new AgentLost(
-      'crash',
-      `the ${this.name} exited with ${status}: ${this.#exception ?? this.#output.slice(-700)}`,
-    )
+    return new AgentLost('crash', `the ${this.name} exited with ${status}: ${this.#exception ?? this.#output}`)
   }
 }

@@ -19,7 +19,7 @@ export interface ProbeReplies {
   liveBytes: number
   ping: true
   startProfile: true
-  /** The call stacks that took longest. */
+  /** The call stacks of the longest pause. */
   stopProfile: string[]
 }
 
@@ -41,13 +41,18 @@ function threadCpuMs(): number {
   return (user + system) / 1000
 }
 
+const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
+
 const pauses: Pause[] = []
+/** Since the profiler was started. */
+let longest = NO_PAUSE
 let last = { clockMs: clockMs(), cpuMs: threadCpuMs() }
 
 function tick(): void {
   const now = { clockMs: clockMs(), cpuMs: threadCpuMs() }
   const cpuMs = now.cpuMs - last.cpuMs
   if (cpuMs >= RECORDED_MS_MIN) pauses.push({ fromMs: last.clockMs, toMs: now.clockMs, cpuMs })
+  if (cpuMs > longest.cpuMs) longest = { fromMs: last.clockMs, toMs: now.clockMs, cpuMs }
   last = now
 }
 
@@ -61,7 +66,14 @@ function collect(): void {
 async function reply(what: keyof ProbeReplies): Promise<ProbeReplies[typeof what]> {
   tick()
   if (what === 'ping') return true
-  if (what === 'startProfile' || what === 'stopProfile') return (await import('./profile.ts'))[what]()
+  if (what === 'startProfile') {
+    await (await import('./profile.ts')).startProfile()
+    // Starting the profiler is a pause of its own.
+    tick()
+    longest = NO_PAUSE
+    return true
+  }
+  if (what === 'stopProfile') return (await import('./profile.ts')).stopProfile(longest)
   if (what === 'pauses') return pauses.splice(0)
   collect()
   await delay(SWEEP_MS)
