@@ -66,3 +66,15 @@ suite('resumable', () => {
     assert.equal(outer.result, '(1 (2))')
   })
 })
+
+test('a computation finishes even if its loops cannot be resumed', () => {
+  const long = () => Array.from({ length: 1000 }, (_, n) => n)
+  const [first, second] = [long(), long()]
+  const seen = { leaves: 0 }
+  for (const compute of [() => render(long(), seen), () => render(first, seen) + render(second, seen)]) {
+    const work = new Resumable(compute)
+    let slices = 1
+    while (!work.step(10)) assert.ok(++slices < 1000, 'it makes no progress')
+    assert.equal(work.result, compute())
+  }
+})

@@ -20,11 +20,17 @@ export class Resumable<T> {
   /** Set when the computation has finished. */
   result: T | undefined
   readonly #compute: () => T
-  /** Saved state of each interrupted loop, keyed by the node that it iterates over. */
-  readonly #savedLoops = new Map<object, unknown>()
+  /** The state of each loop that the previous slice interrupted, keyed by the node that it iterates over. */
+  #savedLoops = new Map<object, unknown>()
+  #interruptedLoops = new Map<object, unknown>()
   #steps = 0
+  /** Multiplies the budget of a slice. */
+  #scale = 1
 
-  /** @param compute must be pure, and must not loop over a node twice or over a node created in the current slice */
+  /**
+   * @param compute must be pure. Two long loops in a row, or one over a node created in the current slice, cannot be
+   *   resumed: the slices then double in length until one gets past them
+   */
   constructor(compute: () => T) {
     this.#compute = compute
   }
@@ -36,13 +42,17 @@ export class Resumable<T> {
   step(iterations: number): boolean {
     const outer = running
     running = this as Resumable<unknown>
-    this.#steps = iterations
+    this.#steps = iterations * this.#scale
     try {
       this.result = this.#compute()
       return true
     } catch (thrown) {
-      if (thrown === PAUSE) return false
-      throw thrown
+      if (thrown !== PAUSE) throw thrown
+      // A loop that was not resumed has lost its work, and would do so in every slice of this length.
+      if (this.#savedLoops.size > 0) this.#scale *= 2
+      this.#savedLoops = this.#interruptedLoops
+      this.#interruptedLoops = new Map()
+      return false
     } finally {
       running = outer
     }
@@ -57,7 +67,7 @@ export class Resumable<T> {
   }
 
   save(node: object, state: unknown): void {
-    this.#savedLoops.set(node, state)
+    this.#interruptedLoops.set(node, state)
   }
 
   /** Uses one iteration of the budget, or ends the slice if none is left. */

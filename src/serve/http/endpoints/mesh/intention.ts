@@ -15,21 +15,11 @@ import {
   NO_INTENTION,
 } from '../../../../model/intention.ts'
 import { isDefaultNamespace, NO_NAMESPACES } from '../../../../model/intention-rules.ts'
-import {
-  type Decode,
-  int,
-  JsonError,
-  struct,
-  text,
-  textMap,
-  textOf,
-  uint64,
-  untyped,
-} from '../../../../wire/json/decode.ts'
+import { type Decode, int, struct, text, textMap, textOf, uint64, untyped } from '../../../../wire/json/decode.ts'
 import { inside, jsonArray, jsonObject, jsonText } from '../../../../wire/json/json.ts'
 import { intentionJson } from '../../../../wire/json/mesh.ts'
 import { emptyFindings } from '../../decode/config-bodies.ts'
-import { readJson } from '../../decode/json-body.ts'
+import { computeFromBody, readJson } from '../../decode/json-body.ts'
 import { formatDecodeErrors } from '../../decode/weak-decode.ts'
 import { weakOf } from '../../decode/weak-fields.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
@@ -245,16 +235,23 @@ function parseName(input: string, what: string): IntentionMatchEntry {
 
 const weakPermissions = weakOf(list(intentionPermission))
 
-const permissions: Decode<Intention['Permissions']> = (value, at) => {
+async function readPermissions(
+  exchange: Exchange,
+  value: unknown,
+  makeError: (reason: string) => Error,
+): Promise<Intention['Permissions']> {
   const found = emptyFindings()
-  const read = weakPermissions(untyped(value, at), 'Permissions', found)
-  const problem = formatDecodeErrors(found) ?? found.unused.map((name) => `json: unknown field ${quoteGo(name)}`)[0]
-  if (problem !== undefined) throw new JsonError(problem)
+  const read = await computeFromBody(exchange, () => weakPermissions(value, 'Permissions', found))
+  const [unknown] = found.unused
+  const problem = formatDecodeErrors(found) ?? (unknown && `json: unknown field ${quoteGo(unknown)}`)
+  if (problem !== undefined) throw makeError(problem)
   return read
 }
 
 /** Timestamps in the body are ignored, and the hash is taken as a plain string. */
-const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: string }>(
+const intentionBody = struct<
+  Omit<Intention, 'Hash' | 'Permissions' | 'fromEntry'> & { Hash: string; Permissions: unknown }
+>(
   {
     ID: text,
     Description: text,
@@ -265,7 +262,7 @@ const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: str
     SourcePeer: text,
     SourceType: textOf('structs.IntentionSourceType'),
     Action: textOf('structs.IntentionAction'),
-    Permissions: permissions,
+    Permissions: untyped,
     JWT: () => null,
     DefaultAddr: text,
     DefaultPort: int,
@@ -283,6 +280,8 @@ const intentionBody = struct<Omit<Intention, 'Hash' | 'fromEntry'> & { Hash: str
 async function readBody(exchange: Exchange, makeError: (reason: string) => Error): Promise<Intention | null> {
   const input = await readJson(exchange, intentionBody, makeError)
   if (input === undefined) return null
-  const { Hash, CreatedAt: _created, UpdatedAt: _updated, ...fields } = input
-  return { ...NO_INTENTION, ...fields, Hash: Hash ? bytesFromText(Hash) : null }
+  const { Hash, Permissions, CreatedAt: _created, UpdatedAt: _updated, ...fields } = input
+  const intention = { ...NO_INTENTION, ...fields, Hash: Hash ? bytesFromText(Hash) : null }
+  if (Permissions === undefined) return intention
+  return { ...intention, Permissions: await readPermissions(exchange, Permissions, makeError) }
 }
