@@ -152,8 +152,10 @@ function upstreamConfigs(
   for (const upstream of [...(args.UpstreamServiceNames ?? []), ...Overrides.map(nameOf)]) {
     upstreams.set(keyOf(upstream), upstream)
   }
+  // The first override of an upstream applies.
+  const overrides = new Map(Overrides.toReversed().map((each) => [keyOf(nameOf(each)), each]))
   const configs = [...upstreams].map(([key, Upstream]): UpstreamServiceConfig => {
-    const override = Overrides.find((each) => keyOf(nameOf(each)) === key)
+    const override = overrides.get(key)
     // The service-defaults of a peered service are stored in its own cluster.
     const protocol =
       Upstream.Peer === '' ? protocolFor(txn, Upstream.ServiceName.Name, proxyDefaults) : globalProtocol(proxyDefaults)
