@@ -17,8 +17,8 @@ export function fnv1(bytes: Uint8Array): bigint {
   let low = OFFSET_LOW
   for (let i = 0; i < bytes.length; i++) {
     const product = low * PRIME_LOW
-    high = (high * PRIME_LOW + Math.floor(product / TWO_32) + ((low << 8) >>> 0)) % TWO_32
-    low = ((product % TWO_32) ^ bytes[i]!) >>> 0
+    high = (Math.imul(high, PRIME_LOW) + Math.floor(product / TWO_32) + (low << 8)) >>> 0
+    low = (Math.imul(low, PRIME_LOW) ^ bytes[i]!) >>> 0
   }
   return (BigInt(high) << 32n) | BigInt(low)
 }

@@ -51,14 +51,25 @@ export function decodeRequest(bytes: Uint8Array): DeltaRequest {
     else if (tag === delimited(3)) request.subscribe.push(r.text())
     else if (tag === delimited(4)) request.unsubscribe.push(r.text())
     else if (tag === delimited(5)) {
-      const [name = '', version = ''] = strings(r.message(), 1, 2)
-      request.initialVersions.set(name, version)
+      readVersion(r.message(), request.initialVersions)
     } else if (tag === delimited(6)) request.nonce = r.text()
     else if (tag === delimited(7)) request.error = strings(r.message(), 2)[0] ?? ''
     else return false
     return true
   })
   return request
+}
+
+function readVersion(entry: Reader, versions: Map<string, string>): void {
+  let name = ''
+  let version = ''
+  while (!entry.done) {
+    const tag = entry.tag()
+    if (tag === delimited(1)) name = entry.text()
+    else if (tag === delimited(2)) version = entry.text()
+    else entry.skip(tag & 7)
+  }
+  versions.set(name, version)
 }
 
 /** The node of a request; undefined if it has none. */

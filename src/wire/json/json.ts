@@ -21,6 +21,11 @@ export const JSON_DEPTH_MAX = STORED_NESTING_MAX + NESTING_MAX
 /** Characters that Go may escape: quotes, backslashes, control characters, `<`, `>`, `&`, U+2028/9 and surrogates. */
 const NEEDS_ESCAPE = /["\\<>&\0-\x1f\u2028\u2029\ud800-\udfff]/
 const ESCAPES = /["\\<>&\0-\x1f\u2028\u2029]|\p{Surrogate}/gu
+const ASCII_ESCAPES = Array.from({ length: 0x80 }, (_, code) => String.fromCharCode(code)).map((char) =>
+  NEEDS_ESCAPE.test(char) ? escapeChar(char) : undefined,
+)
+const ESCAPE_CHARS_MAX = 6
+const LONG_TEXT_CHARS = 32 << 10
 
 /** A line break and `depth` levels of indentation. */
 export function lineBreak(depth: Depth): string {
@@ -29,7 +34,34 @@ export function lineBreak(depth: Depth): string {
 
 /** A JSON string. Invalid UTF-8 bytes (base/text.ts) become the escape `\ufffd`, as in Go. */
 export function jsonText(text: string): string {
-  return NEEDS_ESCAPE.test(text) ? `"${text.replace(ESCAPES, escapeChar)}"` : `"${text}"`
+  if (!NEEDS_ESCAPE.test(text)) return `"${text}"`
+  return `"${text.length > LONG_TEXT_CHARS ? escapeLong(text) : text.replace(ESCAPES, escapeChar)}"`
+}
+
+/** Several times as fast as a callback for each character, if most of them need an escape. */
+function escapeLong(text: string): string {
+  const units = new Uint16Array(LONG_TEXT_CHARS + ESCAPE_CHARS_MAX)
+  let escaped = ''
+  for (let at = 0; at < text.length; ) {
+    let length = 0
+    for (; at < text.length && length < LONG_TEXT_CHARS; at++) {
+      const code = text.codePointAt(at)!
+      const sequence = code < 0x80 ? ASCII_ESCAPES[code] : escapeNonAscii(code)
+      if (sequence !== undefined) for (let i = 0; i < sequence.length; i++) units[length++] = sequence.charCodeAt(i)
+      else {
+        if (code > 0xffff) units[length++] = text.charCodeAt(at++)
+        units[length++] = text.charCodeAt(at)
+      }
+    }
+    escaped += Buffer.from(units.buffer, 0, length * 2).toString('utf16le')
+  }
+  return escaped
+}
+
+function escapeNonAscii(code: number): string | undefined {
+  if (code >= 0xd800 && code <= 0xdfff) return '\\ufffd'
+  if (code === 0x2028) return '\\u2028'
+  return code === 0x2029 ? '\\u2029' : undefined
 }
 
 function escapeChar(char: string): string {
@@ -46,7 +78,7 @@ function escapeChar(char: string): string {
       return '\\t'
     default: {
       const code = char.charCodeAt(0)
-      return code >= 0xd800 && code <= 0xdfff ? '\\ufffd' : `\\u${code.toString(16).padStart(4, '0')}`
+      return escapeNonAscii(code) ?? `\\u${code.toString(16).padStart(4, '0')}`
     }
   }
 }
