@@ -12,6 +12,9 @@ import { type ChunkAssembler, concat, decodeChunkInfo } from '../../wire/raft/ch
 import { decodeCommand, isKnownCommand } from '../../wire/raft/command.ts'
 import { decodeRestore, isRestore } from '../../wire/raft/restore.ts'
 
+/** A larger command takes milliseconds to decode, unless it is one KV value, so it is applied in a tick of its own. */
+const LARGE_COMMAND_BYTES = 128 << 10
+
 /** Records how long each command took to apply. */
 export interface ApplyMeter {
   now(): Instant
@@ -49,8 +52,8 @@ export function applyEntry(store: Store, chunks: ChunkAssembler, entry: Entry): 
 }
 
 /**
- * Like `applyEntry`, but returns the slices of a command that can touch any number of keys. The caller must run or end
- * them before the next entry.
+ * Like `applyEntry`, but returns the slices of a command that is large or can touch any number of keys. The caller must
+ * run or end them before the next entry.
  */
 export function startEntry(
   store: Store,
@@ -78,7 +81,9 @@ function startCommand(
   const command = decodeOrSkip(pieces ?? entry.data, entry.index, decoder)
   if (command === undefined) return undefined
   startActivity(() => ({ name: `apply ${command.type} at index ${entry.index}` }))
-  const slices = store.applyInSlices(entry.index, command)
+  const isLarge = command.type !== 'KVS' && (pieces !== undefined || entry.data.length > LARGE_COMMAND_BYTES)
+  const slices =
+    store.applyInSlices(entry.index, command) ?? (isLarge ? applyNextTick(store, entry.index, command) : undefined)
   if (slices !== undefined)
     return timedSlices(slices, command, meter, () => info && chunks.hold(entry.term, info, pieces!))
   if (meter === undefined) return store.apply(entry.index, command).result
@@ -86,6 +91,11 @@ function startCommand(
   const { result } = store.apply(entry.index, command)
   meter.applied(command, meter.now() - startedAt)
   return result
+}
+
+function* applyNextTick(store: Store, index: Index, command: Command): Slices<Commit> {
+  yield
+  return store.apply(index, command)
 }
 
 function* timedSlices(
