@@ -8,9 +8,12 @@ const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y
 const ANY_PART = /(?:\d+(?:\.\d*)?|\.\d+)([^\d.]*)/y
 /** Go stores durations as signed 64-bit nanoseconds. */
 const NANOS_MAX = 2 ** 63
+/** Go accepts any number of parts. The longest duration that it prints has 25 characters. */
+const DURATION_CHARS_MAX = 1024
 
 /** @returns nanoseconds, or undefined when `text` is not a duration (also "5" without a unit) or is too large. */
 export function parseGoDuration(text: string): Nanos | undefined {
+  if (text.length > DURATION_CHARS_MAX) return undefined
   const negative = text.startsWith('-')
   const body = negative || text.startsWith('+') ? text.slice(1) : text
   if (body === '0') return 0
@@ -29,6 +32,7 @@ export function parseGoDuration(text: string): Nanos | undefined {
 
 /** Returns Go's error message for an invalid duration. */
 export function goDurationError(text: string): string {
+  if (text.length > DURATION_CHARS_MAX) return `time: invalid duration: longer than ${DURATION_CHARS_MAX} characters`
   // Go's package time quotes the input without escaping it.
   const quoted = `"${text}"`
   const body = text.replace(/^[+-]/, '')

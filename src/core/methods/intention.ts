@@ -55,6 +55,9 @@ import type { Env, MethodTable } from './table.ts'
 const DEFAULT_NAMESPACE = 'default'
 const CONSUL_SOURCE = 'consul'
 
+/** The result repeats every wildcard intention for each name. */
+const MATCH_NAMES_MAX = 1024
+
 export const intentionMethods = {
   'Intention.Apply': {
     kind: 'write',
@@ -101,6 +104,8 @@ export const intentionMethods = {
     kind: 'read',
     run(txn, { Match }, authorizer) {
       if (Match === null || Match === undefined) throw refused('Match must be specified on args')
+      if ((Match.Entries?.length ?? 0) > MATCH_NAMES_MAX)
+        throw refused(`Too many names: at most ${MATCH_NAMES_MAX} can be matched in one request`)
       for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
       for (const { Name } of Match.Entries ?? []) if (Name !== '') authorizeIntentions(txn, authorizer, 'read', Name)
       if (Match.Type === 'destination') watchOnlyDestinations(txn, Match.Entries ?? [])

@@ -24,7 +24,17 @@ import { failureOf, HttpError } from './framework/errors.ts'
 import { exceptionReporter, reportingChunks } from './framework/exceptions.ts'
 import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
 import { requestToken } from './framework/options.ts'
-import { cleanPath, decodePath, escapePath, NO_PARAMS, type Params, parseQuery, pathOf } from './framework/params.ts'
+import {
+  cleanPath,
+  decodePath,
+  escapePath,
+  hasTooManyParameters,
+  NO_PARAMS,
+  PARAMETERS_MAX,
+  type Params,
+  parseQuery,
+  pathOf,
+} from './framework/params.ts'
 import { makeRouter, READ_METHODS, routeOfWrite } from './framework/router.ts'
 import { Slicer } from './framework/slicer.ts'
 import { eventStream, wantsEvents } from './framework/sse.ts'
@@ -240,10 +250,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
       from: addressOf(request),
     }))
     if (query !== '') params = parseQuery(query)
-    if (params === undefined) {
-      log.error('Failed to decode query', { from: addressOf(request) })
-      return complete(request, route, start, plain(500, ''))
-    }
+    if (params === undefined) return complete(request, route, start, refuseQuery(request, query))
     const { pattern } = route
     const rest = pattern.endsWith('/') ? path.slice(pattern.length) : ''
     const exchange = new Exchange(context, request, path, params, rest)
@@ -260,6 +267,13 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
       )
     }
     return complete(request, route, start, result)
+  }
+
+  function refuseQuery(request: HttpRequest, query: string): HttpResponse {
+    if (hasTooManyParameters(query))
+      return plain(414, `Request URL too long: more than ${PARAMETERS_MAX} query parameters`)
+    log.error('Failed to decode query', { from: addressOf(request) })
+    return plain(500, '')
   }
 
   function perform(exchange: Exchange, route: Route): HttpResponse | Promise<HttpResponse> {

@@ -11,7 +11,7 @@ import { HttpError } from './errors.ts'
 import type { Exchange } from './exchange.ts'
 import { NO_PARAMS } from './params.ts'
 
-const BEARER = 'bearer '
+const BEARER = /^bearer \s*(\S[^ ]*)/i
 
 export { quoteGo }
 
@@ -49,9 +49,7 @@ export function headerToken(request: Pick<HttpRequest, 'header'>): string {
   const header = request.header('x-consul-token')
   if (header !== undefined && header !== '') return header
   const authorization = request.header('authorization')
-  if (authorization === undefined) return ''
-  if (authorization.slice(0, BEARER.length).toLowerCase() !== BEARER) return ''
-  return authorization.slice(BEARER.length).trim().split(' ', 1)[0]!
+  return authorization === undefined ? '' : (BEARER.exec(authorization)?.[1] ?? '')
 }
 
 export function readConsistency(exchange: Exchange, options: QueryOptions): void {

@@ -11,6 +11,9 @@ const NOT_PLAIN = /[^!-$&-~]/
 const NOT_PRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} \p{Cs}]/u
 const PERCENT = 0x25
 const PLUS = 0x2b
+const SEPARATOR = /[&;]/
+/** The limit of current Go releases. */
+export const PARAMETERS_MAX = 10_000
 
 export class Params {
   readonly #names: string[]
@@ -56,12 +59,13 @@ export const NO_PARAMS = new Params([], [])
 
 /**
  * @param query the text after "?"; both `&` and `;` are separators, as in the Go release that Consul 1.8 was built with
- * @returns undefined for a malformed escape
+ * @returns undefined for a malformed escape or too many parameters
  */
 export function parseQuery(query: string): Params | undefined {
   const names: string[] = []
   const values: string[] = []
-  for (const pair of query.split(/[&;]/)) {
+  if (hasTooManyParameters(query)) return undefined
+  for (const pair of query.split(SEPARATOR)) {
     if (pair === '') continue
     const equals = pair.indexOf('=')
     const name = unescapePercent(equals < 0 ? pair : pair.slice(0, equals), true)
@@ -72,6 +76,10 @@ export function parseQuery(query: string): Params | undefined {
     values.push(detached(value))
   }
   return names.length === 0 ? NO_PARAMS : new Params(names, values)
+}
+
+export function hasTooManyParameters(query: string): boolean {
+  return query.length >= PARAMETERS_MAX && query.split(SEPARATOR, PARAMETERS_MAX + 1).length > PARAMETERS_MAX
 }
 
 /** Extracts the path from a request target. Proxies send an absolute URL. */
