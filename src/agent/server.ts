@@ -172,7 +172,14 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       (error: Error) => conn.destroy(error),
     )
   const served = servingOlderAgents(calls.limited, () => calls.features.onlyProconsul('templated-policies'))
-  const caller = { ...served, authorize: async (token: string) => (await resolveToken(token)).authorizer }
+  const caller = {
+    ...served,
+    largeWrites: {
+      authorize: async (token: string) => (await resolveToken(token)).authorizer,
+      nextTick: () => new Promise<void>(host.soon),
+    },
+    valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
+  }
   port.open({ caller, bootstrap, gossip, raft: raft.accept, snapshot, grpc: subscriptions.accept })
   disposables.adopt(port, close)
   disposables.adopt(subscriptions, stop)

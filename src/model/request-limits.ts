@@ -6,20 +6,63 @@ export const NESTING_MAX = 64
 /** The nesting that every codec handles. Earlier versions stored free-form values up to this depth. */
 export const STORED_NESTING_MAX = 1100
 
+/** The longest string in a request, except for policy rules, check output that is truncated, and KV values. */
+export const TEXT_BYTES_MAX = 2 << 20
+
+/** A map is cheap up to this many keys. Each further key costs about as much as a small row, in every codec. */
+export const FREE_KEYS = 64
+/** The keys beyond `FREE_KEYS` of all maps in a request. */
+export const EXTRA_KEYS_MAX = 16_384
+/** The same for a config entry, whose proxy configuration is also copied into registrations. */
+export const DOCUMENT_EXTRA_KEYS_MAX = 32_768
+
 /** Limits of one JSON body. Objects have their own, since each may become a struct with dozens of fields. */
 export interface BodyLimits {
   readonly nesting: number
   readonly objects: number
   readonly values: number
+  readonly extraKeys: number
+  readonly textBytes: number
 }
 
-export const REQUEST_LIMITS: BodyLimits = { nesting: NESTING_MAX, objects: 8192, values: 200_000 }
+export const REQUEST_LIMITS: BodyLimits = {
+  nesting: NESTING_MAX,
+  objects: 8192,
+  values: 200_000,
+  extraKeys: EXTRA_KEYS_MAX,
+  textBytes: TEXT_BYTES_MAX,
+}
+
+/** For bodies in which one string may take up the whole size limit. */
+export const LONG_TEXT_LIMITS: BodyLimits = { ...REQUEST_LIMITS, textBytes: Number.POSITIVE_INFINITY }
 
 /** For bodies that are decoded as free-form values first: config entries and auth methods. */
-export const DOCUMENT_LIMITS: BodyLimits = { nesting: NESTING_MAX, objects: 250_000, values: 500_000 }
+export const DOCUMENT_LIMITS: BodyLimits = {
+  ...REQUEST_LIMITS,
+  objects: 65_536,
+  values: 500_000,
+  extraKeys: DOCUMENT_EXTRA_KEYS_MAX,
+}
 
 /** Maximum length of a list in a config entry, which may name every service. */
 export const ENTRY_LIST_MAX = 65_536
+
+/** The values of a decoded config entry, counting the fields that its body omits. Its cost to a server follows from them. */
+export const ENTRY_VALUES_MAX = 300_000
+
+/** Whether the value holds more than `max` list elements, fields and map entries. It visits no more than that. */
+export function hasMoreValuesThan(value: object, max: number): boolean {
+  const pending = [value]
+  let count = 0
+  for (let next = pending.pop(); next !== undefined; next = pending.pop()) {
+    const items: unknown[] = Object.values(next)
+    count += items.length
+    if (count > max) return true
+    for (const item of items)
+      if (typeof item === 'object' && item !== null && !ArrayBuffer.isView(item)) pending.push(item)
+  }
+  return false
+}
 
 /** Whether the value has more than `levels` levels of lists and maps. It recurses no deeper than that. */
 export function nestsDeeperThan(value: unknown, levels: number): boolean {

@@ -8,7 +8,8 @@ test('only the methods that carry documents or values take more than a few megab
     256 << 10,
     4 << 20,
     4 << 20,
-    Number.POSITIVE_INFINITY,
-    Number.POSITIVE_INFINITY,
+    10 << 20,
+    40 << 20,
   ])
+  assert.equal(argumentBytesMax({ Seq: 1, ServiceMethod: 'Txn.Apply' }, 64 << 20), 66 << 20)
 })

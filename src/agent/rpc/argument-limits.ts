@@ -8,6 +8,12 @@ import type { CallHeader } from '../../wire/rpc/rpc.ts'
 const SMALL_ARGUMENT_BYTES_MAX = 256 << 10
 /** Twice the HTTP limit of a body with one object, and four times that of a URL. */
 const ARGUMENT_BYTES_MAX = 4 << 20
+/** The HTTP limit of a registration, and the names of the fields that its body may omit. */
+const DOCUMENT_BYTES_MAX = 40 << 20
+/** Values up to this size are accepted even if only the client agent's limits were raised. */
+const VALUE_BYTES_MIN = 8 << 20
+/** Room for the key, whose limit is that of a URL, and the other fields. */
+const KEY_BYTES_MAX = 2 << 20
 
 export const ARGUMENT_SIZE: Limit = {
   name: 'rpc_argument_size',
@@ -22,11 +28,8 @@ const UNAUTHENTICATED = Object.entries(METHOD_PERMISSIONS).flatMap(([method, req
 )
 const SMALL: ReadonlySet<string> = new Set([...UNAUTHENTICATED, ...SIGNING])
 
-/** Their size is configurable, or they carry registrations, config entries or policies, which may be generated. */
-const LARGE: ReadonlySet<string> = new Set<Method>([
-  'KVS.Apply',
-  'Txn.Apply',
-  'Txn.Read',
+/** They carry registrations, config entries or policies, which may be generated. */
+const DOCUMENTS: ReadonlySet<string> = new Set<Method>([
   'Catalog.Register',
   'FederationState.Apply',
   'ConfigEntry.Apply',
@@ -34,9 +37,11 @@ const LARGE: ReadonlySet<string> = new Set<Method>([
   'ACL.PolicySet',
   'ACL.CheckAndSet',
 ])
+const VALUES: ReadonlySet<string> = new Set<Method>(['KVS.Apply', 'Txn.Apply', 'Txn.Read'])
 
-/** The large methods have only the limit of the protocol (wire/rpc/rpc.ts). */
-export function argumentBytesMax({ ServiceMethod }: CallHeader): number {
+/** @param valueBytesMax the larger of this server's `kv_max_value_size` and `txn_max_req_len` */
+export function argumentBytesMax({ ServiceMethod }: CallHeader, valueBytesMax = 0): number {
   if (SMALL.has(ServiceMethod)) return SMALL_ARGUMENT_BYTES_MAX
-  return LARGE.has(ServiceMethod) ? Number.POSITIVE_INFINITY : ARGUMENT_BYTES_MAX
+  if (VALUES.has(ServiceMethod)) return Math.max(valueBytesMax, VALUE_BYTES_MIN) + KEY_BYTES_MAX
+  return DOCUMENTS.has(ServiceMethod) ? DOCUMENT_BYTES_MAX : ARGUMENT_BYTES_MAX
 }

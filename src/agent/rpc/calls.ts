@@ -27,7 +27,7 @@ import {
 import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
-import { ARGUMENT_VALUES, ArgumentsTooLarge, type Authorize, readArguments } from './read-arguments.ts'
+import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
 import type { Validators } from './validators.ts'
 
 /** Maximum number of queued requests before backpressure. Consul waits for each response and never queues any. */
@@ -39,8 +39,11 @@ const BOOTSTRAP_BYTES_MAX = 1 << 18
 /** Maximum unsent response bytes. Beyond this, no further request is served until the peer reads. */
 const UNSENT_BYTES_MAX = 1 << 20
 
-/** `authorize` resolves the token of a large request before the rest of it is decoded. */
-export type PortCaller = Caller & { authorize?: Authorize }
+export interface PortCaller extends Caller {
+  largeWrites?: LargeWrites
+  /** The configured limit of KV values and transactions. */
+  valueBytesMax?: number
+}
 
 export interface CallsDeps {
   caller: PortCaller
@@ -56,7 +59,9 @@ export interface CallsDeps {
 
 export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
   const { caller, log, meters, methods, contain, reportLimit = IGNORE_LIMITS, validators } = deps
-  const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, argumentBytesMax)
+  const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, (header) =>
+    argumentBytesMax(header, caller.valueBytesMax),
+  )
   const waiting: Received<CallHeader>[] = []
   let busy = false
   let blocked = false
@@ -116,7 +121,7 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     }
     startActivity(() => ({ name: `RPC ${name}`, from: duplex.from }))
     try {
-      const args = readArguments(name as Method, codec.args, body, caller.authorize)
+      const args = readArguments(name as Method, codec.args, body, caller.largeWrites)
       if (args instanceof Promise) performLater(header, codec, args)
       else perform(header, codec, args)
     } catch (error) {

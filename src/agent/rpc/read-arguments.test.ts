@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import { sampleCheck, sampleService } from '../../core/store/testing/samples.ts'
-import { NESTING_MAX, REQUEST_LIMITS } from '../../model/request-limits.ts'
+import { NESTING_MAX, REQUEST_LIMITS, TEXT_BYTES_MAX } from '../../model/request-limits.ts'
 import type { Method } from '../../model/rpc.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { METHOD_CODECS, methodCodec } from '../../wire/rpc/methods.ts'
@@ -16,7 +17,7 @@ const authorize = async (token: string) => (token === 'writer' ? allowAll : DENY
 
 async function read(method: Method, args: object, codec = methodCodec(method)!.args) {
   const bytes = encodeWith((w) => codec.write(w, args as never))
-  return readArguments(method, methodCodec(method)!.args, new Reader(bytes), authorize)
+  return readArguments(method, methodCodec(method)!.args, new Reader(bytes), { authorize, nextTick: setImmediate })
 }
 
 const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
@@ -48,6 +49,28 @@ test('a large write is decoded only for a token that may write', async () => {
   }
   const tooMany = { Checks: [...Checks, ...Checks, ...Checks, ...Checks], Token: 'writer' }
   await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 600000 values/)
+})
+
+test('long strings and wide maps are limited, and less so for a token that may write', async () => {
+  const keys = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, n) => [`k${n}`, '']))
+  const Token = 'writer'
+  await read('Catalog.ListNodes', { NodeMetaFilters: keys(4000) })
+  await assert.rejects(
+    read('Catalog.ListNodes', { Token, NodeMetaFilters: keys(17_000) }),
+    /16384 keys beyond the first 64/,
+  )
+  await assert.rejects(read('KVS.Get', keys(17_000), untyped as never), /16384 keys/)
+  await assert.rejects(read('Catalog.Register', { NodeMeta: keys(17_000) }), { code: 'permission-denied' })
+  await read('Catalog.Register', { Token, NodeMeta: keys(30_000) })
+  await assert.rejects(read('Catalog.Register', { Token, NodeMeta: keys(40_000) }), /32768 keys/)
+
+  const longest = 'a'.repeat(TEXT_BYTES_MAX)
+  await read('Catalog.Register', { Token, Node: longest, Address: longest })
+  await assert.rejects(read('Catalog.Register', { Node: longest, Address: longest }), { code: 'permission-denied' })
+  await assert.rejects(read('Catalog.Register', { Token, Node: `${longest}a` }), /2097152 bytes per string/)
+  await read('ACL.PolicySet', { Token, Policy: { Rules: longest.repeat(3) } })
+  await read('KVS.Get', { Key: 'a'.repeat(1 << 20) })
+  await assert.rejects(read('KVS.Get', { Key: '\udcff'.repeat(1 << 20) }), /2097152 bytes of text/)
 })
 
 /** For each list that the shape has, a value in which only that one is set. */

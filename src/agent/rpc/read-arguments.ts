@@ -1,5 +1,5 @@
 /**
- * Decodes the arguments of an RPC within limits on their nesting and their number of values. Any caller gets a few
+ * Decodes the arguments of an RPC within limits on their nesting, their number of values and their text. Any caller gets a few
  * milliseconds of decoding. Only a write may need more, and its token is checked first.
  */
 import type { Limit } from '../../base/limits.ts'
@@ -7,19 +7,43 @@ import type { Authorizer, Resource } from '../../core/acl/authorizer.ts'
 import { denied } from '../../core/acl/denied.ts'
 import { METHOD_PERMISSIONS } from '../../core/acl/required-permissions.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { NESTING_MAX } from '../../model/request-limits.ts'
+import {
+  DOCUMENT_EXTRA_KEYS_MAX,
+  ENTRY_VALUES_MAX,
+  EXTRA_KEYS_MAX,
+  FREE_KEYS,
+  NESTING_MAX,
+  TEXT_BYTES_MAX,
+} from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
-import { MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
+import { type ExceededLimit, isExceededLimit } from '../../wire/msgpack/format.ts'
+import { type Allowance, MsgpackError, type Reader, ReadLimits } from '../../wire/msgpack/msgpack.ts'
 import { type Codec, struct, text } from '../../wire/schema.ts'
 
-const VALUES_MAX = 65_536
+const ANY_CALLER: Allowance = {
+  nesting: NESTING_MAX,
+  values: 65_536,
+  textBytes: TEXT_BYTES_MAX,
+  allTextBytes: 2 << 20,
+  freeKeys: FREE_KEYS,
+  extraKeys: EXTRA_KEYS_MAX,
+}
 /** With all fields spelled out, these hold what the HTTP API accepts (model/request-limits.ts). */
-const WRITE_VALUES_MAX = 600_000
-const CONFIG_ENTRY_VALUES_MAX = 2_000_000
+const WRITE: Allowance = { ...ANY_CALLER, values: 600_000, allTextBytes: 32 << 20, extraKeys: DOCUMENT_EXTRA_KEYS_MAX }
+const ENTRY_WRITE: Allowance = { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER.values }
+const POLICY_WRITE: Allowance = { ...WRITE, textBytes: 8 << 20 }
+const WRITES: Partial<Record<Method, Allowance>> = {
+  'ConfigEntry.Apply': ENTRY_WRITE,
+  'ConfigEntry.Delete': ENTRY_WRITE,
+  'ACL.PolicySet': POLICY_WRITE,
+  'ACL.CheckAndSet': POLICY_WRITE,
+}
+const HIGHER_FOR_WRITES: readonly MsgpackError['reason'][] = ['too-many', 'too-wide', 'too-long', 'too-much-text']
 
 export const ARGUMENT_VALUES: Limit = {
   name: 'rpc_argument_values',
-  message: 'rejected RPC request: its arguments have too many values or are nested too deeply; split the request',
+  message:
+    'rejected RPC request: its arguments have too many values or too much text, or are nested too deeply; split the request',
 }
 
 export class ArgumentsTooLarge extends ConsulError {
@@ -28,10 +52,14 @@ export class ArgumentsTooLarge extends ConsulError {
   }
 }
 
-export type Authorize = (token: string) => Promise<Authorizer>
+export interface LargeWrites {
+  authorize(token: string): Promise<Authorizer>
+  /** Yields to the event loop. */
+  nextTick(): Promise<void>
+}
 
 /**
- * @param authorize if absent, no request may exceed the limit for all callers
+ * @param largeWrites if absent, no request may exceed the limit for all callers
  * @returns a promise only for a large write
  * @throws ConsulError, or MsgpackError if the arguments are malformed
  */
@@ -39,37 +67,43 @@ export function readArguments(
   method: Method,
   codec: Codec<Args<Method>>,
   body: Reader,
-  authorize: Authorize | undefined,
+  largeWrites: LargeWrites | undefined,
 ): Args<Method> | Promise<Args<Method>> {
   const start = body.at
   try {
-    body.limits = new ReadLimits(NESTING_MAX, VALUES_MAX)
+    body.limits = new ReadLimits(ANY_CALLER)
     return codec.read(body)
   } catch (error) {
-    const isLong = error instanceof MsgpackError && error.reason === 'too-many'
-    if (!isLong || authorize === undefined || writtenResources(method).length === 0)
-      throw refusal(error, method, VALUES_MAX)
-    return readLargeWrite(method, codec, () => body.from(start), authorize)
+    const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
+    if (!isLong || largeWrites === undefined || writtenResources(method).length === 0)
+      throw refusal(error, method, ANY_CALLER)
+    return readLargeWrite(method, codec, () => body.from(start), largeWrites)
   }
 }
 
+/** Each pass over the arguments, and the handling that follows, gets a tick of its own. */
 async function readLargeWrite(
   method: Method,
   codec: Codec<Args<Method>>,
   reread: () => Reader,
-  authorize: Authorize,
+  { authorize, nextTick }: LargeWrites,
 ): Promise<Args<Method>> {
-  const isEntry = method === 'ConfigEntry.Apply' || method === 'ConfigEntry.Delete'
-  const valuesMax = isEntry ? CONFIG_ENTRY_VALUES_MAX : WRITE_VALUES_MAX
-  const limited = () => Object.assign(reread(), { limits: new ReadLimits(NESTING_MAX, valuesMax) })
+  const allowance = WRITES[method] ?? WRITE
+  const limited = (limits: Allowance) => Object.assign(reread(), { limits: new ReadLimits(limits) })
   try {
-    const authorizer = await authorize((isEntry ? readEntryToken : readToken)(limited()))
+    await nextTick()
+    const authorizer = await authorize(
+      (allowance === ENTRY_WRITE ? readEntryToken : readToken)(limited({ ...ANY_CALLER, values: allowance.values })),
+    )
     const resources = writtenResources(method)
     if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))
       throw denied(authorizer, resources[0]!, 'write', '')
-    return codec.read(limited())
+    await nextTick()
+    const args = codec.read(limited(allowance))
+    await nextTick()
+    return args
   } catch (error) {
-    throw refusal(error, method, valuesMax)
+    throw refusal(error, method, allowance)
   }
 }
 
@@ -90,8 +124,14 @@ function readEntryToken(r: Reader): string {
   return readToken(inner)
 }
 
-function refusal(error: unknown, method: Method, valuesMax: number): unknown {
-  if (!(error instanceof MsgpackError)) return error
-  if (error.reason === 'too-many') return new ArgumentsTooLarge(method, `${valuesMax} values`)
-  return error.reason === 'too-deep' ? new ArgumentsTooLarge(method, `${NESTING_MAX} levels of nesting`) : error
+function refusal(error: unknown, method: Method, { values, textBytes, allTextBytes, extraKeys }: Allowance): unknown {
+  if (!(error instanceof MsgpackError) || !isExceededLimit(error.reason)) return error
+  const limits: Record<ExceededLimit, string> = {
+    'too-many': `${values} values`,
+    'too-deep': `${NESTING_MAX} levels of nesting`,
+    'too-wide': `${extraKeys} keys beyond the first ${FREE_KEYS} of each map`,
+    'too-long': `${textBytes} bytes per string`,
+    'too-much-text': `${allTextBytes} bytes of text`,
+  }
+  return new ArgumentsTooLarge(method, limits[error.reason])
 }

@@ -20,6 +20,18 @@ import {
 } from './json.ts'
 
 suite('strings', () => {
+  test('a long string is escaped like its parts', () => {
+    const chars = fc.constantFrom(...'a"\\<\n\b\0\x7fé\u2028\u2029😀', '\udcff')
+    fc.assert(
+      fc.property(fc.array(chars, { minLength: 1 }), (parts) => {
+        const part = parts.join('')
+        const count = Math.ceil(70_000 / part.length)
+        assert.ok(jsonText(part.repeat(count)) === `"${jsonText(part).slice(1, -1).repeat(count)}"`)
+      }),
+      { numRuns: 25 },
+    )
+  })
+
   test('escapes like Go: HTML characters, line separators, and control characters in long form', () => {
     assert.equal(jsonText('a"b\\c/'), '"a\\"b\\\\c/"')
     assert.equal(jsonText('<a> & b'), '"\\u003ca\\u003e \\u0026 b"')

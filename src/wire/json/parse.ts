@@ -6,8 +6,9 @@
  * The input is decoded one window at a time and the parser keeps its own stack, so a large body can be parsed in time
  * slices. Slice boundaries do not affect the result.
  */
+import { Buffer } from 'node:buffer'
 import { printable, textFromBytes } from '../../base/text.ts'
-import type { BodyLimits } from '../../model/request-limits.ts'
+import { type BodyLimits, FREE_KEYS } from '../../model/request-limits.ts'
 import { hasDuplicateKeys, trackDuplicateKeys } from './duplicate-keys.ts'
 import { JSON_DEPTH_MAX } from './json.ts'
 import { type Json, JsonNumber, type JsonObject } from './values.ts'
@@ -33,10 +34,18 @@ export const WINDOW_BYTES = 32 << 10
 /** Minimum window size, so that every window holds at least one character. */
 const CHARACTER_BYTES_MAX = 4
 /** For input that is not a request. They bound memory to about 400 MB, whatever the input's size per value. */
-const DEFAULT_LIMITS: BodyLimits = { nesting: JSON_DEPTH_MAX, objects: 1_000_000, values: 6_000_000 }
+const DEFAULT_LIMITS: BodyLimits = {
+  nesting: JSON_DEPTH_MAX,
+  objects: 1_000_000,
+  values: 6_000_000,
+  extraKeys: Number.POSITIVE_INFINITY,
+  textBytes: Number.POSITIVE_INFINITY,
+}
 
 const NUMBER = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?/y
 const EXPONENT = /[eE]/
+/** A run of valid string content, short enough for the matcher's stack. */
+const CONTENT = /(?:[ !#-[\]-\uffff]|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4}){1,8192}/y
 const HEX4 = /^[0-9a-fA-F]{4}$/
 const LITERALS: Record<number, [string, boolean | null]> = {
   116: ['true', true],
@@ -113,6 +122,7 @@ export class JsonParser {
   #escapes = false
   #objects = 0
   #values = 0
+  #extraKeys = 0
   /** Whether any object has a duplicate key. */
   #hasDuplicates = false
 
@@ -132,6 +142,7 @@ export class JsonParser {
       if (this.#expecting === 'in-string' || this.#expecting === 'in-name') {
         const text = this.#string(until)
         if (text === undefined) return false
+        this.#limitLength(text)
         if (this.#expecting === 'in-name') {
           this.#name = text
           this.#expecting = 'colon'
@@ -221,7 +232,16 @@ export class JsonParser {
       this.#hasDuplicates = true
       trackDuplicateKeys(object).push([this.#name, value])
     }
+    if (object.size >= FREE_KEYS && ++this.#extraKeys > this.#limits.extraKeys)
+      throw new JsonTooLarge(`more than ${this.#limits.extraKeys} keys beyond the first ${FREE_KEYS} of each object`)
     object.set(this.#name, value)
+  }
+
+  #limitLength(text: string): void {
+    const { textBytes } = this.#limits
+    // A UTF-16 code unit takes one to three bytes.
+    if (text.length > textBytes || (text.length * 3 > textBytes && Buffer.byteLength(text) > textBytes))
+      throw new JsonTooLarge(`a string of more than ${textBytes} bytes`)
   }
 
   #begin(container: Json[] | JsonObject, expecting: Expecting): false {
@@ -268,7 +288,7 @@ export class JsonParser {
     this.#expecting = where
   }
 
-  /** @returns undefined if the string continues beyond this slice */
+  /** @returns undefined if the string continues beyond this slice; only its start if it is over the limit */
   #string(until: number): string | undefined {
     for (;;) {
       const text = this.#text
@@ -285,18 +305,29 @@ export class JsonParser {
         return this.#escapes ? this.#part.toWellFormed() : this.#part
       }
       if (char === BACKSLASH) {
-        this.#ensure(ESCAPE_CHARS)
-        this.#at += 1
         this.#escapes = true
-        this.#part += this.#escaped()
+        this.#part += this.#escapedRun() ?? this.#escaped()
       } else if (Number.isNaN(char) && this.#decoded < this.#bytes.length) {
+        if (this.#part.length > this.#limits.textBytes) return this.#part
         if (this.#windows >= until) return undefined
         this.#refill()
       } else throw this.#syntaxError('in string literal')
     }
   }
 
+  /** Decodes many escapes at once, since each appended piece is an object until the string is complete. */
+  #escapedRun(): string | undefined {
+    CONTENT.lastIndex = this.#at
+    const run = CONTENT.exec(this.#text)?.[0]
+    if (run === undefined) return undefined
+    this.#at += run.length
+    return JSON.parse(`"${run}"`) as string
+  }
+
+  /** Decodes an escape that continues in the next window, or reports why it is invalid. */
   #escaped(): string {
+    this.#ensure(ESCAPE_CHARS)
+    this.#at += 1
     const char = this.#text[this.#at]
     if (char === 'u') {
       this.#at += 1

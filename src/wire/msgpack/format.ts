@@ -3,6 +3,13 @@
  * first byte.
  */
 
+const EXCEEDED_LIMITS = ['too-many', 'too-deep', 'too-wide', 'too-long', 'too-much-text'] as const
+
+export type ExceededLimit = (typeof EXCEEDED_LIMITS)[number]
+
+export const isExceededLimit = (reason: MsgpackErrorReason): reason is ExceededLimit =>
+  (EXCEEDED_LIMITS as readonly string[]).includes(reason)
+
 export type MsgpackErrorReason =
   /** The input ends inside a value; more bytes may complete it. */
   | 'truncated'
@@ -14,9 +21,8 @@ export type MsgpackErrorReason =
   | 'range'
   /** A limit on nesting depth or decoded size was exceeded. */
   | 'too-large'
-  /** A request exceeds its `ReadLimits`. */
-  | 'too-many'
-  | 'too-deep'
+  /** A request exceeds one of its `ReadLimits`. */
+  | ExceededLimit
 
 export class MsgpackError extends Error {
   override name = 'MsgpackError'

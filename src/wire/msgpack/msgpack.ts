@@ -6,5 +6,5 @@
  * The reader checks every length and count against the remaining input before allocating.
  */
 export { MsgpackError, type MsgpackErrorReason } from './format.ts'
-export { DEPTH_MAX, Encoded, FIELDS_FREE, Reader, ReadLimits, setEntry } from './reader.ts'
+export { type Allowance, DEPTH_MAX, Encoded, FIELDS_FREE, Reader, ReadLimits, setEntry } from './reader.ts'
 export { type Dialect, encodeWith, Writer } from './writer.ts'

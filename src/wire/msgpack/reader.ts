@@ -1,7 +1,7 @@
 /** Decodes values of msgpack.ts's dialect from untrusted input. */
-import { Buffer } from 'node:buffer'
+import { Buffer, isUtf8 } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
-import { BAD, FIXED, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
+import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
 
 /** Maximum nesting depth of untyped values without `ReadLimits`: `STORED_NESTING_MAX` of model/request-limits.ts. */
 export const DEPTH_MAX = 1100
@@ -27,19 +27,37 @@ const HEAP_BYTES = 64
 /** The raw encoding of a value that `Reader.any` cannot represent, such as a map with integer keys. */
 export class Encoded extends Uint8Array {}
 
-/** Limits for decoding one request. They are used up, also by the readers of values that it embeds as bytes. */
-export class ReadLimits {
+/** How much slower it is to decode a string that is not UTF-8. */
+const INVALID_TEXT_COST = 4
+
+export interface Allowance {
   /** Maximum depth of an untyped value. */
   readonly nesting: number
+  readonly values: number
+  /** Of one string, and of all together. */
+  readonly textBytes: number
+  readonly allTextBytes: number
+  /** Any map may have `freeKeys`, and all together `extraKeys` more. */
+  readonly freeKeys: number
+  readonly extraKeys: number
+}
+
+/** Limits for decoding one request. They are used up, also by the readers of values that it embeds as bytes. */
+export class ReadLimits {
+  readonly allowance: Allowance
   /** How many more list elements and map entries may be read or skipped. */
   elements: number
   /** How many more struct fields may be allocated, including those that the input omits. */
   fields: number
+  allTextBytes: number
+  extraKeys: number
 
-  constructor(nesting: number, values: number) {
-    this.nesting = nesting
-    this.elements = values
-    this.fields = values
+  constructor(allowance: Allowance) {
+    this.allowance = allowance
+    this.elements = allowance.values
+    this.fields = allowance.values
+    this.allTextBytes = allowance.allTextBytes
+    this.extraKeys = allowance.extraKeys
   }
 }
 
@@ -319,6 +337,11 @@ export class Reader {
     else if (code === 0xc0) return -1
     else throw this.#mismatch('a map', code)
     this.#sized(count * 2)
+    const { limits } = this
+    if (limits !== undefined && count > limits.allowance.freeKeys) {
+      limits.extraKeys -= count - limits.allowance.freeKeys
+      if (limits.extraKeys < 0) throw this.#error('too-wide', 'too many keys')
+    }
     return this.#counted(count)
   }
 
@@ -347,7 +370,7 @@ export class Reader {
     if (code === 0xca || code === 0xcb) return this.float()
     if (code >= 0xc4 && code <= 0xc6) {
       const raw = this.bytes()
-      return raw === null ? '' : textFromBytes(raw)
+      return raw === null ? '' : this.#textAt(this.at - raw.length, this.at)
     }
     this.at += 1
     if (code === 0xc0) return null
@@ -362,7 +385,7 @@ export class Reader {
     try {
       return this.embedded(bytes).any()
     } catch (error) {
-      if (error instanceof MsgpackError && error.reason !== 'too-many' && error.reason !== 'too-deep') return bytes
+      if (error instanceof MsgpackError && !isExceededLimit(error.reason)) return bytes
       throw error
     }
   }
@@ -416,8 +439,8 @@ export class Reader {
 
   #nested<T>(read: () => T): T {
     this.#depth += 1
-    if (this.limits !== undefined && this.#depth > this.limits.nesting)
-      throw this.#error('too-deep', `nested deeper than ${this.limits.nesting}`)
+    if (this.limits !== undefined && this.#depth > this.limits.allowance.nesting)
+      throw this.#error('too-deep', `nested deeper than ${this.limits.allowance.nesting}`)
     if (this.#depth > DEPTH_MAX) throw this.#error('too-large', `nested deeper than ${DEPTH_MAX}`)
     const value = read()
     this.#depth -= 1
@@ -425,10 +448,19 @@ export class Reader {
   }
 
   #textAt(from: number, to: number): string {
+    if (this.limits !== undefined) this.#chargeText(this.limits, from, to)
     const text = this.#bytes.toString('utf8', from, to)
     // U+FFFD may be in the input or may have replaced invalid UTF-8, so decode again with `textFromBytes`, which
     // preserves invalid bytes.
     return text.includes('\ufffd') ? textFromBytes(this.#bytes.subarray(from, to)) : text
+  }
+
+  #chargeText(limits: ReadLimits, from: number, to: number): void {
+    const size = to - from
+    if (size > limits.allowance.textBytes) throw this.#error('too-long', 'a string is too long')
+    const isInvalid = size > HEAP_BYTES && !isUtf8(this.#bytes.subarray(from, to))
+    limits.allTextBytes -= isInvalid ? size * INVALID_TEXT_COST : size
+    if (limits.allTextBytes < 0) throw this.#error('too-much-text', 'too much text')
   }
 
   #next(): number {

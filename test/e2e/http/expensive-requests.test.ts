@@ -50,6 +50,48 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     assert.match((await register(1000, undefined, ['x'.repeat(100_000)])).body, /Registration too large/)
   })
 
+  test('parameters, strings, maps and config entries over their limits are refused by name', async () => {
+    const keys = Object.fromEntries(Array.from({ length: 17_000 }, (_, n) => [`k${n}`, '']))
+    const node = { Node: 'n', Address: '10.0.0.1' }
+    const router = {
+      Kind: 'service-router',
+      Name: 'web',
+      Routes: Array(15_000).fill({ Match: { HTTP: {} }, Destination: {} }),
+    }
+    const refusals: [method: string, path: string, body: unknown, status: number, message: RegExp][] = [
+      ['PUT', `/v1/kv/a?cas=1&acquire=x${'&a'.repeat(15_000)}`, 'v', 414, /more than 10000 query parameters/],
+      ['GET', `/v1/kv/a?wait=${'1s'.repeat(1000)}`, undefined, 400, /Invalid wait time/],
+      ['GET', `/v1/kv/a?max_stale=${'a'.repeat(20_000)}`, undefined, 400, /^Invalid max_stale value "a{16384}"\.\.\.$/],
+      ['GET', `/v1/connect/intentions/match?by=source${'&name=a'.repeat(1025)}`, undefined, 500, /at most 1024/],
+      ['PUT', '/v1/catalog/register', { ...node, NodeMeta: keys }, 413, /more than 16384 keys/],
+      ['PUT', '/v1/catalog/register', { ...node, ID: 'é'.repeat(1_100_000) }, 413, /string of more than 2097152 bytes/],
+      ['PUT', '/v1/config', router, 413, /more than 300000 values/],
+    ]
+    for (const agent of [client, server]) {
+      for (const [method, path, body, status, message] of refusals) {
+        const response = await agent.request(method, path, body)
+        assert.match(response.body, message)
+        assert.equal(response.status, status, String(message))
+      }
+    }
+  })
+
+  test('an intention with many permissions is decoded, and so are its errors', async () => {
+    const Permissions = Array.from({ length: 2000 }, (_, n) => ({ Action: 'allow', HTTP: { PathExact: `/${n}` } }))
+    const path = '/v1/connect/intentions/exact?source=a&destination=many'
+    await client.must('PUT', '/v1/config', { Kind: 'service-defaults', Name: 'many', Protocol: 'http' })
+    assert.equal((await client.request('PUT', path, { Permissions }, '')).status, 403)
+    const misspelt = await client.request('PUT', path, { Permissions: [{ Acton: 'allow' }, ...Permissions] })
+    assert.match(misspelt.body, /unknown field "Permissions\[0\].Acton"/)
+    await client.must('PUT', path, { Permissions })
+    assert.equal((await client.must<{ Permissions: unknown[] }>('GET', path)).Permissions.length, 2000)
+  })
+
+  test('rules may be longer than other strings', async () => {
+    const long = 'x'.repeat(3 << 20)
+    await client.must('PUT', '/v1/acl/policy', { Name: 'long', Rules: `# ${long}\nnode "a" { policy = "read" }` })
+  })
+
   test('a transaction returns large trees whole, nothing that is unreadable, and no unbounded repeats', async () => {
     const value = 'x'.repeat(300_000)
     for (let n = 0; n < 5; n++) await client.must('PUT', `/v1/kv/big/${n}`, value)

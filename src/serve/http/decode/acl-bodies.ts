@@ -13,7 +13,7 @@ import {
   aclToken,
 } from '../../../model/acl.ts'
 import type { AclAuthorization } from '../../../model/acl-methods.ts'
-import { type BodyLimits, DOCUMENT_LIMITS } from '../../../model/request-limits.ts'
+import { type BodyLimits, DOCUMENT_LIMITS, LONG_TEXT_LIMITS } from '../../../model/request-limits.ts'
 import { type GoTime, isZeroTime } from '../../../model/time.ts'
 import { type Decode, list, struct, text, time } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
@@ -97,7 +97,7 @@ export function reader<T>(
 const blank = <T>(decode: Decode<T>): T => decode(new Map(), { struct: null, path: '' }) as T
 
 export const readToken = reader(token, blank(token), 'Token decoding failed')
-export const readPolicy = reader(policy, blank(policy), 'Policy decoding failed')
+export const readPolicy = reader(policy, blank(policy), 'Policy decoding failed', LONG_TEXT_LIMITS)
 export const readRole = reader(role, blank(role), 'Role decoding failed')
 export const readBindingRule = reader(bindingRule, blank(bindingRule), 'BindingRule decoding failed')
 export const readAuthMethod = reader(authMethod, blank(authMethod), 'AuthMethod decoding failed', DOCUMENT_LIMITS)

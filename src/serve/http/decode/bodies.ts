@@ -8,6 +8,7 @@ import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog.
 import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/health.ts'
 import { locality as localityStruct } from '../../../model/node.ts'
 import type { RaftIndex } from '../../../model/query.ts'
+import type { BodyLimits } from '../../../model/request-limits.ts'
 import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/service.ts'
 import type { Session } from '../../../model/session.ts'
 import {
@@ -32,8 +33,8 @@ import { readJson } from './json-body.ts'
 import { proxy } from './proxy-bodies.ts'
 
 /** @throws HttpError 400, or 413 if the body is too large */
-export function decodeBody<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
-  return readJson(exchange, decode, (reason) => new HttpError(400, `Request decode failed: ${reason}`))
+export function decodeBody<T>(exchange: Exchange, decode: Decode<T>, limits?: BodyLimits): Promise<T | undefined> {
+  return readJson(exchange, decode, (reason) => new HttpError(400, `Request decode failed: ${reason}`), limits)
 }
 
 /** Like Consul, adds a note about Enterprise to the error for a `Namespace` field. */

@@ -1,4 +1,5 @@
 /** Decodes the bodies of `/v1/config` and `/v1/discovery-chain` from weakly typed JSON. */
+
 import type { MeshGatewayConfig } from '../../../model/catalog.ts'
 import { meshGateway } from '../../../model/config-entries/common.ts'
 import {
@@ -7,8 +8,9 @@ import {
   ENTRY_FIELDS,
   isConfigKind,
 } from '../../../model/config-entries/config-entry.ts'
+import { ENTRY_VALUES_MAX, hasMoreValuesThan } from '../../../model/request-limits.ts'
 import { formatMultiError } from '../../../model/service-rules.ts'
-import { badRequest } from '../framework/errors.ts'
+import { badRequest, HttpError } from '../framework/errors.ts'
 import {
   asMap,
   type Findings,
@@ -43,6 +45,11 @@ const ENTRIES = new Map(
 export function decodeEntry(body: unknown, findings?: Findings): ConfigEntry {
   const read = readEntry(body, findings)
   if (typeof read === 'string') throw undecodable(read)
+  if (hasMoreValuesThan(read, ENTRY_VALUES_MAX))
+    throw new HttpError(
+      413,
+      `Config entry too large: it has more than ${ENTRY_VALUES_MAX} values, counting omitted fields`,
+    )
   return read
 }
 

@@ -8,6 +8,7 @@ import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
 import type { Node, NodeService } from '../../../../model/catalog.ts'
 import type { HealthCheck } from '../../../../model/health.ts'
 import { isPut } from '../../../../model/kv-expiry.ts'
+import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
 import {
   NO_TXN_OP,
   TXN_OPS_MAX,
@@ -117,7 +118,8 @@ async function decode(exchange: Exchange): Promise<Partial<OpBody>[]> {
       `Request body${size} too large, max size: ${context.txnBytesMax} bytes. See ${LIMIT_DOCS}.`,
     )
   }
-  return (await readJson(exchange, ops, (reason) => new HttpError(400, `Failed to parse body: ${reason}`))) ?? []
+  const makeError = (reason: string) => new HttpError(400, `Failed to parse body: ${reason}`)
+  return (await readJson(exchange, ops, makeError, LONG_TEXT_LIMITS)) ?? []
 }
 
 const KV_WRITES = new Set<string>(['set', 'delete', 'delete-cas', 'delete-tree', 'cas', 'lock', 'unlock'])
