@@ -213,7 +213,7 @@ const WARNINGS: readonly Rule[] = [
     config.enableScriptChecks &&
     !isEnabled('acl.enabled') &&
     count('http_config.allow_write_http_from') === 0 &&
-    'using enable-script-checks without ACLs and without allow_write_http_from is DANGEROUS, use enable-local-script-checks instead, see https://www.hashicorp.com/blog/protecting-consul-from-rce-risk-in-specific-configurations/',
+    'using enable-script-checks without ACLs and without allow_write_http_from is DANGEROUS, use enable-local-script-checks instead: anyone who reaches the HTTP API can run commands on this machine',
 ]
 
 /** Duration keys that are not always read, but must still be well formed. */

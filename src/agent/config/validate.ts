@@ -200,7 +200,7 @@ function checkLegacyData({ config, disk }: Validation): void {
   }
   throw new ConfigError(`CRITICAL: Deprecated data folder found at ${quoteGo(path)}!
 Consul will refuse to boot with this directory present.
-See https://www.consul.io/docs/upgrade-specific.html for more information.`)
+It is the Raft log of Consul 0.5.0 or earlier, which Proconsul cannot read. Use another data_dir.`)
 }
 
 /** Rejects two listeners on the same address. Disabled and ephemeral ports never conflict. */
@@ -229,7 +229,7 @@ function checkNodeId(id: string): void {
   if (error !== undefined) throw new ConfigError(`failed to setup node ID: specified NodeID is invalid: ${error}`)
 }
 
-const DEPLOYMENT_TABLE = 'https://www.consul.io/docs/internals/consensus.html#deployment-table'
+const SERVER_COUNT_ADVICE = 'Use 3 or 5 servers.'
 
 function warnBootstrap({ config, warnings }: Validation): void {
   const { server, dev, bootstrap, bootstrapExpect } = config
@@ -240,11 +240,11 @@ function warnBootstrap({ config, warnings }: Validation): void {
   }
   if (bootstrapExpect === 2) {
     warnings.push(
-      `bootstrap_expect = 2: A cluster with 2 servers will provide no failure tolerance. See ${DEPLOYMENT_TABLE}`,
+      `bootstrap_expect = 2: A cluster with 2 servers will provide no failure tolerance. ${SERVER_COUNT_ADVICE}`,
     )
   } else if (bootstrapExpect > 2 && bootstrapExpect % 2 === 0) {
     warnings.push(
-      `bootstrap_expect is even number: A cluster with an even number of servers does not achieve optimum fault tolerance. See ${DEPLOYMENT_TABLE}`,
+      `bootstrap_expect is even number: A cluster with an even number of servers does not achieve optimum fault tolerance. ${SERVER_COUNT_ADVICE}`,
     )
   }
   if (!dev && bootstrapExpect > 1) warnings.push(`bootstrap_expect > 0: expecting ${bootstrapExpect} servers`)

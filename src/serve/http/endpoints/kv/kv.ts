@@ -115,7 +115,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
     const size = request.header('content-length') ?? `over ${context.kvValueBytesMax}`
     throw new HttpError(
       413,
-      `Request body(${size} bytes) too large, max size: ${context.kvValueBytesMax} bytes. See https://www.consul.io/docs/agent/options.html#kv_max_value_size.`,
+      `Request body(${size} bytes) too large, max size: ${context.kvValueBytesMax} bytes. See the agent's setting limits.kv_max_value_size.`,
     )
   }
   DirEnt.Value = request.body.byteLength === 0 ? null : request.body
