@@ -16,6 +16,16 @@ export const tlsCa = () => import('./commands/tls-ca.ts')
 export const tlsCert = () => import('./commands/tls-cert.ts')
 export const troubleshootEnvoy = () => import('./commands/troubleshoot-envoy.ts')
 export const validate = () => import('./commands/validate.ts')
+
+// Small, but rarely run.
+export const connectCa = () => import('./commands/connect-ca.ts')
+export const connectExpose = () => import('./commands/connect-expose.ts')
+export const operatorUsage = () => import('./commands/operator-usage.ts')
+export const peering = () => import('./commands/peering.ts')
+export const servicesExport = () => import('./commands/services-export.ts')
+export const servicesExported = () => import('./commands/services-exported.ts')
+export const troubleshoot = () => import('./commands/troubleshoot.ts')
+
 /** Not a command: the part of `consul login` that needs outbound requests to AWS. */
 export const loginAws = () => import('./commands/login-aws.ts')
 /** Not a command: a server's worker threads run it, and share this bundle. */
