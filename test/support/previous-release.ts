@@ -4,8 +4,8 @@ import { mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
-/** Update with each release, together with "Going back" in docs/guides/upgrade.md. */
-export const PREVIOUS_RELEASE = 'b76d88a8aa2fd8a0676a34849b48a2f95565cd17'
+/** Update with each release, together with the table of versions in docs/guides/upgrade.md. */
+export const PREVIOUS_RELEASE = '106a146055ac37373938d1632ea910124cb2f7b7'
 /** The last release without KV history, expiry and paging. */
 export const FEATURE_LEVEL_1_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
 /** The last release without templated policies and named ports. */

@@ -1,0 +1,45 @@
+/** Checks that the package, the program and the manual agree on the version, and that only one page names commits. */
+import assert from 'node:assert/strict'
+import { globSync } from 'node:fs'
+import { test } from 'node:test'
+import { PROCONSUL_VERSION } from '../../src/agent/version.ts'
+import { readPage, sectionOf } from '../support/pages.ts'
+import { PREVIOUS_RELEASE } from '../support/previous-release.ts'
+import { ROOT } from '../support/process.ts'
+
+const UPGRADE_GUIDE = 'docs/guides/upgrade.md'
+const PAGES = globSync(['*.md', '{docs,examples}/**/*.md'], { cwd: ROOT })
+
+/** The rows of the table of versions, newest first. */
+const RELEASES = [...sectionOf(readPage(UPGRADE_GUIDE), 'Versions').matchAll(/^\| (.*?\d) \| (?:`(\w+)`)?/gm)].map(
+  ([, version, commit]) => ({ version: version!, commit }),
+)
+
+test('the package and the upgrade guide have the version of the program', () => {
+  assert.equal(JSON.parse(readPage('package.json')).version, PROCONSUL_VERSION)
+  assert.equal(RELEASES[0]?.version, PROCONSUL_VERSION)
+})
+
+test('the changelog has one section per numbered version', () => {
+  assert.deepEqual(
+    readPage('CHANGELOG.md').match(/(?<=^## ).*/gm),
+    RELEASES.map(({ version }) => version).filter((version) => /^\d/.test(version)),
+  )
+})
+
+test('the tests go back to the previous version', () => {
+  assert.equal(RELEASES[1]?.commit, PREVIOUS_RELEASE.slice(0, 7))
+})
+
+test('file names, images and output in the manual have the current version', () => {
+  const shown = PAGES.flatMap((page) => readPage(page).match(/(?<=proconsul[_:]|Proconsul v)\d+\.\d+\.\d+/g) ?? [])
+  assert.deepEqual([...new Set(shown)], [PROCONSUL_VERSION])
+})
+
+test('only the upgrade guide names the commit of a version', () => {
+  const commits = RELEASES.flatMap(({ commit }) => commit ?? [])
+  assert.deepEqual(
+    PAGES.filter((page) => commits.some((commit) => readPage(page).includes(commit))),
+    [UPGRADE_GUIDE],
+  )
+})
