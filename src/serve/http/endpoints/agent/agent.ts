@@ -1,12 +1,13 @@
 /** `/v1/agent/…`: this agent, its members, and its local services and checks (agent/agent_endpoint.go). */
+
 import { quoteGo } from '../../../../base/go-quote.ts'
 import { messageOf } from '../../../../base/message-of.ts'
 import {
   AGENT_SERVICE_FIELDS,
-  filterLazily,
+  compileFilter,
   HEALTH_CHECK_FIELDS,
   MEMBER_FIELDS,
-  makeFilter,
+  selectLazily,
 } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog.ts'
@@ -42,6 +43,7 @@ import {
   vetCheckUpdate,
   vetServiceUpdate,
 } from '../../framework/permit.ts'
+import { runSlices } from '../../framework/slicer.ts'
 import { authorizeCheckRegistration, authorizeLocalOverrides, authorizeServiceRegistration } from './permit-local.ts'
 
 /** Sections of the response that are Go structs and keep their field order. The others are maps with sorted keys. */
@@ -67,10 +69,10 @@ export async function members(exchange: Exchange): Promise<HttpResponse> {
     throw new HttpError(500, backend.self.noSegment(segment))
   }
   if (wan && !backend.self.inWan) return jsonCompact(exchange, 'null')
-  const filter = makeFilter(params.get('filter'), MEMBER_FIELDS)
+  const filter = compileFilter(params.get('filter'), MEMBER_FIELDS)
   const all = backend.self.members(wan ? 'wan' : 'lan')
   const readable = all.filter((member) => can.allowed('node', 'read', member.Name))
-  const shown = filter === undefined ? readable : readable.filter(filter)
+  const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable))
   const response = jsonCompact(exchange, `[${shown.map(memberJson).join(',')}]`)
   return markFiltered(response, readable.length < all.length, token(exchange))
 }
@@ -86,10 +88,10 @@ function memberJson(member: Member): string {
 export async function localServices(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const can = await authorizer(exchange)
-  const filter = makeFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
+  const filter = compileFilter(exchange.params.get('filter'), AGENT_SERVICE_FIELDS)
   const all = exchange.backend.self.services().map(({ service }) => service)
   const readable = all.filter(({ Service }) => can.allowed('service', 'read', Service))
-  const shown = filter === undefined ? readable : readable.filter((service) => filter(agentView(service)))
+  const shown = filter === undefined ? readable : await runSlices(exchange, filter.select(readable, agentView))
   const byId = Object.fromEntries(shown.map((service) => [service.ID, service]))
   const response = jsonCompact(
     exchange,
@@ -115,7 +117,7 @@ export async function checks(exchange: Exchange): Promise<HttpResponse> {
   const { self } = exchange.backend
   const all = self.checks().map(({ check }) => check)
   const readable = all.filter((check) => mayRead(can, check, self.nodeName))
-  const shown = filterLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable)
+  const shown = await runSlices(exchange, selectLazily(exchange.params.get('filter'), HEALTH_CHECK_FIELDS, readable))
   const byId = Object.fromEntries(shown.map((check) => [check.CheckID, check]))
   const response = jsonCompact(
     exchange,
