@@ -13,6 +13,7 @@ import {
   totalCost,
 } from '../../base/go-regexp-budget.ts'
 import type { PatternCost } from '../../base/go-regexp-cost.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { FilterError } from './errors.ts'
 import { compile } from './evaluate.ts'
@@ -75,7 +76,7 @@ export class Filter {
    * Returns the matching rows, and yields by the work done.
    * @param view what the filter sees of a row
    */
-  *select<Row>(rows: readonly Row[], view?: (row: Row) => unknown): Generator<void, Row[]> {
+  *select<Row>(rows: readonly Row[], view?: (row: Row) => unknown): Slices<Row[]> {
     while (!this.#patterns.isComplete) {
       yield
       withConsulErrors(() => this.#patterns.compileNext())
@@ -126,7 +127,7 @@ export function compileStreamFilter(expression: string | undefined, fields: Fiel
 }
 
 /** Whether a stored filter matches the row. One that is invalid for these fields does not. */
-export function* matchesStored(expression: string, fields: Fields, row: unknown): Generator<void, boolean> {
+export function* matchesStored(expression: string, fields: Fields, row: unknown): Slices<boolean> {
   try {
     const filter = compileFilter(expression, fields, () => true)
     return filter === undefined || (yield* filter.select([row])).length > 0
@@ -222,11 +223,7 @@ function withConsulErrors<T>(run: () => T, prefix = PREFIX): T {
  * (agent/agent_endpoint.go, AgentChecks).
  * @throws ConsulError refused
  */
-export function* selectLazily<Row>(
-  expression: string,
-  fields: Fields,
-  rows: readonly Row[],
-): Generator<void, readonly Row[]> {
+export function* selectLazily<Row>(expression: string, fields: Fields, rows: readonly Row[]): Slices<readonly Row[]> {
   if (expression === '') return rows
   if (rows.length === 0) {
     withConsulErrors(() => parseFilter(expression))
@@ -238,13 +235,5 @@ export function* selectLazily<Row>(
 /** For callers that do not yield yet. */
 export function makeFilter(expression: string | undefined, fields: Fields): ((row: unknown) => boolean) | undefined {
   const filter = compileFilter(expression, fields)
-  return filter && ((row) => finish(filter.select([row])).length > 0)
-}
-
-export function filterLazily<Row>(expression: string, fields: Fields, rows: readonly Row[]): readonly Row[] {
-  return finish(selectLazily(expression, fields, rows))
-}
-
-function finish<T>(slices: Generator<void, T>): T {
-  for (let step = slices.next(); ; step = slices.next()) if (step.done === true) return step.value
+  return filter && ((row) => drain(filter.select([row])).length > 0)
 }

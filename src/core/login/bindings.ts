@@ -5,6 +5,7 @@
  */
 
 import { quoteGo } from '../../base/go-quote.ts'
+import type { Slices } from '../../base/slices.ts'
 import type {
   AclBindingRule,
   AclLink,
@@ -107,7 +108,7 @@ export function bindingsFor(
 export function* matchingRules(
   rules: readonly AclBindingRule[],
   { row, selectable }: Identity,
-): Generator<void, AclBindingRule[]> {
+): Slices<AclBindingRule[]> {
   const matching: AclBindingRule[] = []
   for (const rule of rules) {
     if (yield* matchesStored(rule.Selector, selectable, row)) matching.push(rule)

@@ -3,7 +3,7 @@ import { drain, firstSlice, type Slices } from '../store/engine/slices.ts'
 
 export class PendingWork<T> {
   readonly slices: Slices<T>
-  /** Unpins the rows. Whoever gets the work must call it, even without running a slice. */
+  /** Unpins the rows. The caller must call it, even without running a slice. */
   readonly release: () => void
 
   constructor(slices: Slices<T>, release: () => void) {

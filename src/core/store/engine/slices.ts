@@ -5,28 +5,14 @@
  * Such a read must access all its keys and prefixes before its first yield, so that a blocking query knows its watch
  * set before the rows are collected.
  */
-export type Slices<T> = Generator<void, T>
+import type { Slices } from '../../../base/slices.ts'
+
+export { drain, firstSlice, type Slices } from '../../../base/slices.ts'
 
 /** Rows per slice: about a millisecond, even for rows decoded from bytes. */
 const ROWS_MAX = 1024
 /** A value counts as one extra row per this many bytes, because values are copied when read. */
 const BYTES_PER_ROW = 512
-
-/** Runs the read to completion. */
-export function drain<T>(slices: Slices<T>): T {
-  for (;;) {
-    const step = slices.next()
-    if (step.done === true) return step.value
-  }
-}
-
-/** Returns the result if the read finishes within one slice, otherwise undefined. */
-export function firstSlice<T>(slices: Slices<T>): T | undefined {
-  const step = slices.next()
-  if (step.done === true) return step.value
-  slices.return(undefined as never)
-  return undefined
-}
 
 /** Counts the rows of a slice. */
 export class SliceCounter {
