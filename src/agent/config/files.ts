@@ -81,7 +81,7 @@ export function readSources(
 export function parseSource({ name, format, text }: SourceText): unknown {
   if (text === '') return null
   try {
-    return format === 'hcl' ? parseHcl(text) : parseConfigJson(text)
+    return format === 'hcl' ? parseHcl(text, { positions: true }) : parseConfigJson(text)
   } catch (error) {
     if (!(error instanceof HclError || error instanceof JsonError)) throw error
     throw new ConfigError(`failed to parse ${name}: ${error.message}`)
@@ -138,7 +138,7 @@ export function duplicateKeyWarning({ name, format, text }: SourceText): string 
  */
 function positionOfSecond(text: string, key: string): ReturnType<typeof positionOf> {
   try {
-    const blocks = parseHcl(text)[key]
+    const blocks = parseHcl(text, { positions: true })[key]
     return blocks instanceof HclBlocks && blocks[1] !== undefined ? positionOf(blocks[1]) : undefined
   } catch (error) {
     // Some valid JSON, such as nested lists, is not valid HCL.

@@ -4,6 +4,7 @@
  * parsed as JSON. Callers validate keys and types. We have our own parser because the only maintained ones on npm are
  * the Go original compiled to a megabyte of JavaScript.
  */
+import { drain, Pace, type Slices } from '../slices.ts'
 import { treeOfJson } from './json-tree.ts'
 import { literalText, literalValue, readFloat, readInteger } from './literals.ts'
 import { type Item, type Literal, type Node, parseTree } from './parse.ts'
@@ -31,14 +32,23 @@ export interface HclOptions {
   commentsEndAtLf?: boolean
   /** Called with the first key (ignoring case) that is assigned different values in one block. The last value wins. */
   onRepeatedKey?(key: string, at: Position): void
+  /** Records where each block starts, for `positionOf`. That takes about as long as the rest. */
+  positions?: boolean
+  /** Each spelling of a labelled block's name, in upper and lower case, gets the blocks of all. This limits their number. */
+  spellingsMax?: number
 }
 
 /** @throws HclError, with line and column */
-export function parseHcl(text: string, { commentsEndAtLf, onRepeatedKey }: HclOptions = {}): HclObject {
+export function parseHcl(text: string, options: HclOptions = {}): HclObject {
+  return drain(parseHclInSlices(text, options, new Pace()))
+}
+
+export function* parseHclInSlices(text: string, options: HclOptions, pace: Pace): Slices<HclObject> {
+  const { commentsEndAtLf = false, onRepeatedKey } = options
   if (text.length > HCL_CHARS_MAX) throw new HclError({ line: 1, column: 1 }, `longer than ${HCL_CHARS_MAX} characters`)
-  const items = JSON_START.test(text) ? treeOfJson(text) : parseTree(text, commentsEndAtLf)
-  const root = objectOf('root', items, emptyObject(), NO_POSITION)
-  const repeated = onRepeatedKey && repeatedKey(items)
+  const items = yield* JSON_START.test(text) ? treeOfJson(text, pace) : parseTree(text, commentsEndAtLf, pace)
+  const root = yield* new Decoder(options, pace).object('root', items, NO_POSITION)
+  const repeated = onRepeatedKey && (yield* repeatedKey(items, pace))
   if (repeated !== undefined) onRepeatedKey?.(keyText(repeated), repeated)
   return root
 }
@@ -48,21 +58,23 @@ export function parseHcl(text: string, { commentsEndAtLf, onRepeatedKey }: HclOp
  * therefore treat as part of that comment; undefined if there is none.
  * @throws HclError for characters that no HCL text may contain
  */
-export function hiddenAfterCr(text: string): Position | undefined {
+export function* hiddenAfterCr(text: string, pace: Pace): Slices<Position | undefined> {
   if (JSON_START.test(text) || !/\r(?!\n)/.test(text)) return undefined
   const [toCr, toLf] = [new Tokens(text), new Tokens(text, true)]
   for (;;) {
+    if (pace.due()) yield
     const [token, other] = [toCr.next(), toLf.next()]
     if (token.line !== other.line || token.column !== other.column) return token
     if (token.type === 'EOF' || token.type === 'ILLEGAL') return undefined
   }
 }
 
-function repeatedKey(items: readonly Item[]): Token | undefined {
+function* repeatedKey(items: readonly Item[], pace: Pace): Slices<Token | undefined> {
   const assigned = new Map<string, string>()
   for (const item of items) {
+    if (pace.due()) yield
     if (item.value.kind !== 'literal') {
-      const inner = repeatedKeyWithin(item.value)
+      const inner = yield* repeatedKeyWithin(item.value, pace)
       if (inner !== undefined) return inner
       continue
     }
@@ -73,20 +85,17 @@ function repeatedKey(items: readonly Item[]): Token | undefined {
   return undefined
 }
 
-function repeatedKeyWithin(node: Node): Token | undefined {
-  if (node.kind !== 'list') return node.kind === 'object' ? repeatedKey(node.items) : undefined
-  for (const isListElement of node.items) {
-    const found = repeatedKeyWithin(isListElement)
+function* repeatedKeyWithin(node: Node, pace: Pace): Slices<Token | undefined> {
+  if (node.kind !== 'list') return node.kind === 'object' ? yield* repeatedKey(node.items, pace) : undefined
+  for (const element of node.items) {
+    if (pace.due()) yield
+    const found = yield* repeatedKeyWithin(element, pace)
     if (found !== undefined) return found
   }
   return undefined
 }
 
 const NO_POSITION: Position = { line: 0, column: 0 }
-
-function emptyObject(): HclObject {
-  return Object.create(null) as HclObject
-}
 
 /** Source position of each block. */
 const POSITIONS = new WeakMap<HclObject, Position>()
@@ -95,25 +104,109 @@ export function positionOf(block: HclObject): Position | undefined {
   return POSITIONS.get(block)
 }
 
-/** Merges repeated keys: lists are appended to, and scalars are replaced. */
-function objectOf(name: string, items: readonly Item[], into: HclObject, at: Position): HclObject {
-  if (at !== NO_POSITION) POSITIONS.set(into, at)
-  const done = new Set<string>()
-  let byLabel: Map<string, Item[]> | undefined
-  for (const { keys, value } of items) {
-    const first = keys[0]
-    if (first === undefined) throw new HclError(at, `${name}: map must have string keys`)
-    const key = keyText(first)
-    if (done.has(key)) continue
-    const field = `${name}.${key}`
-    if (keys.length > 1) {
-      done.add(key)
-      byLabel ??= Map.groupBy(items, labelOf)
-      const labelled = byLabel.get(key.toLowerCase()) ?? []
-      into[key] = mergeLabelledBlocks(field, into[key], labelled, first)
-    } else into[key] = into[key] === undefined ? decodeNode(field, value, false) : mergeValue(field, into[key], value)
+/** The items of a block whose names are equal but for case. */
+interface Group {
+  items: Item[]
+  /** Decoded once, and shared by all spellings. */
+  blocks: HclBlocks | undefined
+  spellings: number
+}
+
+class Decoder {
+  readonly #options: HclOptions
+  readonly #pace: Pace
+
+  constructor(options: HclOptions, pace: Pace) {
+    this.#options = options
+    this.#pace = pace
   }
-  return into
+
+  /** Merges repeated keys: lists are appended to, and scalars are replaced. */
+  *object(name: string, items: readonly Item[], at: Position): Slices<HclObject> {
+    const into = Object.create(null) as HclObject
+    if (this.#options.positions && at !== NO_POSITION) POSITIONS.set(into, at)
+    let done: Set<string> | undefined
+    let groups: Map<string, Group> | undefined
+    for (const { keys, value } of items) {
+      if (this.#pace.due()) yield
+      const first = keys[0]
+      if (first === undefined) throw new HclError(at, `${name}: map must have string keys`)
+      const key = keyText(first)
+      if (done?.has(key)) continue
+      const [field, old] = [`${name}.${key}`, into[key]]
+      if (keys.length > 1) {
+        done = (done ?? new Set<string>()).add(key)
+        groups ??= yield* this.#groups(items)
+        into[key] = yield* this.#labelledBlocks(field, old, groups.get(key.toLowerCase())!, first)
+      } else if (old !== undefined) into[key] = yield* this.#merge(field, old, value)
+      else into[key] = value.kind === 'literal' ? literalValue(value) : yield* this.#node(field, value, false)
+    }
+    return into
+  }
+
+  *#groups(items: readonly Item[]): Slices<Map<string, Group>> {
+    const groups = new Map<string, Group>()
+    for (const item of items) {
+      if (this.#pace.due()) yield
+      const label = labelOf(item)
+      if (!groups.has(label)) groups.set(label, { items: [], blocks: undefined, spellings: 0 })
+      groups.get(label)!.items.push(item)
+    }
+    return groups
+  }
+
+  /** @param isListElement an object in a list stays an object; elsewhere it becomes a list of one block */
+  *#node(name: string, node: Node, isListElement: boolean): Slices<HclValue> {
+    if (node.kind === 'literal') return literalValue(node)
+    if (node.kind === 'list') return yield* this.#list(name, node.items, [])
+    const object = yield* this.object(isListElement ? name : `${name}[0]`, node.items, node)
+    return isListElement ? object : blocks([object])
+  }
+
+  *#list(name: string, nodes: readonly Node[], into: HclValue[]): Slices<HclValue[]> {
+    for (const [i, node] of nodes.entries()) {
+      if (this.#pace.due()) yield
+      into.push(yield* this.#node(`${name}[${i}]`, node, true))
+    }
+    return into
+  }
+
+  /** @param group blocks whose first key is the last part of `name`, followed by their labels */
+  *#labelledBlocks(name: string, old: HclValue | undefined, group: Group, at: Position): Slices<HclValue> {
+    const { spellingsMax = Number.POSITIVE_INFINITY } = this.#options
+    if (++group.spellings > spellingsMax) {
+      throw new HclError(at, `${name}: written in more than ${spellingsMax} ways that differ only in case`)
+    }
+    if (group.blocks === undefined) {
+      group.blocks = new HclBlocks()
+      for (const [i, { keys, value }] of group.items.entries()) {
+        group.blocks.push(yield* this.object(`${name}[${i}]`, [{ keys: keys.slice(1), value }], at))
+      }
+    }
+    if (old === undefined) return group.blocks
+    if (!Array.isArray(old)) throw new HclError(at, `${name}: unknown type ${goNode('object list')}`)
+    if (this.#pace.due(group.blocks.length / 16)) yield
+    return append(old, group.blocks)
+  }
+
+  *#merge(name: string, old: HclValue, node: Node): Slices<HclValue> {
+    if (!Array.isArray(old)) {
+      const value = node.kind === 'literal' ? coerceScalar(old, node) : undefined
+      if (value !== undefined) return value
+      const expected = typeof old === 'string' ? 'for string ' : ''
+      throw new HclError(node, `${name}: unknown type ${expected}${goNode(node.kind)}`)
+    }
+    if (node.kind === 'literal') throw new HclError(node, `unknown slice type: ${goNode(node.kind)}`)
+    if (node.kind === 'object') return append(old, [yield* this.object(`${name}[0]`, node.items, node)])
+    if (!(old instanceof HclBlocks)) return yield* this.#list(name, node.items, old)
+    for (const [i, item] of node.items.entries()) {
+      if (item.kind !== 'object')
+        throw new HclError(item, `${name}[${i}]: not an object type for map (${goNode(item.kind)})`)
+      if (this.#pace.due()) yield
+      old.push(yield* this.object(`${name}[${i}]`, item.items, item))
+    }
+    return old
+  }
 }
 
 /** Blocks are grouped by name, ignoring case. */
@@ -123,49 +216,6 @@ function labelOf({ keys }: Item): string {
 
 function keyText(key: Token): string {
   return key.type === 'STRING' ? literalText({ ...key, kind: 'literal' }) : key.text
-}
-
-/** @param isListElement an object in a list stays an object; elsewhere it becomes a list of one block */
-function decodeNode(name: string, node: Node, isListElement: boolean): HclValue {
-  if (node.kind === 'literal') return literalValue(node)
-  if (node.kind === 'list') return listOf(name, node.items, [])
-  const object = objectOf(isListElement ? name : `${name}[0]`, node.items, emptyObject(), node)
-  return isListElement ? object : blocks([object])
-}
-
-function listOf(name: string, nodes: readonly Node[], into: HclValue[]): HclValue[] {
-  for (const [i, node] of nodes.entries()) into.push(decodeNode(`${name}[${i}]`, node, true))
-  return into
-}
-
-/** @param items blocks whose first key is the last part of `name`, followed by their labels */
-function mergeLabelledBlocks(name: string, old: HclValue | undefined, items: readonly Item[], at: Position): HclValue {
-  const objects = items.map(({ keys, value }, i) => {
-    return objectOf(`${name}[${i}]`, [{ keys: keys.slice(1), value }], emptyObject(), at)
-  })
-  if (old === undefined) return blocks(objects)
-  if (Array.isArray(old)) return append(old, objects)
-  throw new HclError(at, `${name}: unknown type ${goNode('object list')}`)
-}
-
-function mergeValue(name: string, old: HclValue, node: Node): HclValue {
-  if (old instanceof HclBlocks) {
-    if (node.kind === 'object') return append(old, [objectOf(`${name}[0]`, node.items, emptyObject(), node)])
-    if (node.kind === 'literal') throw new HclError(node, `unknown slice type: ${goNode(node.kind)}`)
-    const objects = node.items.map((item, i) => {
-      if (item.kind === 'object') return objectOf(`${name}[${i}]`, item.items, emptyObject(), item)
-      throw new HclError(item, `${name}[${i}]: not an object type for map (${goNode(item.kind)})`)
-    })
-    return append(old, objects)
-  }
-  if (Array.isArray(old)) {
-    if (node.kind === 'list') return listOf(name, node.items, old)
-    if (node.kind === 'object') return append(old, [objectOf(`${name}[0]`, node.items, emptyObject(), node)])
-    throw new HclError(node, `unknown slice type: ${goNode(node.kind)}`)
-  }
-  const value = node.kind === 'literal' ? coerceScalar(old, node) : undefined
-  if (value !== undefined) return value
-  throw new HclError(node, `${name}: unknown type ${typeof old === 'string' ? 'for string ' : ''}${goNode(node.kind)}`)
 }
 
 /** Converts a repeated key's value to the type of its first value, if possible. */

@@ -3,7 +3,8 @@
  * parser: commas may be missing or extra, strings may contain tabs, and keys may repeat. Input after the first object
  * is ignored.
  */
-import { HCL_DEPTH_MAX, type Item, type Literal, type Node } from './parse.ts'
+import type { Pace, Slices } from '../slices.ts'
+import { HCL_DEPTH_MAX, ITEM_UNITS, type Item, type Literal, type Node } from './parse.ts'
 import { HclError, type Position, type TokenType } from './tokens.ts'
 
 const SPACE = /[\s\uFEFF]*/y
@@ -11,21 +12,23 @@ const TOKEN = /"(?:[^"\\\n]|\\[^\n])*"|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+
 const CONTROL = /[\0-\x1f]/g
 
 /** @throws HclError with the position of the syntax error */
-export function treeOfJson(text: string): Item[] {
-  const reader = new Reader(text)
+export function* treeOfJson(text: string, pace: Pace): Slices<Item[]> {
+  const reader = new Reader(text, pace)
   reader.next()
-  return reader.object(0).items
+  return (yield* reader.object(0)).items
 }
 
 class Reader {
   readonly #text: string
+  readonly #pace: Pace
   #end = 0
   #lineStart = 0
   #line = 1
   #token = ''
   #position: Position = { line: 1, column: 1 }
 
-  constructor(text: string) {
+  constructor(text: string, pace: Pace) {
+    this.#pace = pace
     this.#text = text.toWellFormed()
   }
 
@@ -51,27 +54,29 @@ class Reader {
   }
 
   /** Parses an object, from its opening brace through its closing brace. */
-  object(depth: number): Extract<Node, { kind: 'object' }> {
+  *object(depth: number): Slices<Extract<Node, { kind: 'object' }>> {
     const position = this.#enter(depth)
     const items: Item[] = []
     while (!this.#ends('}')) {
+      if (this.#pace.due(ITEM_UNITS)) yield
       if (!this.#token.startsWith('"')) throw this.#expected('a quoted key')
       const key = { type: 'IDENT' as const, text: this.#string(), ...this.#position }
       this.next()
       if (!this.#skip(':')) throw this.#expected(`a colon after "${key.text}"`)
-      items.push({ keys: [key], value: this.#value(depth + 1) })
+      items.push({ keys: [key], value: yield* this.#value(depth + 1) })
       this.#skip(',')
     }
-    return { kind: 'object', items: flatten(items), ...position }
+    return { kind: 'object', items: yield* flatten(items, [], this.#pace), ...position }
   }
 
-  #list(depth: number): Node {
+  *#list(depth: number): Slices<Node> {
     const position = this.#enter(depth)
     const items: Node[] = []
     while (!this.#ends(']')) {
+      if (this.#pace.due()) yield
       const isBoolean = this.#token === 'true' || this.#token === 'false'
       if (this.#token === '[') throw new HclError(this.#position, 'a list within a list cannot be read as HCL')
-      const item = this.#value(depth + 1)
+      const item = yield* this.#value(depth + 1)
       // hashicorp/hcl drops booleans in lists, so we do too.
       if (!isBoolean) items.push(item)
       this.#skip(',')
@@ -79,10 +84,10 @@ class Reader {
     return { kind: 'list', items, ...position }
   }
 
-  #value(depth: number): Node {
+  *#value(depth: number): Slices<Node> {
     const token = this.#token
-    if (token === '{') return this.object(depth)
-    if (token === '[') return this.#list(depth)
+    if (token === '{') return yield* this.object(depth)
+    if (token === '[') return yield* this.#list(depth)
     const literal = (type: TokenType, text: string): Literal => {
       const node = { kind: 'literal' as const, type, text, json: true, ...this.#position }
       this.next()
@@ -133,14 +138,24 @@ class Reader {
 /**
  * An object of objects becomes labelled blocks, and a list of objects becomes repeated blocks (json/parser/flatten.go).
  */
-function flatten(items: readonly Item[]): Item[] {
-  return items.flatMap(({ keys, value }): Item[] => {
-    if (value.kind === 'literal' || value.items.length === 0) return [{ keys, value }]
-    if (value.kind === 'object') {
-      if (!value.items.every((item) => item.value.kind === 'object')) return [{ keys, value }]
-      return flatten(value.items.map((item) => ({ keys: [...keys, ...item.keys], value: item.value })))
+function* flatten(items: readonly Item[], into: Item[], pace: Pace): Slices<Item[]> {
+  for (const item of items) {
+    if (pace.due()) yield
+    const { keys, value } = item
+    if (!holdsOnlyObjects(value)) into.push(item)
+    else if (value.kind === 'list') {
+      for (const element of value.items) yield* flatten([{ keys, value: element }], into, pace)
+    } else {
+      for (const inner of value.items)
+        yield* flatten([{ keys: [...keys, ...inner.keys], value: inner.value }], into, pace)
     }
-    if (!value.items.every((item) => item.kind === 'object')) return [{ keys, value }]
-    return flatten(value.items.map((item) => ({ keys, value: item })))
-  })
+  }
+  return into
+}
+
+function holdsOnlyObjects(node: Node): node is Exclude<Node, Literal> {
+  if (node.kind === 'literal' || node.items.length === 0) return false
+  return node.kind === 'list'
+    ? node.items.every(({ kind }) => kind === 'object')
+    : node.items.every(({ value }) => value.kind === 'object')
 }

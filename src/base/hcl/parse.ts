@@ -3,6 +3,7 @@
  * tree into values. Error messages and positions match hashicorp/hcl v1.0.0 (hcl/parser), which also accepts a file
  * that ends right after `=`.
  */
+import type { Pace, Slices } from '../slices.ts'
 import { HclError, type Position, type Token, Tokens, type TokenType } from './tokens.ts'
 
 export interface Literal extends Position {
@@ -25,28 +26,33 @@ export type Node =
 
 /** Maximum nesting depth of objects and lists: far above any real configuration, far below the stack limit. */
 export const HCL_DEPTH_MAX = 200
+/** The work of parsing one item, without the items in it. */
+export const ITEM_UNITS = 2
 
 /** @throws HclError */
-export function parseTree(text: string, commentsEndAtLf = false): Item[] {
+export function* parseTree(text: string, commentsEndAtLf: boolean, pace: Pace): Slices<Item[]> {
   const tokens = new Tokens(text, commentsEndAtLf)
   let items: Item[] = []
   let parseError: unknown
   try {
-    items = new Parser(tokens).items(false, 0)
+    items = yield* new Parser(tokens, pace).items(false, 0)
   } catch (error) {
     parseError = error
   }
-  if (tokens.error !== undefined) throw tokens.error
+  const scanError = tokens.error
+  if (scanError !== undefined) throw scanError
   if (parseError !== undefined) throw parseError
   return items
 }
 
 class Parser {
   readonly #tokens: Tokens
+  readonly #pace: Pace
   #token: Token = { type: 'EOF', text: '', line: 1, column: 1 }
   #unscanned = false
 
-  constructor(tokens: Tokens) {
+  constructor(tokens: Tokens, pace: Pace) {
+    this.#pace = pace
     this.#tokens = tokens
   }
 
@@ -61,15 +67,16 @@ class Parser {
   }
 
   /** @param inside true inside braces, where a closing brace ends the list */
-  items(inside: boolean, depth: number): Item[] {
+  *items(inside: boolean, depth: number): Slices<Item[]> {
     const items: Item[] = []
     for (;;) {
+      if (this.#pace.due(ITEM_UNITS)) yield
       if (inside) {
         const { type } = this.#scan()
         this.#unscan()
         if (type === 'RBRACE') return items
       }
-      const item = this.#item(depth)
+      const item = yield* this.#item(depth)
       if (item === undefined) return items
       items.push(item)
       if (this.#scan().type !== 'COMMA') this.#unscan()
@@ -77,16 +84,16 @@ class Parser {
   }
 
   /** @returns undefined at the end of the input */
-  #item(depth: number): Item | undefined {
+  *#item(depth: number): Slices<Item | undefined> {
     const keys = this.#keys(depth)
     if (keys === undefined) return undefined
     switch (this.#token.type) {
       case 'ASSIGN': {
-        const value = this.#value(depth)
+        const value = yield* this.#value(depth)
         return value === undefined ? undefined : { keys, value }
       }
       case 'LBRACE':
-        return { keys, value: this.#object(depth + keys.length - 1) }
+        return { keys, value: yield* this.#object(depth + keys.length - 1) }
       default: {
         const names = keys.map(({ text }) => text).join(' ')
         throw this.#error(`key '${names}' expected start of object ('{') or assignment ('=')`)
@@ -131,7 +138,7 @@ class Parser {
     return keys
   }
 
-  #value(depth: number): Node | undefined {
+  *#value(depth: number): Slices<Node | undefined> {
     const token = this.#scan()
     switch (token.type) {
       case 'NUMBER':
@@ -141,9 +148,9 @@ class Parser {
       case 'HEREDOC':
         return literal(token)
       case 'LBRACE':
-        return this.#object(depth)
+        return yield* this.#object(depth)
       case 'LBRACK':
-        return this.#list(depth)
+        return yield* this.#list(depth)
       case 'EOF':
         return undefined
       default:
@@ -151,12 +158,12 @@ class Parser {
     }
   }
 
-  #object(depth: number): Node {
+  *#object(depth: number): Slices<Node> {
     const { line, column } = this.#token
     this.#checkDepth(depth)
     let items: Item[] = []
     try {
-      items = this.items(true, depth + 1)
+      items = yield* this.items(true, depth + 1)
     } catch (error) {
       // A misplaced closing brace ends this object, and the error is reported for the next token.
       if (!(error instanceof HclError) || this.#token.type !== 'RBRACE') throw error
@@ -166,11 +173,12 @@ class Parser {
     return { kind: 'object', items, line, column }
   }
 
-  #list(depth: number): Node {
+  *#list(depth: number): Slices<Node> {
     const { line, column } = this.#token
     this.#checkDepth(depth)
     const items: Node[] = []
     for (let needComma = false; ; ) {
+      if (this.#pace.due()) yield
       const token = this.#scan()
       if (needComma && token.type !== 'COMMA' && token.type !== 'RBRACK') {
         throw this.#error(`error parsing list, expected comma or list end, got: ${token.type}`)
@@ -188,11 +196,11 @@ class Parser {
           needComma = false
           break
         case 'LBRACE':
-          items.push(within(token, 'object', () => this.#object(depth + 1)))
+          items.push(yield* within(token, 'object', this.#object(depth + 1)))
           needComma = true
           break
         case 'LBRACK':
-          items.push(within(token, 'list', () => this.#list(depth + 1)))
+          items.push(yield* within(token, 'list', this.#list(depth + 1)))
           break
         case 'RBRACK':
           return { kind: 'list', items, line, column }
@@ -215,9 +223,9 @@ function literal({ type, text, line, column }: Token): Literal {
   return { kind: 'literal', type, text, line, column }
 }
 
-function within(at: Position, what: 'object' | 'list', parse: () => Node): Node {
+function* within(at: Position, what: 'object' | 'list', parse: Slices<Node>): Slices<Node> {
   try {
-    return parse()
+    return yield* parse
   } catch (error) {
     if (!(error instanceof HclError)) throw error
     throw new HclError(at, `error while trying to parse ${what} within list: ${error.message}`)

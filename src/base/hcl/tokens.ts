@@ -79,7 +79,8 @@ export class Tokens {
   #line = 1
   #column = 1
   #lineEnd = 0
-  #error: HclError | undefined
+  /** Only the last error is reported, so it is built on demand. */
+  #error: { at: number; reason: string } | undefined
 
   /** @param commentsEndAtLf match Consul, where a comment extends over lines that end in a bare CR */
   constructor(text: string, commentsEndAtLf = false) {
@@ -96,7 +97,7 @@ export class Tokens {
 
   /** The most recent scan error. */
   get error(): HclError | undefined {
-    return this.#error
+    return this.#error && new HclError(this.#positionOf(this.#error.at), this.#error.reason)
   }
 
   next(): Token {
@@ -221,7 +222,7 @@ export class Tokens {
   }
 
   #reportError(at: number, reason: string): void {
-    this.#error = new HclError(this.#positionOf(at), reason)
+    this.#error = { at, reason }
   }
 
   /** Counts incrementally, since offsets mostly increase. An earlier offset is recounted from the start. */

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { drain } from '../../base/slices.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { parseRules } from './rules.ts'
+import { parseRules, validateNewRules } from './rules.ts'
 
 suite('parseRules', () => {
   test('parses HCL and JSON to the same rules', () => {
@@ -120,5 +121,30 @@ suite('parseRules', () => {
         }
       }),
     )
+  })
+})
+
+suite('large rules', () => {
+  const names = Array.from({ length: 3000 }, (_, i) => `"n${i}"`)
+
+  test('are validated in slices, whatever their shape', () => {
+    for (const text of [
+      names.map((name) => `key ${name} { policy = "read" }`).join('\n'),
+      `key { ${names.map((name) => `${name} { policy = "read" }`).join('\n')} }`,
+      `{"key": {${names.map((name) => `${name}: {"policy": "read"}`).join()}}}`,
+    ]) {
+      assert.ok([...validateNewRules(text)].length > 10)
+      assert.equal(parseRules(text).length, names.length)
+    }
+  })
+
+  test('with block names that differ only in case are decoded once, and refused when they are new', () => {
+    const spelling = (i: number) =>
+      'service_prefix'.replace(/./g, (char, at) => ((i >> at) & 1 ? char.toUpperCase() : char))
+    const text = names.map((name, i) => `${spelling(i)} ${name} { policy = "read" }`).join('\n')
+    assert.equal(parseRules(text).length, names.length)
+    assert.throws(() => drain(validateNewRules(text)), /more than 16 ways that differ only in case/)
+    // Each level would decode the next one twice.
+    assert.deepEqual(parseRules(`${'a "x" {} A "x" {'.repeat(50)}${'}'.repeat(50)}`), [])
   })
 })

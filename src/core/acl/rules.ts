@@ -4,7 +4,15 @@
  * https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { HclError, type HclObject, type HclValue, hiddenAfterCr, parseHcl } from '../../base/hcl/hcl.ts'
+import {
+  HclBlocks,
+  HclError,
+  type HclObject,
+  type HclValue,
+  hiddenAfterCr,
+  parseHclInSlices,
+} from '../../base/hcl/hcl.ts'
+import { drain, Pace, type Slices } from '../../base/slices.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
 
@@ -25,13 +33,37 @@ const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 /** Resources whose rules match names. */
 const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
+/** Far more ways to capitalize one block name than any real policy has. */
+const SPELLINGS_MAX = 16
+
 /**
  * @param onRepeatedKey called with a description if a block assigns a key different values; the last value wins
  * @throws ConsulError refused, with the problem and its position
  */
 export function parseRules(text: string, onRepeatedKey?: (problem: string) => void): Rule[] {
+  return drain(parseRulesInSlices(text, new Pace(), onRepeatedKey))
+}
+
+export function* parseRulesInSlices(
+  text: string,
+  pace: Pace,
+  onRepeatedKey?: (problem: string) => void,
+  spellingsMax = Number.POSITIVE_INFINITY,
+): Slices<Rule[]> {
   if (text === '') return []
-  const found = byLowerName(read(text, onRepeatedKey))
+  const parse = parseHclInSlices(
+    text,
+    {
+      // Only LF ends a comment, as in Consul's parser: a stored policy must grant the same on every server, Consul
+      // servers included.
+      commentsEndAtLf: true,
+      spellingsMax,
+      onRepeatedKey: (key, { line, column }) =>
+        onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice with different values`),
+    },
+    pace,
+  )
+  const found = yield* byLowerName(yield* parsing(parse), pace)
   const rules: Rule[] = []
   for (const resource of UNNAMED) {
     const configured = last(found.get(resource))
@@ -41,8 +73,9 @@ export function parseRules(text: string, onRepeatedKey?: (problem: string) => vo
   for (const resource of NAMED) {
     for (const prefix of [false, true]) {
       const block = prefix ? `${resource}_prefix` : resource
-      for (const value of found.get(block) ?? [])
-        for (const rule of labeledRules(resource, prefix, block, value)) rules.push(rule)
+      // The spellings of a block name share their list.
+      for (const values of new Set(found.get(block)))
+        for (const value of values) yield* addLabeledRules(rules, { resource, prefix, block }, value, pace)
     }
   }
   return rules
@@ -53,17 +86,19 @@ export function parseRules(text: string, onRepeatedKey?: (problem: string) => vo
  * a comment after a bare CR. Rules that are already stored keep the meaning that `parseRules` gives them.
  * @throws ConsulError refused
  */
-export function validateNewRules(text: string): void {
-  const hidden = parsing(() => hiddenAfterCr(text))
+export function* validateNewRules(text: string): Slices<void> {
+  const pace = new Pace()
+  const hidden = yield* parsing(hiddenAfterCr(text, pace))
   if (hidden !== undefined) {
     throw refused(
       `Failed to parse ACL rules: At ${hidden.line}:${hidden.column}: a carriage return (CR) alone does not end a comment, ` +
         'so the text after it would be ignored; end lines with LF or CR LF',
     )
   }
-  parseRules(text, (problem) => {
+  const refuse = (problem: string) => {
     throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
-  })
+  }
+  yield* parseRulesInSlices(text, pace, refuse, SPELLINGS_MAX)
 }
 
 /** The warning for a stored policy that repeats a key. The policy keeps working. */
@@ -71,63 +106,56 @@ export function repeatedKeyWarning(policyName: string, problem: string): string 
   return `ACL policy ${quoteGo(policyName)} repeats a key (${problem}): the last value counts; remove the others`
 }
 
-function read(text: string, onRepeatedKey: ((problem: string) => void) | undefined): HclObject {
-  return parsing(() =>
-    parseHcl(text, {
-      // Only LF ends a comment, as in Consul's parser: a stored policy must grant the same on every server, Consul
-      // servers included.
-      commentsEndAtLf: true,
-      onRepeatedKey: (key, { line, column }) =>
-        onRepeatedKey?.(`At ${line}:${column}: ${quoteGo(key)} is set twice with different values`),
-    }),
-  )
-}
-
-function parsing<T>(parse: () => T): T {
+function* parsing<T>(parse: Slices<T>): Slices<T> {
   try {
-    return parse()
+    return yield* parse
   } catch (error) {
     if (error instanceof HclError) throw refused(`Failed to parse ACL rules: ${error.message}`)
     throw error
   }
 }
 
-/** Groups values by lowercased key, since block names are case-insensitive. */
-function byLowerName(object: HclObject): Map<string, HclValue[]> {
-  const found = new Map<string, HclValue[]>()
-  for (const [name, value] of Object.entries(object)) {
-    const lower = name.toLowerCase()
-    const isBlocks = Array.isArray(value) && value.every((each) => typeof each === 'object')
-    found.set(lower, [...(found.get(lower) ?? []), ...(isBlocks ? value : [value])])
+/** For each lowercased key, since block names are case-insensitive: the blocks or the value of each spelling. */
+type Fields = Map<string, (readonly HclValue[])[]>
+
+function* byLowerName(object: HclObject, pace: Pace): Slices<Fields> {
+  const found: Fields = new Map()
+  for (const name of Object.keys(object)) {
+    if (pace.due()) yield
+    const [lower, value] = [name.toLowerCase(), object[name]!]
+    const isBlocks =
+      value instanceof HclBlocks || (Array.isArray(value) && value.every((each) => typeof each === 'object'))
+    if (!found.has(lower)) found.set(lower, [])
+    found.get(lower)!.push(isBlocks ? value : [value])
   }
   return found
 }
 
-function last(values: HclValue[] | undefined): HclValue | undefined {
-  return values?.at(-1)
+function last(spellings: (readonly HclValue[])[] | undefined): HclValue | undefined {
+  return spellings?.findLast(({ length }) => length > 0)?.at(-1)
+}
+
+interface Kind extends Pick<Rule, 'resource' | 'prefix'> {
+  /** The name of the block. */
+  block: string
 }
 
 /** Parses a labeled block: `{ "app/": [{ policy: "read" }] }`. */
-function labeledRules(resource: Resource, prefix: boolean, block: string, labelled: HclValue): Rule[] {
-  if (typeof labelled !== 'object' || Array.isArray(labelled)) throw malformedBlock(block)
-  return Object.entries(labelled).flatMap(([name, value]) => {
+function* addLabeledRules(rules: Rule[], kind: Kind, labelled: HclValue, pace: Pace): Slices<void> {
+  if (typeof labelled !== 'object' || Array.isArray(labelled)) throw malformedBlock(kind.block)
+  if (pace.due()) yield
+  for (const name of Object.keys(labelled)) {
+    const value = labelled[name]!
     // In a block without a label, the field name serves as the label: `key { policy = "read" }` is a rule for the key
     // `policy`.
-    const bodies = Array.isArray(value) ? value : [{ [name]: value }]
-    return bodies.flatMap((body) => {
-      if (typeof body !== 'object' || Array.isArray(body)) throw malformedBlock(block)
-      return rulesOfBody(resource, prefix, block, name, byLowerName(body))
-    })
-  })
+    for (const body of Array.isArray(value) ? value : [{ [name]: value }]) {
+      if (typeof body !== 'object' || Array.isArray(body)) throw malformedBlock(kind.block)
+      rules.push(...rulesOfBody(kind, name, yield* byLowerName(body, pace)))
+    }
+  }
 }
 
-function rulesOfBody(
-  resource: Resource,
-  prefix: boolean,
-  block: string,
-  name: string,
-  body: Map<string, HclValue[]>,
-): Rule[] {
+function rulesOfBody({ resource, prefix, block }: Kind, name: string, body: Fields): Rule[] {
   const rules: Rule[] = [{ resource, prefix, name, level: levelOf(last(body.get('policy')) ?? '', block, name) }]
   const intentions = resource === 'service' ? last(body.get('intentions')) : undefined
   if (intentions !== undefined && intentions !== '') {

@@ -50,7 +50,9 @@ export const aclCasMethods = {
         throw new ConsulError('acl-conflict', `${ERRORS['acl-conflict'].text}: the ${noun} ${found}`)
       }
       const proposal = write.propose(txn, args as Args<AclCasMethod>, authorizer, env)
-      return 'command' in proposal ? { command: proposal.command } : { response: {} }
+      if (!('command' in proposal)) return { response: {} }
+      const { command, check } = proposal
+      return check === undefined ? { command } : { command, check }
     },
     reply(result, command, index, authorizer, state, args) {
       const field = ACL_CAS_RESULTS[args.Method]

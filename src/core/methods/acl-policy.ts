@@ -1,12 +1,13 @@
 /** RPC methods for ACL policies and roles. Source: Consul's agent/consul/acl_endpoint.go. */
 
 import { quoteGo } from '../../base/go-quote.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import { uuidError } from '../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../model/acl.ts'
 import { policyHash, roleHash } from '../../model/acl-hash.ts'
 import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
-import { parseRules, repeatedKeyWarning, validateNewRules } from '../acl/rules.ts'
+import { parseRulesInSlices, repeatedKeyWarning, validateNewRules } from '../acl/rules.ts'
 import { withNormalizedTemplates } from '../acl/templated.ts'
 import { policyByName, roleByName, roleWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -15,6 +16,7 @@ import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } f
 import { vetId } from './acl-ids.ts'
 import { notFound } from './acl-token.ts'
 import { refused, requirePermission } from './errors.ts'
+import { PendingWork } from './pending-work.ts'
 import type { Env, MethodTable } from './table.ts'
 
 const POLICY_NAME_MAX = 128
@@ -39,10 +41,17 @@ export const aclPolicyMethods = {
       const ID = vetPolicy(txn, requested, env)
       const unchanged = policy(txn, ID)?.Rules === requested.Rules
       const Rules = requested.Rules.replace(BYTE_ORDER_MARK, '')
-      if (unchanged) parseRules(Rules, (problem) => env.warn?.(repeatedKeyWarning(requested.Name, problem)))
-      else validateNewRules(Rules)
+      function* validate(): Slices<void> {
+        if (!unchanged) return yield* validateNewRules(Rules)
+        yield* parseRulesInSlices(Rules, new Pace(), (problem) =>
+          env.warn?.(repeatedKeyWarning(requested.Name, problem)),
+        )
+      }
       const Policy = { ...requested, ID, Rules }
-      return { command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } } }
+      return {
+        command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash: policyHash(Policy) }] } },
+        check: () => new PendingWork(validate(), () => {}),
+      }
     },
     reply(_result, command, _index, _authorizer, state) {
       const id = command.type === 'ACLPolicySet' ? (command.body.Policies?.[0]?.ID ?? '') : ''

@@ -22,6 +22,12 @@ suite('tokens and policies', () => {
     assert.equal(Rules, 'acl = "read"')
   })
 
+  test('a conditional write validates the rules too', () => {
+    const Policy = { ...POLICY, Rules: 'acl = "all"' }
+    const write = () => makeCluster().call('ACL.CheckAndSet', { Method: 'ACL.PolicySet', Index: 0, Policy })
+    assert.throws(write, /Invalid acl policy/)
+  })
+
   test('new rules that give a key different values are rejected', () => {
     const { call } = makeCluster()
     const set = (Rules: string) => call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
