@@ -12,26 +12,33 @@ export const ANY_TOKEN: AccessCheck = () => {}
 /**
  * Runs `check` now and after each change of the token, until `done` aborts.
  * @param revoked called at most once, with the error of the token's resolution or of `check`
+ * @returns a function to await before sending anything, since resolving a changed token may take long
  */
 export function onRevoked(
   exchange: Exchange,
   check: AccessCheck,
   done: AbortSignal,
   revoked: (error: unknown) => void,
-): void {
+): () => Promise<boolean> {
   let unsubscribe: (() => void) | undefined
-  async function recheck(): Promise<void> {
+  async function recheck(): Promise<boolean> {
     try {
       const resolved = await exchange.backend.resolveToken?.(token(exchange))
-      if (resolved === undefined || done.aborted) return
+      if (resolved === undefined) return true
       check(resolved.authorizer)
-      unsubscribe = resolved.onRevoke(() => void recheck())
+      if (done.aborted) return true
+      unsubscribe = resolved.onRevoke(() => {
+        isAuthorized = recheck()
+      })
+      return true
     } catch (error) {
       if (!done.aborted) revoked(error)
+      return false
     }
   }
   done.addEventListener('abort', () => unsubscribe?.(), { once: true })
-  void recheck()
+  let isAuthorized = recheck()
+  return () => isAuthorized
 }
 
 /**
@@ -50,10 +57,10 @@ export function whileAuthorized<T>(
     cancelled.abort()
   })
   return new Promise<T>((resolve, reject) => {
-    onRevoked(exchange, check, done.signal, (error) => {
+    const isAuthorized = onRevoked(exchange, check, done.signal, (error) => {
       reject(error)
       cancelled.abort()
     })
-    wait(cancelled.signal).then(resolve, reject)
+    wait(cancelled.signal).then(async (result) => (await isAuthorized()) && resolve(result), reject)
   }).finally(() => done.abort())
 }

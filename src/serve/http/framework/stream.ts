@@ -37,13 +37,19 @@ function reportBacklog({ backend, request }: Exchange): void {
 export function openAgentStream(exchange: Exchange, queuedMax: number): Stream {
   const stream = openStream(exchange, queuedMax)
   const { nodeName } = exchange.backend.self
-  onRevoked(
+  const isAuthorized = onRevoked(
     exchange,
     (authorizer) => requirePermission(authorizer, 'agent', 'read', nodeName),
     stream.signal,
     stream.end,
   )
-  return stream
+  async function* body(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of stream.body) {
+      if (!(await isAuthorized())) return
+      yield chunk
+    }
+  }
+  return { ...stream, body: body() }
 }
 
 /** @param queuedMax maximum number of queued chunks */
