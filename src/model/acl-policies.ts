@@ -82,10 +82,12 @@ export function nodeIdentityPolicy({ NodeName: name, Datacenter }: AclNodeIdenti
 
 /** The offset basis of 128-bit FNV-1a. */
 const FNV_OFFSET = '6c62272e07bb014262b821756295c58d'
+const HEX = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
 
 export function syntheticPolicy(Rules: string, Description: string, Datacenters: string[] | null): AclPolicy {
-  const hex = Array.from(bytesFromText(Rules), (byte) => byte.toString(16).padStart(2, '0'))
-  const ID = hex.join('') + FNV_OFFSET
+  let hex = ''
+  for (const byte of bytesFromText(Rules)) hex += HEX[byte]
+  const ID = hex + FNV_OFFSET
   return {
     ...{ ID, Name: `synthetic-policy-${ID}`, Description, Rules, Syntax: 0, Datacenters, Hash: null },
     ...{ CreateIndex: 0, ModifyIndex: 0 },

@@ -72,6 +72,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
     host: {
       metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
       now: () => now,
+      soon: (run) => void setImmediate(run),
       date: () => now,
       wake(at, run) {
         const timer = { at, run }
@@ -108,6 +109,48 @@ const keyAccess = ({ authorizer }: ResolvedToken) => [
   authorizer.allowed('key', 'write', 'k'),
 ]
 const DOWN = new ConsulError('no-servers')
+
+const largePolicy = (level: string) =>
+  policy('reader', `key "k" { policy = "${level}" }${'\nservice "s" { policy = "read" }'.repeat(1000)}`)
+
+suite('remote token resolver, with a large token', () => {
+  test('starts over after each change that is reported while it compiles', async () => {
+    const { servers, report, find, settle } = setup()
+    servers.policies[0] = largePolicy('write')
+    let pending = find()
+    for (let changes = 1; changes <= 8; changes++) {
+      // Lets the RPCs finish, but not the compilation.
+      await new Promise((done) => process.nextTick(done))
+      servers.policies[0] = largePolicy(changes < 8 ? 'write' : 'deny')
+      report('reader')
+      pending = find()
+      if (changes < 8) await settle()
+      assert.equal(await Promise.race([pending, 'pending']), 'pending')
+    }
+    assert.deepEqual(keyAccess(await pending), [false, false])
+  })
+
+  test('starts over if a policy in its own state changes while it compiles', async () => {
+    let stored = largePolicy('write')
+    const { find } = setup({}, { policy: () => stored })
+    setImmediate(() => {
+      stored = largePolicy('deny')
+    })
+    assert.deepEqual(keyAccess(await find()), [false, false])
+  })
+
+  test('revokes the old permissions before it compiles the new ones', async () => {
+    const { servers, report, find } = setup()
+    const before = await find()
+    const events: string[] = []
+    before.onRevoke(() => events.push('revoked'))
+    setImmediate(() => events.push('next tick'))
+    servers.policies[0] = largePolicy('deny')
+    report('reader')
+    assert.deepEqual(keyAccess(await find()), [false, false])
+    assert.deepEqual(events, ['revoked', 'next tick'])
+  })
+})
 
 suite('remote token resolver', () => {
   test('caches a token for its TTL and then resolves it again', async () => {

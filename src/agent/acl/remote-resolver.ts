@@ -11,7 +11,6 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
-import { policiesOf } from '../../core/acl/grants.ts'
 import { withoutTemplateLinks } from '../../core/acl/template-links.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
@@ -20,6 +19,7 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/acl.ts'
 import { changeDigest } from './change-feed.ts'
+import { compileQueue } from './compile-queue.ts'
 import {
   DOWN_ACCESSOR,
   expiryOf,
@@ -54,7 +54,7 @@ export interface RemoteResolverDeps {
   sourceDatacenter: string
   compile: Compile
   caller: Pick<Caller, 'call'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'metrics'>
+  host: Pick<Host, 'now' | 'soon' | 'date' | 'wake' | 'metrics'>
   log: Log
   /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
@@ -87,6 +87,10 @@ interface Resolution {
   authorizer: Authorizer
   until: Instant
   sources: string[]
+  /** It was compiled in time slices. */
+  isLarge: boolean
+  /** Whether one of its roles or policies has since changed in the server's own state. */
+  localChanged(): boolean
 }
 
 /** One attempt to resolve a token. */
@@ -111,6 +115,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   let resetGeneration = 0
   /** The generation in which each recently changed row was reported, by digest. */
   const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX, true)
+  const queue = compileQueue(host, compile, datacenter)
   const inFlight = new Map<string, Promise<ResolvedToken>>()
   const hits = host.metrics.counter('acl.token.cache_hit')
   const misses = host.metrics.counter('acl.token.cache_miss')
@@ -150,8 +155,9 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
     ttl: Millis,
     lookupLocal: ((id: string) => Row | undefined) | undefined,
     fetchRows: (ids: string[]) => Promise<Row[] | null>,
-  ): Promise<{ all: Map<string, Row>; until: Instant }> {
+  ): Promise<{ all: Map<string, Row>; until: Instant; localChanged(): boolean }> {
     const all = new Map<string, Row>()
+    const localRows = new Map<string, Row | undefined>()
     const missing: string[] = []
     let until = Number.POSITIVE_INFINITY
     const collect = (id: string, row: Row | undefined, end: Instant) => {
@@ -160,6 +166,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
     }
     for (const id of new Set(ids)) {
       const localRow = lookupLocal?.(id)
+      if (lookupLocal !== undefined) localRows.set(id, localRow)
       const entry = localRow === undefined ? cache.get(changeDigest(id)) : undefined
       if (localRow !== undefined) all.set(id, localRow)
       else if (entry !== undefined) collect(id, entry.value, entry.until)
@@ -172,7 +179,7 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
         collect(id, fetched.get(id), cache.set(digest, fetched.get(id), maybeStale(digest, attempt) ? 0 : ttl).until)
       }
     }
-    return { all, until }
+    return { all, until, localChanged: () => [...localRows].some(([id, row]) => lookupLocal?.(id) !== row) }
   }
 
   /** Tries any server first, and the leader only if that response may predate a reported change. */
@@ -180,8 +187,10 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
     for (let tries = 1, fromLeader = false; ; tries++) {
       const attempt: Attempt = { fromLeader, generation }
       const resolution = await fetchResolution(secret, attempt)
-      if (!resolution.sources.some((digest) => maybeStale(digest, attempt))) return cacheResolution(secret, resolution)
-      if (tries === TRIES_MAX) return cacheResolution(secret, { ...resolution, until: 0 })
+      const isStale = resolution.localChanged() || resolution.sources.some((digest) => maybeStale(digest, attempt))
+      if (!isStale) return cacheResolution(secret, resolution)
+      // A large token takes so long that requests from well after the change are waiting for it.
+      if (tries >= TRIES_MAX && !resolution.isLarge) return cacheResolution(secret, { ...resolution, until: 0 })
       fromLeader = resolution.sources.some((digest) => recentChanges.get(digest) !== undefined)
     }
   }
@@ -203,9 +212,20 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
           return (await caller.call('ACL.PolicyResolve', { ...from, PolicyIDs })).Policies
         })
         const directory = { policy: (id: string) => policy.all.get(id), role: (id: string) => role.all.get(id) }
-        const authorizer = compile(policiesOf(token, directory, datacenter), token.AccessorID)
-        const sources = [digest, ...[...roleIds, ...policyIds].map(changeDigest)]
-        return { token, authorizer, until: Math.min(until, role.until, policy.until), sources }
+        const compiled = queue(token, directory)
+        const isLarge = compiled instanceof Promise
+        // Subscribers must not go on with the old permissions for as long as it takes to compile the new ones.
+        if (isLarge && resolvedTokens.get(secret)?.outdated) evict(secret)
+        const authorizer = await compiled
+        if (host.date() >= expiryOf(token)) throw new ConsulError('acl-not-found')
+        return {
+          token,
+          authorizer,
+          until: Math.min(until, role.until, policy.until),
+          sources: [digest, ...[...roleIds, ...policyIds].map(changeDigest)],
+          isLarge,
+          localChanged: () => role.localChanged() || policy.localChanged(),
+        }
       } catch (error) {
         if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) tokens.delete(secret)
         if (!isCode(error, 'permission-denied') || tries === TRIES_MAX) throw error

@@ -78,14 +78,20 @@ export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret
    * replicated.
    */
   const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
-  return withAgentTokens(deps, (secret) => {
-    const resolved = storesTokens ? resolveLocal(secret) : undefined
-    if (resolved !== undefined) return resolved
+  const resolveOther: ResolveToken = (secret) => {
     if (secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret))
       return SERVER_ACCESS
     if (resolveRemote !== undefined && !isAuthoritative()) return resolveRemote(secret)
     if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
     throw unknownToken(store)
+  }
+  return withAgentTokens(deps, (secret) => {
+    const resolved = storesTokens ? resolveLocal(secret) : undefined
+    if (!(resolved instanceof Promise)) return resolved ?? resolveOther(secret)
+    const pending = resolved.then((found) => found ?? resolveOther(secret))
+    // Callers that need a synchronous result drop the promise.
+    pending.catch(() => {})
+    return pending
   })
 }
 

@@ -19,10 +19,11 @@ function setup() {
   const timers = new Set<{ at: number; run(): void }>()
   let index = 0
   const write = (command: Command) => assert.notEqual(store.apply(++index, command).result.kind, 'failed')
-  const find = stateResolver({
+  const resolve = stateResolver({
     ...{ store, datacenter: 'dc1', compile: makeCompiler('deny'), hide: () => {} },
     host: {
       now: () => clock.now,
+      soon: (run) => void setImmediate(run),
       date: () => clock.now,
       wake(at, run) {
         const timer = { at, run }
@@ -31,9 +32,14 @@ function setup() {
       },
     },
   })
+  const find = (secret: string) => {
+    const resolved = resolve(secret)
+    assert.ok(!(resolved instanceof Promise))
+    return resolved
+  }
   const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: false, FromReplication: false }
-  const setPolicy = (level: string, Datacenters: string[] | null = null) => {
-    const Rules = `key_prefix "" { policy = "${level}" }`
+  const setPolicy = (level: string, Datacenters: string[] | null = null, more = '') => {
+    const Rules = `key_prefix "" { policy = "${level}" }${more}`
     const policy: AclPolicy = { ID: POLICY, Name: 'p', Description: '', Rules, Syntax: 0, Datacenters, ...INDEXES }
     write({ type: 'ACLPolicySet', body: { Policies: [policy] } })
   }
@@ -52,7 +58,7 @@ function setup() {
     write({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
   }
   const mayWrite = () => find('secret')?.authorizer.allowed('key', 'write', 'k')
-  return { clock, timers, write, find, setPolicy, setRole, setToken, mayWrite }
+  return { clock, timers, write, resolve, find, setPolicy, setRole, setToken, mayWrite }
 }
 
 suite('state token resolver', () => {
@@ -74,6 +80,42 @@ suite('state token resolver', () => {
     assert.equal(mayWrite(), true)
     write({ type: 'ACLTokenDelete', body: { TokenIDs: ['accessor'] } })
     assert.equal(find('secret'), undefined)
+  })
+
+  test('compiles a large token in slices, and follows a change that happens meanwhile', async () => {
+    const { write, resolve, find, setPolicy, setToken } = setup()
+    const more = Array.from({ length: 2000 }, (_, i) => `\nservice "s${i}" { policy = "write" }`).join('')
+    setPolicy('write', null, more)
+    setToken({ Policies: [{ ID: POLICY, Name: '' }] })
+    const first = resolve('secret')
+    assert.ok(first instanceof Promise)
+    assert.equal(resolve('secret'), first)
+    setPolicy('read', null, more)
+    const second = resolve('secret')
+    const resolved = await first
+    assert.equal(resolved?.authorizer.allowed('key', 'write', 'k'), false)
+    assert.equal(resolved?.authorizer.allowed('service', 'write', 's1999'), true)
+    assert.equal(second, first)
+    assert.equal(find('secret'), resolved)
+
+    setToken({
+      ServiceIdentities: Array.from({ length: 500 }, (_, i) => ({ ServiceName: `s${i}`, Datacenters: null })),
+    })
+    const deleted = resolve('secret')
+    assert.ok(deleted instanceof Promise)
+    write({ type: 'ACLTokenDelete', body: { TokenIDs: ['accessor'] } })
+    assert.equal(find('secret'), undefined)
+    assert.equal(await deleted, undefined)
+  })
+
+  test('refuses a large token that expires while it is being compiled', async () => {
+    const { clock, resolve, setToken } = setup()
+    const ServiceIdentities = Array.from({ length: 500 }, (_, i) => ({ ServiceName: `s${i}`, Datacenters: null }))
+    setToken({ ServiceIdentities, ExpirationTime: timeOf(clock.now + 1) })
+    const pending = resolve('secret')
+    assert.ok(pending instanceof Promise)
+    clock.now += 1
+    assert.equal(await pending, undefined)
   })
 
   test('returns the same object until a change, and then notifies its listeners', () => {

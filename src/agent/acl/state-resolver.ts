@@ -4,13 +4,15 @@
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import type { WallMs } from '../../base/units.ts'
+import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
-import { policiesOf } from '../../core/acl/grants.ts'
+import type { Directory } from '../../core/acl/grants.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl.ts'
+import { compileQueue } from './compile-queue.ts'
 import { expiryOf, onExpiry, RevocableToken } from './resolved-token.ts'
 
 /** Maximum number of cached tokens. */
@@ -23,7 +25,7 @@ export interface StateResolverDeps {
   store: Store
   datacenter: string
   compile: Compile
-  host: Pick<Host, 'now' | 'date' | 'wake'>
+  host: Pick<Host, 'now' | 'soon' | 'date' | 'wake'>
   /** Registers the secret of each resolved token for log redaction. */
   hide(secret: string): void
 }
@@ -34,12 +36,18 @@ interface CachedToken {
   unwatch: Cancel
 }
 
-/** The resolver returns undefined if the secret matches no stored token, or the token has expired. */
+/** Undefined if the secret matches no stored token, or the token has expired. */
+type Resolved = RevocableToken | undefined
+
+/** The resolver returns a promise if the token's permissions need time slices to compile. */
 export function stateResolver({ store, datacenter, compile, host, hide }: StateResolverDeps) {
   const cache = new BoundedCache<CachedToken>(
     { entriesMax: CACHE_SIZE_MAX },
     { isInUse: ({ resolved }) => resolved.watched, onEvict: end },
   )
+
+  const queue = compileQueue(host, compile, datacenter)
+  const compiling = new Map<string, Promise<Resolved>>()
 
   function evict(secret: string): void {
     const cached = cache.get(secret)
@@ -48,21 +56,46 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
     end(cached)
   }
 
-  return (secret: string): RevocableToken | undefined => {
+  function resolve(secret: string): Resolved | Promise<Resolved> {
     const cached = cache.get(secret)
     if (cached !== undefined) {
       if (cached.expires === Number.POSITIVE_INFINITY || host.date() < cached.expires) return cached.resolved
       evict(secret)
       return undefined
     }
-    const found = store.read((txn) => readToken(txn, secret, datacenter))
+    const found = store.read((txn) => readToken(txn, secret))
     if (found === undefined) return undefined
-    const { token, policies, rows } = found
     hide(secret)
+    if (host.date() >= expiryOf(found.token)) return undefined
+    if (compiling.has(secret)) return compiling.get(secret)
+    const authorizer = queue(found.token, found.directory)
+    if (!(authorizer instanceof Promise)) return keep(secret, found, authorizer)
+    const pending = keepLater(secret, found, authorizer)
+    compiling.set(secret, pending)
+    return pending
+  }
+
+  /** Starts over if one of the rows has changed meanwhile, so that no request gets revoked permissions. */
+  async function keepLater(secret: string, found: TokenRows, compiled: Promise<Authorizer>): Promise<Resolved> {
+    let changed = false
+    const unwatch = store.watch({ keys: found.rows, prefixes: new Set() }, () => {
+      changed = true
+    })
+    let authorizer: Authorizer
+    try {
+      authorizer = await compiled
+    } finally {
+      unwatch()
+      compiling.delete(secret)
+    }
+    if (changed || host.date() >= expiryOf(found.token)) return resolve(secret)
+    return keep(secret, found, authorizer)
+  }
+
+  function keep(secret: string, { token, rows }: TokenRows, authorizer: Authorizer): RevocableToken {
     const expires = expiryOf(token)
-    if (host.date() >= expires) return undefined
     let cancelExpiry: Cancel | undefined
-    const resolved = new RevocableToken(compile(policies, token.AccessorID), token, (watched) => {
+    const resolved = new RevocableToken(authorizer, token, (watched) => {
       cancelExpiry?.()
       cancelExpiry = watched ? onExpiry(host, expires, () => evict(secret)) : undefined
     })
@@ -70,6 +103,8 @@ export function stateResolver({ store, datacenter, compile, host, hide }: StateR
     cache.set(secret, { resolved, expires, unwatch }, TOKEN_BYTES + WATCH_BYTES * rows.size)
     return resolved
   }
+
+  return resolve
 }
 
 function end({ resolved, unwatch }: CachedToken): void {
@@ -77,8 +112,15 @@ function end({ resolved, unwatch }: CachedToken): void {
   resolved.revoke()
 }
 
-/** Also returns the `WatchSet` keys of all rows read, including missing ones, which may be created later. */
-function readToken(txn: ReadTxn, secret: string, datacenter: string) {
+interface TokenRows {
+  token: AclToken
+  /** Its roles and policies. */
+  directory: Directory
+  /** The `WatchSet` keys of all rows read, including missing ones, which may be created later. */
+  rows: Set<string>
+}
+
+function readToken(txn: ReadTxn, secret: string): TokenRows | undefined {
   const key = exactKey(secret)
   const token: AclToken | undefined = txn.get('acl-tokens', key)
   if (token === undefined) return undefined
@@ -87,10 +129,8 @@ function readToken(txn: ReadTxn, secret: string, datacenter: string) {
     rows.add(`${table}\0${fold(id)}`)
     return txn.get(table, fold(id))
   }
-  const policies: AclPolicy[] = policiesOf(
-    token,
-    { policy: (id) => row('acl-policies', id), role: (id) => row('acl-roles', id) },
-    datacenter,
-  )
-  return { token, policies, rows }
+  const roles = new Map(token.Roles?.map(({ ID }) => [ID, row('acl-roles', ID)]))
+  const links = [token, ...roles.values()].flatMap((holder) => holder?.Policies ?? [])
+  const policies = new Map(links.map(({ ID }) => [ID, row('acl-policies', ID)]))
+  return { token, directory: { policy: (id) => policies.get(id), role: (id) => roles.get(id) }, rows }
 }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { drain } from '../../base/slices.ts'
 import type { AclPolicy, AclToken } from '../../model/acl.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { makeCompiler } from './compile.ts'
@@ -37,7 +38,7 @@ function decide(
     role: (id: string) => (id === 'r' ? { ...NO_GRANTS, Policies: links('p') } : undefined),
   }
   const fullToken = { ...NO_GRANTS, Roles: null, ...token }
-  const { allow, reason } = explain(fullToken, directory, 'dc1', defaultPolicy, { resource, access, segment })
+  const { allow, reason } = drain(explain(fullToken, directory, 'dc1', defaultPolicy, { resource, access, segment }))
   return [allow, reason.Kind, reason.Name, reason.Rule, reason.Role?.ID]
 }
 
@@ -112,7 +113,9 @@ suite('explain', () => {
           }
           const token = { ...NO_GRANTS, Policies: links('0', '2'), Roles: links('r') }
           const authorizer = makeCompiler(defaultPolicy)(policiesOf(token, directory, 'dc1'), 'a')
-          const { allow } = explain(token, directory, 'dc1', defaultPolicy, { resource, access: requested, segment })
+          const { allow } = drain(
+            explain(token, directory, 'dc1', defaultPolicy, { resource, access: requested, segment }),
+          )
           assert.equal(allow, authorizer.allowed(resource, requested, segment))
         },
       ),

@@ -5,13 +5,14 @@
  */
 
 import { quoteGo } from '../../base/go-quote.ts'
+import { Pace, type Slices } from '../../base/slices.ts'
 import type { AclLink, AclPolicy } from '../../model/acl.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
 import { templatedLabel, templatedPolicy } from '../../model/acl-templates.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { appliesIn, type Directory, type Grants } from './grants.ts'
 import { allowedByDefault, type DefaultPolicy, grants, Permissions } from './permissions.ts'
-import { parseRules, type Rule } from './rules.ts'
+import { parseRulesInSlices, type Rule } from './rules.ts'
 
 /** The source of a decision. */
 export interface Reason {
@@ -28,6 +29,13 @@ export interface Reason {
 
 interface SourcedRule extends Rule {
   reason: Reason
+  /** Differs if this rule is derived from another. */
+  written: Rule
+}
+
+interface Source {
+  policy: AclPolicy
+  reason: Reason
 }
 
 export interface AccessRequest {
@@ -36,16 +44,23 @@ export interface AccessRequest {
   segment: string
 }
 
-export function explain(
+export function* explain(
   token: Grants & { Roles: AclLink[] | null },
   directory: Directory,
   datacenter: string,
   defaultPolicy: DefaultPolicy,
   { resource, access, segment }: AccessRequest,
-): { allow: boolean; reason: Reason } {
-  const rules = new Permissions(rulesOf(token, directory, datacenter))
+): Slices<{ allow: boolean; reason: Reason }> {
+  const pace = new Pace()
+  const lists: Iterable<SourcedRule>[] = []
+  for (const { policy, reason } of sourcesOf(token, directory)) {
+    if (appliesIn(policy, datacenter)) lists.push(sourced(yield* parseRulesInSlices(policy.Rules, pace), reason))
+    if (pace.due()) yield
+  }
+  const rules = yield* Permissions.inSlices(lists, pace)
   const rule = rules.rule(resource, access, segment)
-  if (rule !== undefined) return { allow: grants(rule.level, access), reason: rule.reason }
+  if (rule !== undefined)
+    return { allow: grants(rule.level, access), reason: { ...rule.reason, Rule: ruleText(rule.written) } }
   const allow = allowedByDefault(resource, defaultPolicy)
   return { allow, reason: reasonOf('default-policy', allow ? 'allow' : 'deny') }
 }
@@ -54,42 +69,34 @@ export function reasonOf(Kind: Reason['Kind'], Name: string, ID = ''): Reason {
   return { Kind, ID, Name, Role: null, Rule: '' }
 }
 
-/** Yields the token's own rules before those of its roles, since the first of several equal rules is reported. */
-function* rulesOf(
-  token: Grants & { Roles: AclLink[] | null },
-  directory: Directory,
-  datacenter: string,
-): Generator<SourcedRule> {
-  yield* rulesOfHolder(token, directory, datacenter, null)
+function* sourced(rules: readonly Rule[], reason: Reason): Generator<SourcedRule> {
+  for (const rule of rules) yield { ...rule, reason, written: rule }
+}
+
+/** Yields the token's own policies before those of its roles, since the first of several equal rules is reported. */
+function* sourcesOf(token: Grants & { Roles: AclLink[] | null }, directory: Directory): Generator<Source> {
+  yield* sourcesOfHolder(token, directory, null)
   for (const Role of token.Roles ?? []) {
     const role = directory.role(Role.ID)
-    if (role !== undefined) yield* rulesOfHolder(role, directory, datacenter, Role)
+    if (role !== undefined) yield* sourcesOfHolder(role, directory, Role)
   }
 }
 
-function* rulesOfHolder(
-  holder: Grants,
-  directory: Directory,
-  datacenter: string,
-  Role: AclLink | null,
-): Generator<SourcedRule> {
-  const sourced = (policy: AclPolicy, reason: Reason): SourcedRule[] =>
-    appliesIn(policy, datacenter)
-      ? parseRules(policy.Rules).map((rule) => ({ ...rule, reason: { ...reason, Role, Rule: ruleText(rule) } }))
-      : []
+function* sourcesOfHolder(holder: Grants, directory: Directory, Role: AclLink | null): Generator<Source> {
+  const source = (policy: AclPolicy, reason: Reason): Source => ({ policy, reason: { ...reason, Role } })
   for (const { ID } of holder.Policies ?? []) {
     const policy = directory.policy(ID)
-    if (policy !== undefined) yield* sourced(policy, reasonOf('policy', policy.Name, ID))
+    if (policy !== undefined) yield source(policy, reasonOf('policy', policy.Name, ID))
   }
   for (const identity of holder.ServiceIdentities ?? []) {
-    yield* sourced(serviceIdentityPolicy(identity), reasonOf('service-identity', identity.ServiceName))
+    yield source(serviceIdentityPolicy(identity), reasonOf('service-identity', identity.ServiceName))
   }
   for (const identity of holder.NodeIdentities ?? []) {
-    yield* sourced(nodeIdentityPolicy(identity), reasonOf('node-identity', identity.NodeName))
+    yield source(nodeIdentityPolicy(identity), reasonOf('node-identity', identity.NodeName))
   }
   for (const use of holder.TemplatedPolicies ?? []) {
     const policy = templatedPolicy(use)
-    if (policy !== undefined) yield* sourced(policy, reasonOf('templated-policy', templatedLabel(use)))
+    if (policy !== undefined) yield source(policy, reasonOf('templated-policy', templatedLabel(use)))
   }
 }
 

@@ -3,9 +3,15 @@
  * of its identities and templated policies. The caller supplies the lookup of policies and roles.
  */
 
+import { drain, Pace, type Slices } from '../../base/slices.ts'
 import type { AclLink, AclNodeIdentity, AclPolicy, AclServiceIdentity, AclTemplatedPolicy } from '../../model/acl.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
 import { templatedPolicy } from '../../model/acl-templates.ts'
+
+/** The work of making a synthetic policy. */
+const SYNTHETIC_UNITS = 16
+/** The typical length of its rules, without the names in them. */
+const SYNTHETIC_CHARS = 200
 
 /** The fields that tokens and roles share. */
 export interface Grants {
@@ -29,23 +35,53 @@ export function policiesOf(
   directory: Directory,
   datacenter?: string,
 ): AclPolicy[] {
+  return drain(collectPolicies(token, directory, datacenter, new Pace())).sort((a, b) => (a.ID < b.ID ? -1 : 1))
+}
+
+/** Like `policiesOf`, but unsorted. */
+export function* collectPolicies(
+  token: Grants & { Roles: AclLink[] | null },
+  directory: Directory,
+  datacenter: string | undefined,
+  pace: Pace,
+): Slices<AclPolicy[]> {
   const roles = (token.Roles ?? []).flatMap(({ ID }) => directory.role(ID) ?? [])
   const policies = new Map<string, AclPolicy>()
-  for (const { Policies, ServiceIdentities, NodeIdentities, TemplatedPolicies } of [token, ...roles]) {
-    for (const { ID } of Policies ?? []) {
+  for (const holder of [token, ...roles]) {
+    for (const { ID } of holder.Policies ?? []) {
       const policy = policies.has(ID) ? undefined : directory.policy(ID)
       if (policy !== undefined) policies.set(ID, policy)
     }
-    for (const identity of ServiceIdentities ?? []) add(policies, serviceIdentityPolicy(identity))
-    for (const identity of NodeIdentities ?? []) add(policies, nodeIdentityPolicy(identity))
-    for (const use of TemplatedPolicies ?? []) {
-      const policy = templatedPolicy(use)
+    for (const policy of syntheticPolicies(holder)) {
       if (policy !== undefined) add(policies, policy)
+      if (pace.due(SYNTHETIC_UNITS)) yield
     }
   }
-  return [...policies.values()]
-    .filter((policy) => datacenter === undefined || appliesIn(policy, datacenter))
-    .sort((a, b) => (a.ID < b.ID ? -1 : 1))
+  return [...policies.values()].filter((policy) => datacenter === undefined || appliesIn(policy, datacenter))
+}
+
+/** Estimates the length of all rules that apply to a token, without making its synthetic policies. */
+export function rulesLength(token: Grants & { Roles: AclLink[] | null }, directory: Directory): number {
+  let length = ownRulesLength(token, directory)
+  for (const { ID } of token.Roles ?? []) {
+    const role = directory.role(ID)
+    if (role !== undefined) length += ownRulesLength(role, directory)
+  }
+  return length
+}
+
+function ownRulesLength(holder: Grants, directory: Directory): number {
+  const { Policies, ServiceIdentities, NodeIdentities, TemplatedPolicies } = holder
+  const synthetic = (ServiceIdentities?.length ?? 0) + (NodeIdentities?.length ?? 0) + (TemplatedPolicies?.length ?? 0)
+  let length = SYNTHETIC_CHARS * synthetic
+  for (const { ID } of Policies ?? []) length += directory.policy(ID)?.Rules.length ?? 0
+  return length
+}
+
+function* syntheticPolicies(holder: Grants): Generator<AclPolicy | undefined> {
+  for (const identity of holder.ServiceIdentities ?? []) yield serviceIdentityPolicy(identity)
+  for (const identity of holder.NodeIdentities ?? []) yield nodeIdentityPolicy(identity)
+  for (const use of holder.TemplatedPolicies ?? []) yield templatedPolicy(use)
 }
 
 export function appliesIn({ Datacenters }: AclPolicy, datacenter: string): boolean {

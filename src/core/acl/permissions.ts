@@ -3,6 +3,7 @@
  * Among rules for the same name, deny beats write, and write beats read. If no rule matches, the datacenter's default
  * policy decides.
  */
+import { drain, Pace, type Slices } from '../../base/slices.ts'
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 import { RESOURCES } from './authorizer.ts'
 import type { Level, Rule } from './rules.ts'
@@ -14,6 +15,8 @@ const RANK: Record<Level, number> = { read: 1, list: 2, write: 3, deny: 4 }
 
 /** Up to this many prefixes are scanned linearly, which is cheaper than one lookup per prefix length. */
 const LINEAR_SCAN_MAX = 16
+/** The work of indexing one rule. */
+const RULE_UNITS = 0.5
 
 /** The rules of one resource, indexed by name. */
 class RuleIndex<R extends Rule> {
@@ -74,13 +77,32 @@ export class Permissions<R extends Rule = Rule> {
   readonly #names: Record<Resource, RuleIndex<R>>
   readonly #decisions: Partial<Record<DefaultPolicy, Decisions>> = {}
 
-  constructor(rules: Iterable<R>) {
+  /** @param rules absent only for `inSlices` */
+  constructor(rules?: Iterable<R>) {
     this.#names = Object.fromEntries(RESOURCES.map((resource) => [resource, new RuleIndex<R>()])) as Record<
       Resource,
       RuleIndex<R>
     >
-    for (const rule of rules) this.#names[rule.resource].add(rule)
-    for (const rule of this.#names.service.all()) this.#addIntentions(rule)
+    if (rules !== undefined) drain(this.#load([rules], new Pace()))
+  }
+
+  static *inSlices<R extends Rule>(lists: Iterable<Iterable<R>>, pace: Pace): Slices<Permissions<R>> {
+    const permissions = new Permissions<R>()
+    yield* permissions.#load(lists, pace)
+    return permissions
+  }
+
+  *#load(lists: Iterable<Iterable<R>>, pace: Pace): Slices<void> {
+    for (const rules of lists) {
+      for (const rule of rules) {
+        this.#names[rule.resource].add(rule)
+        if (pace.due(RULE_UNITS)) yield
+      }
+    }
+    for (const rule of this.#names.service.all()) {
+      this.#addIntentions(rule)
+      if (pace.due(RULE_UNITS)) yield
+    }
     for (const resource of ['mesh', 'peering'] as const) this.#inheritOperator(resource)
     for (const resource of RESOURCES) {
       const names = this.#names[resource]

@@ -13,6 +13,7 @@ import { badRequest } from '../../framework/errors.ts'
 import { type Exchange, jsonCompact } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { authorizer } from '../../framework/permit.ts'
+import { runSlices } from '../../framework/slicer.ts'
 
 /** Indexes rows by lower-case ID, because the servers compare IDs case-insensitively. */
 const byId = <Row extends { ID: string }>(rows: Row[] | null) =>
@@ -42,7 +43,10 @@ export async function explainAccess(exchange: Exchange): Promise<HttpResponse> {
     role: (id: string) => roles.get(id.toLowerCase()),
   }
   const defaultPolicy = exchange.context.acl.defaultPolicy as DefaultPolicy
-  const { allow, reason } = explain(found.Token!, from, datacenter(exchange), defaultPolicy, check)
+  const { allow, reason } = await runSlices(
+    exchange,
+    explain(found.Token!, from, datacenter(exchange), defaultPolicy, check),
+  )
   return respond(allow, found.Token!.AccessorID, reason)
 }
 
