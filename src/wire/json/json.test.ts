@@ -18,6 +18,7 @@ import {
   jsonValue,
   sortedKeys,
 } from './json.ts'
+import { JsonParser } from './parse.ts'
 
 suite('strings', () => {
   test('a long string is escaped like its parts', () => {
@@ -167,4 +168,15 @@ suite('fragments', () => {
     fragment(unused, -1)
     assert.deepEqual([encoded.get(used), encoded.get(unused)], [1, 2])
   })
+})
+
+test('a step of the parser ends even if every window ends inside a token', () => {
+  const windowBytes = 600
+  const texts = [`"${'\\u0041'.repeat(2000)}"`, `[${'1,'.repeat(6000)}1]`, `[${'true,'.repeat(2400)}true]`]
+  for (const text of texts) {
+    const parser = new JsonParser(Buffer.from(text), windowBytes)
+    let steps = 1
+    while (!parser.step()) steps++
+    assert.ok(steps >= text.length / windowBytes / 3, `${steps} steps for ${text.slice(0, 10)}`)
+  }
 })

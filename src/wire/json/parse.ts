@@ -138,7 +138,8 @@ export class JsonParser {
    */
   step(windows = 1): boolean {
     const until = this.#windows + windows
-    for (;;) {
+    // A token that spans the end of a window reads the next one by itself, so this is checked between tokens too.
+    while (this.#windows <= until) {
       if (this.#expecting === 'in-string' || this.#expecting === 'in-name') {
         const text = this.#string(until)
         if (text === undefined) return false
@@ -181,6 +182,7 @@ export class JsonParser {
           if (this.#after(char)) return true
       }
     }
+    return false
   }
 
   /** Checks that only whitespace follows the first value. Throws `JsonError`. */
@@ -290,7 +292,8 @@ export class JsonParser {
 
   /** @returns undefined if the string continues beyond this slice; only its start if it is over the limit */
   #string(until: number): string | undefined {
-    for (;;) {
+    while (this.#windows <= until) {
+      if (this.#part.length > this.#limits.textBytes) return this.#part
       const text = this.#text
       let at = this.#at
       let char = text.charCodeAt(at)
@@ -308,11 +311,11 @@ export class JsonParser {
         this.#escapes = true
         this.#part += this.#escapedRun() ?? this.#escaped()
       } else if (Number.isNaN(char) && this.#decoded < this.#bytes.length) {
-        if (this.#part.length > this.#limits.textBytes) return this.#part
         if (this.#windows >= until) return undefined
         this.#refill()
       } else throw this.#syntaxError('in string literal')
     }
+    return undefined
   }
 
   /** Decodes many escapes at once, since each appended piece is an object until the string is complete. */
