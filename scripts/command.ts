@@ -80,6 +80,10 @@ const lazyBundles: Plugin = {
     context.onResolve({ filter: /^\.\.\/child\.ts$/ }, ({ importer }) =>
       /commands.(lock|watch)\.ts$/.test(importer) ? { path: './child.cjs', external: true } : undefined,
     )
+    // No command uses the client's helpers, so they are in no bundle.
+    context.onResolve({ filter: /^\.\/helpers\.ts$/ }, ({ path, importer }) =>
+      /api.consul\.ts$/.test(importer) ? { path, external: true } : undefined,
+    )
     context.onResolve({ filter: /^\.\/regexps\.cjs$/ }, ({ path }) => ({ path, external: true }))
     context.onLoad({ filter: /base.go-regexp\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replace(

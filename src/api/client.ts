@@ -8,7 +8,10 @@ import { formatGoDuration } from '../base/go-duration.ts'
 import { bytesFromText } from '../base/text.ts'
 import { trimTrailing } from '../base/trim.ts'
 import type { Index, Millis } from '../base/units.ts'
+import { withoutPassword } from '../base/without-password.ts'
 import { FENCING_HEADER } from '../model/kv.ts'
+import { makeFailover } from './failover.ts'
+import { deadlineMs, RETRIED_TIMEOUT_MS, TIMEOUT_MS, withDeadline } from './timeouts.ts'
 
 export interface ApiRequest {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -36,6 +39,16 @@ export type Transport = (request: ApiRequest) => Promise<ApiResponse>
 export interface ClientOptions {
   /** Scheme, host and port of an agent. Default: `http://127.0.0.1:8500`. */
   address?: string
+  /**
+   * Several agents of one datacenter, instead of `address`. After a failure the next one is used. A write is repeated
+   * there only if it was never sent. `agent` and `announce` always use the first.
+   */
+  addresses?: readonly string[]
+  /**
+   * Time limit of a request, in addition to the wait of a blocking query; 0 for none. Streams have none. Default: 60 s,
+   * or 10 s with several addresses and in helpers that retry.
+   */
+  timeoutMs?: Millis
   token?: string
   /** Default datacenter of requests. */
   datacenter?: string
@@ -53,6 +66,8 @@ export interface RequestOptions {
   token?: string
   namespace?: string
   signal?: AbortSignal
+  /** Overrides the client's; 0 for none. */
+  timeoutMs?: Millis
 }
 
 export interface ReadOptions extends RequestOptions {
@@ -126,9 +141,26 @@ export interface Caller {
   ): Promise<ApiResponse>
 }
 
-export function makeCaller(options: ClientOptions = {}): Caller {
-  const transport = options.transport ?? fetchTransport
-  const address = trimTrailing(options.address ?? DEFAULT_ADDRESS, '/')
+/** How to reach one agent. */
+export interface AgentRoute {
+  address: string
+  transport: Transport
+}
+
+function routesOf({ address = DEFAULT_ADDRESS, addresses, transport = fetchTransport }: ClientOptions): AgentRoute[] {
+  return (addresses?.length ? addresses : [address]).map((each) => ({ address: each, transport }))
+}
+
+/** @param routes replace the addresses and the transport of `options` */
+export function makeCaller(options: ClientOptions = {}, routes = routesOf(options)): Caller {
+  const failover = makeFailover(
+    routes.map(({ address, transport }) => ({
+      base: trimTrailing(address, '/'),
+      name: withoutPassword(address),
+      transport,
+    })),
+  )
+  const clientTimeoutMs = options.timeoutMs ?? (routes.length > 1 ? RETRIED_TIMEOUT_MS : TIMEOUT_MS)
   const send: Caller['send'] = (method, path, request = {}, parameters = {}, body, streamed) => {
     const headers: Record<string, string> = {}
     const token = request.token ?? options.token
@@ -148,8 +180,15 @@ export function makeCaller(options: ClientOptions = {}): Caller {
       cached: request.cached,
       ...parameters,
     })
-    const apiRequest = { method, url: `${address}${path}${query}`, headers, body, signal: request.signal }
-    return transport(streamed ? { ...apiRequest, streamed } : apiRequest)
+    const { signal, waitMs, timeoutMs } = request
+    const blocks = method === 'GET' && Boolean(request.index || parameters.index || parameters.hash)
+    const ms = deadlineMs({ path, blocks, waitMs, streams: streamed || isStream(body), timeoutMs }, clientTimeoutMs)
+    const repeat = method === 'GET' ? 'always' : isStream(body) ? 'never' : 'if-unsent'
+    return failover({ path, repeat, signal }, ({ base, name, transport }) => {
+      const sendWith = (signal: AbortSignal | undefined) =>
+        transport({ method, url: `${base}${path}${query}`, headers, body, signal, ...(streamed && { streamed }) })
+      return ms === undefined ? sendWith(signal) : withDeadline(sendWith, ms, name, signal)
+    })
   }
   return {
     send,
@@ -158,6 +197,15 @@ export function makeCaller(options: ClientOptions = {}): Caller {
       return { value: decodeJson<T>(response), meta: queryMeta(response) }
     },
   }
+}
+
+function isStream(body: ApiRequest['body']): body is AsyncIterable<Uint8Array> {
+  return body !== undefined && typeof body !== 'string' && !(body instanceof Uint8Array)
+}
+
+/** The options that every request accepts, without any others. */
+export function requestOptions({ datacenter, token, namespace, signal, timeoutMs }: RequestOptions): RequestOptions {
+  return { datacenter, token, namespace, signal, timeoutMs }
 }
 
 /** @throws ApiError unless the status is 200 */
@@ -280,8 +328,7 @@ async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
 export const fetchTransport: Transport = async ({ url, body: requestBody, streamed, ...request }) => {
   // The key "." would become the root, and a recursive delete would remove all keys.
   if (hasDotName(url)) throw new RangeError('the names "." and ".." cannot be used in the path of a URL')
-  const isStream = requestBody !== undefined && typeof requestBody !== 'string' && !(requestBody instanceof Uint8Array)
-  const sent = isStream ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
+  const sent = isStream(requestBody) ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
   // Disable compression for streams: Consul's log stream would declare gzip but arrive uncompressed.
   const headers = streamed ? { ...request.headers, 'Accept-Encoding': 'identity' } : request.headers
   const response = await fetch(url, { ...request, headers, ...sent })

@@ -30,7 +30,8 @@ const known = new WeakMap<Caller, { features: readonly string[]; at: number }>()
 
 /** The features that the agent knows. Empty for Consul and for releases without the endpoint. */
 export async function agentFeatures(caller: Caller, options?: RequestOptions): Promise<string[]> {
-  const response = await caller.send('GET', '/v1/features', { token: options?.token, signal: options?.signal })
+  const { token, signal, timeoutMs } = options ?? {}
+  const response = await caller.send('GET', '/v1/features', { token, signal, timeoutMs })
   if (response.status === 404) return []
   const { Features } = decodeJson<{ Features?: string[] }>(expectOk(response))
   return Array.isArray(Features) ? Features : []

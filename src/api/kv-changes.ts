@@ -4,6 +4,7 @@ import { ApiDecodeError, ApiError, type Caller, escapePath, type RequestOptions 
 import { UnsupportedFeatureError } from './features.ts'
 import { expectHistory, HistoryGoneError, type KVVersion } from './kv-history.ts'
 import { decodePairs } from './kv-pairs.ts'
+import { Backoff, isTransient, pause } from './retry.ts'
 import { type ServerEvent, serverEvents } from './server-events.ts'
 
 export interface KVChange extends KVVersion {
@@ -22,8 +23,6 @@ export interface ChangesOptions extends RequestOptions {
   onRetry?(error: unknown, delayMs: Millis): void
 }
 
-const RETRY_MS_MIN: Millis = 100
-const RETRY_MS_MAX: Millis = 5000
 /** The agent sends an event at least every 5 s, unless it waits for a leader. */
 const SILENCE_MS_MAX: Millis = 60_000
 
@@ -36,7 +35,8 @@ export async function* followChanges(
   let after = options.after?.toString()
   /** Without a position, a retry would silently start later than the caller expects. */
   const canResume = () => after !== undefined
-  for (let backoffMs = RETRY_MS_MIN; !signal?.aborted; backoffMs = Math.min(2 * backoffMs, RETRY_MS_MAX)) {
+  const backoff = new Backoff()
+  while (!signal?.aborted) {
     const events = connection(caller, prefix, options, after)
     let failure: unknown = new Error('the agent closed the change feed')
     try {
@@ -45,7 +45,7 @@ export async function* followChanges(
         if (type === 'gone' || type === 'failure') throw errorOf(type, data)
         if (id === undefined) continue
         after = id
-        backoffMs = RETRY_MS_MIN
+        backoff.reset()
         if (type === 'position') options.onPosition?.(id)
         else if (type === 'message') yield { ...decodePairs<KVVersion>(`[${data}]`)[0]!, id }
       }
@@ -54,8 +54,7 @@ export async function* followChanges(
     }
     if (signal?.aborted) return
     if (!canResume() || !isTransient(failure)) throw failure
-    // The jitter spreads the reconnects of an agent's clients.
-    const delayMs = Math.round(backoffMs * (0.5 + Math.random() / 2))
+    const delayMs = backoff.next()
     options.onRetry?.(failure, delayMs)
     await pause(delayMs, signal)
   }
@@ -113,22 +112,4 @@ function errorOf(type: 'gone' | 'failure', data: string): ApiError {
   return type === 'gone'
     ? new HistoryGoneError(body.Reason, body.OldestIndex, body.OldestTime)
     : new ApiError(body.Status, body.Reason)
-}
-
-function isTransient(error: unknown): boolean {
-  if (error instanceof ApiError) return error.status >= 500 || error.status === 429
-  return !(error instanceof UnsupportedFeatureError || error instanceof ApiDecodeError)
-}
-
-function pause(ms: Millis, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const done = () => {
-      clearTimeout(timer)
-      signal?.removeEventListener('abort', done)
-      resolve()
-    }
-    const timer = setTimeout(done, ms)
-    signal?.addEventListener('abort', done)
-    if (signal?.aborted) done()
-  })
 }

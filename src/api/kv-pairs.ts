@@ -1,4 +1,5 @@
 /** Decodes lists of KV entries, at once or as their bytes arrive. */
+import { messageOf } from '../base/message-of.ts'
 import type { DirEntry } from '../model/kv.ts'
 import { ApiDecodeError } from './client.ts'
 
@@ -27,6 +28,15 @@ export function decodePairs<T extends Pick<KVPair, 'Value' | 'Flags'> = KVPair>(
     return rows
   } catch (error) {
     throw new ApiDecodeError(`response is not a list of KV entries: ${text.slice(0, 100)}`, { cause: error })
+  }
+}
+
+/** @throws ApiDecodeError that names the key, with the error of `decode` as its cause */
+export function decodeValue<T>(key: string, text: string, decode: (text: string) => T): T {
+  try {
+    return decode(text)
+  } catch (error) {
+    throw new ApiDecodeError(`cannot decode the value of the key "${key}": ${messageOf(error)}`, { cause: error })
   }
 }
 

@@ -1,4 +1,4 @@
-/** The KV API. Keys are strings and must not begin with a slash. Values are bytes. */
+/** The KV API. Keys are strings and must not begin with a slash. Values are bytes, unless a method decodes them. */
 import {
   bodyText,
   type Caller,
@@ -10,12 +10,13 @@ import {
   type ReadOptions,
   type Reply,
   type RequestOptions,
+  requestOptions,
 } from './client.ts'
 import { expectFeature, requireFeature } from './features.ts'
 import { type ChangesOptions, currentPosition, followChanges, type KVChange } from './kv-changes.ts'
 import { expectKeys, type KVHistory, makeKVHistory, type PastOptions, pointText } from './kv-history.ts'
 import { type KVPages, kvPath, makeKVPages } from './kv-pages.ts'
-import { decodePairs, type KVPair } from './kv-pairs.ts'
+import { decodePairs, decodeValue, type KVPair } from './kv-pairs.ts'
 
 export type { KVPair }
 
@@ -50,12 +51,21 @@ export interface DeleteOptions extends RequestOptions {
 export interface KV extends KVPages, KVHistory {
   /** The value is null if the key does not exist. */
   get(key: string, options?: ReadOptions & PastOptions): Promise<Reply<KVPair | null>>
+  /** The key's value as UTF-8 text; null if the key does not exist. */
+  getText(key: string, options?: ReadOptions & PastOptions): Promise<Reply<string | null>>
+  /**
+   * The key's value as parsed JSON, which is not validated against `T`; null if the key does not exist.
+   * @throws ApiDecodeError if it is not JSON
+   */
+  getJson<T = unknown>(key: string, options?: ReadOptions & PastOptions): Promise<Reply<T | null>>
   /** All entries with the prefix, sorted by key. */
   list(prefix: string, options?: ReadOptions & PastOptions): Promise<Reply<KVPair[]>>
   /** The keys with the prefix. With `separator`, keys are cut after the first separator that follows the prefix. */
   keys(prefix: string, options?: ReadOptions & PastOptions & { separator?: string }): Promise<Reply<string[]>>
   /** @returns false if a condition (cas, acquire, release) failed */
   put(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<boolean>
+  /** Like `put`, with the value encoded as JSON. */
+  putJson(key: string, value: unknown, options?: PutOptions): Promise<boolean>
   /** Like `put`, and also returns the write's fencing token. */
   putFenced(key: string, value: string | Uint8Array<ArrayBuffer>, options?: PutOptions): Promise<FencedWrite>
   /** @returns false if the CAS check failed; true also if the key did not exist */
@@ -96,14 +106,24 @@ export function makeKV(caller: Caller): KV {
     if (expireAfter !== undefined) expectFeature(caller, response, 'kv-expiry')
     return { written: bodyText(response).includes('true'), fencingToken: fencingTokenOf(response) }
   }
+  const get: KV['get'] = async (key, options) => {
+    const { found, response, meta } = await read(key, options)
+    return { value: (found ? decodePairs(bodyText(response))[0] : undefined) ?? null, meta }
+  }
+  const getText: KV['getText'] = async (key, options) => {
+    const { value, meta } = await get(key, options)
+    return { value: value && new TextDecoder().decode(value.Value), meta }
+  }
   return {
     ...makeKVPages(caller),
     ...makeKVHistory(caller),
     changes: (prefix, options) => followChanges(caller, prefix, options),
     position: (prefix, options) => currentPosition(caller, prefix, options),
-    async get(key, options) {
-      const { found, response, meta } = await read(key, options)
-      return { value: (found ? decodePairs(bodyText(response))[0] : undefined) ?? null, meta }
+    get,
+    getText,
+    async getJson(key, options) {
+      const { value, meta } = await getText(key, options)
+      return { value: value === null ? null : decodeValue(key, value, JSON.parse), meta }
     },
     async list(prefix, options) {
       const { found, response, meta } = await read(prefix, options, { recurse: true })
@@ -115,6 +135,11 @@ export function makeKV(caller: Caller): KV {
       return { value: found ? (decodeJson<string[] | null>(response) ?? []) : [], meta }
     },
     put: async (key, value, options = {}) => (await write(key, value, options, false)).written,
+    async putJson(key, value, options = {}) {
+      const text: string | undefined = JSON.stringify(value)
+      if (text === undefined) throw new TypeError(`cannot store ${typeof value} as JSON in the key "${key}"`)
+      return (await write(key, text, options, false)).written
+    },
     // An acquire returns its token unasked.
     putFenced: (key, value, options = {}) => write(key, value, options, options.acquire === undefined),
     async delete(key, options = {}) {
@@ -123,9 +148,4 @@ export function makeKV(caller: Caller): KV {
       return bodyText(expectOk(response)).includes('true')
     },
   }
-}
-
-/** The options of a write that the transport handles. */
-function requestOptions({ datacenter, token, namespace, signal }: RequestOptions): RequestOptions {
-  return { datacenter, token, namespace, signal }
 }

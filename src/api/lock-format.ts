@@ -3,13 +3,18 @@
  * is one key held by a session. A semaphore is a prefix with one key per contender and one that lists the holders,
  * which is updated by CAS. Source: Consul's api/lock.go, semaphore.go.
  */
-import type { KVPair } from './kv.ts'
+import type { KVPair } from './kv-pairs.ts'
 
 /** Flags that mark a key as a lock or as part of a semaphore. */
 export const LOCK_FLAGS = 0x2ddccbc058a50c18n
 export const SEMAPHORE_FLAGS = 0xe0f69a2baa414de0n
 /** The key under a prefix that holds a semaphore's holder list, or a lock. */
 export const LOCK_KEY = '.lock'
+
+/** The key is in use for something else, or with incompatible settings. */
+export class LockConflict extends Error {
+  override name = 'LockConflict'
+}
 
 export interface Slots {
   Limit: number

@@ -7,23 +7,27 @@
  *     held.lost.addEventListener('abort', stepDown)
  */
 /// <reference lib="esnext.disposable" preserve="true" />
-import { ApiError, type ReadOptions, type RequestOptions } from './client.ts'
-import { type HeldSession, holdSession } from './held-session.ts'
+import { type ReadOptions, type RequestOptions, requestOptions } from './client.ts'
+import { holdSession } from './held-session.ts'
 import type { FencedWrite, KV, KVPair } from './kv.ts'
 import {
   decodeSlots,
   encodeSlots,
   LOCK_FLAGS,
   LOCK_KEY,
+  LockConflict,
   liveSlots,
   SEMAPHORE_FLAGS,
   type Slots,
 } from './lock-format.ts'
+import { isTransient, pause } from './retry.ts'
 import type { SessionRequest, Sessions } from './session.ts'
+import { childOf, disposable, onAbort } from './signals.ts'
+import { RETRIED_TIMEOUT_MS } from './timeouts.ts'
 
 const WAIT_MS = 15_000
 /** Retry interval for a lock that has no holder but cannot be acquired, which means that it is in its lock delay. */
-const LOCK_DELAY_RETRY_MS = 5_000
+const LOCK_DELAY_RETRY_MS = 1_000
 const MONITOR_RETRY_MS = 2_000
 
 export interface LockOptions extends RequestOptions {
@@ -53,14 +57,29 @@ export interface Held extends AsyncDisposable {
   release(): Promise<void>
 }
 
-/** The key is in use for something else, or with incompatible settings. */
-export class LockConflict extends Error {
-  override name = 'LockConflict'
-}
-
 export interface CoordinationDeps {
   kv: KV
   session: Sessions
+}
+
+/** What an election does differently from a plain lock. */
+export interface LockPolicy {
+  /** Further settings of the session that is created. */
+  session?: SessionRequest
+  /** The time limit of each of its requests. */
+  sessionTimeoutMs?: number
+  /** Called whenever the lock is found to have another holder. */
+  onWait?(): void
+  /** The wait of the monitor's blocking queries. Without one, they have no timeout. */
+  monitorWaitMs?: number
+  /** Replaces `monitorRetries`. */
+  monitorRetry?: MonitorRetry
+}
+
+interface MonitorRetry {
+  /** @returns the delay before the next attempt; undefined to give up the lock */
+  next(error: unknown): number | undefined
+  reset(): void
 }
 
 /** @returns null if `tryMs` expires. @throws LockConflict, ApiError, or the abort reason of `signal` */
@@ -68,42 +87,39 @@ export async function acquireLock(
   deps: CoordinationDeps,
   key: string,
   options: LockOptions = {},
+  policy: LockPolicy = {},
 ): Promise<Held | null> {
   const { kv } = deps
-  const name = options.sessionName ?? 'Consul API Lock'
-  return hold(deps, { Name: name }, options, async (session, until) => {
-    const request = requestOf(options)
-    const value = options.value ?? ''
-    let index = 0
-    for (let first = true; ; first = false) {
-      const waitMs = waitFor(until, first)
-      if (waitMs === undefined) return null
-      const { value: pair, meta } = await kv.get(key, { ...request, index, waitMs })
-      if (pair !== null && pair.Flags !== LOCK_FLAGS) throw new LockConflict('the key is not used as a lock')
-      if (pair?.Session && pair.Session !== session) {
-        index = meta.index
-        continue
-      }
-      const { written, fencingToken } = await kv.putFenced(key, value, {
-        ...request,
-        flags: LOCK_FLAGS,
-        acquire: session,
-      })
-      if (written) {
-        return {
-          fencingToken,
-          isHeld: async (read) => {
-            const { value: now, meta: at } = await kv.get(key, read)
-            return { held: now?.Session === session, index: at.index }
-          },
-          unlock: async () =>
-            void (await kv.put(key, value, { ...cleanupOf(options), flags: LOCK_FLAGS, release: session })),
+  const value = options.value ?? ''
+  return hold(deps, options, policy, {
+    session: { Name: options.sessionName ?? 'Consul API Lock' },
+    async acquire(session, until, request) {
+      let index = 0
+      for (let first = true; ; first = false) {
+        const waitMs = waitFor(until, first)
+        if (waitMs === undefined) return null
+        const { value: pair, meta } = await kv.get(key, { ...request, index, waitMs })
+        if (pair !== null && pair.Flags !== LOCK_FLAGS) throw new LockConflict('the key is not used as a lock')
+        if (pair?.Session && pair.Session !== session) {
+          policy.onWait?.()
+          index = meta.index
+          continue
         }
+        const write = await kv.putFenced(key, value, { ...request, flags: LOCK_FLAGS, acquire: session })
+        if (write.written) return write
+        const current = await kv.get(key, request)
+        index = current.value?.Session ? current.meta.index : 0
+        if (index === 0) await pause(Math.min(LOCK_DELAY_RETRY_MS, waitFor(until, false) ?? 0), request.signal)
+        request.signal?.throwIfAborted()
       }
-      const current = await kv.get(key, request)
-      index = current.value?.Session ? current.meta.index : 0
-      if (index === 0) await pause(Math.min(LOCK_DELAY_RETRY_MS, waitFor(until, false) ?? 0), options.signal)
-    }
+    },
+    async isHeld(session, read) {
+      const { value: now, meta } = await kv.get(key, read)
+      return { held: now?.Session === session, index: meta.index }
+    },
+    async unlock(session, cleanup) {
+      await kv.put(key, value, { ...cleanup, flags: LOCK_FLAGS, release: session })
+    },
   })
 }
 
@@ -116,53 +132,48 @@ export async function acquireSemaphore(
 ): Promise<Held | null> {
   const { kv } = deps
   const root = prefix.endsWith('/') ? prefix : `${prefix}/`
-  const name = options.sessionName ?? 'Consul API Semaphore'
-  // With the `delete` behavior, a contender's key is removed when its session is lost.
-  return hold(deps, { Name: name, Behavior: 'delete' }, options, async (session, until) => {
-    const request = requestOf(options)
-    const own = root + session
-    const entered = await kv.put(own, options.value ?? '', { ...request, flags: SEMAPHORE_FLAGS, acquire: session })
-    if (!entered) throw new LockConflict('failed to make contender entry')
-    const leave = async () => {
-      const cleanup = cleanupOf(options)
+  const resource: Resource = {
+    // With the `delete` behavior, a contender's key is removed when its session is lost.
+    session: { Name: options.sessionName ?? 'Consul API Semaphore', Behavior: 'delete' },
+    async acquire(session, until, request) {
+      const own = root + session
+      const entered = await kv.put(own, options.value ?? '', { ...request, flags: SEMAPHORE_FLAGS, acquire: session })
+      if (!entered) throw new LockConflict('failed to make contender entry')
+      let index = 0
+      for (let first = true; ; first = false) {
+        const waitMs = waitFor(until, first)
+        if (waitMs === undefined) {
+          await kv.delete(own, request)
+          return null
+        }
+        const { value: pairs, meta } = await kv.list(root, { ...request, index, waitMs })
+        const { slots, at } = readSlots(pairs, root, limit)
+        if (Object.keys(slots.Holders).length >= limit) {
+          index = meta.index
+          continue
+        }
+        slots.Holders[session] = true
+        // This write grants the slot. The token of the contender key would give the order of arrival instead.
+        const write = await writeSlots(kv, root, slots, at, request)
+        if (write.written) return write
+        index = 0
+      }
+    },
+    async isHeld(session, read) {
+      const { value: now, meta } = await kv.list(root, read)
+      return { held: Object.hasOwn(readSlots(now, root, limit).slots.Holders, session), index: meta.index }
+    },
+    async unlock(session, cleanup) {
       for (;;) {
         const { slots, at } = readSlots((await kv.list(root, cleanup)).value, root, limit)
         if (!Object.hasOwn(slots.Holders, session)) break
         delete slots.Holders[session]
         if ((await writeSlots(kv, root, slots, at, cleanup)).written) break
       }
-      await kv.delete(own, cleanup)
-    }
-    let index = 0
-    for (let first = true; ; first = false) {
-      const waitMs = waitFor(until, first)
-      if (waitMs === undefined) {
-        await kv.delete(own, request)
-        return null
-      }
-      const { value: pairs, meta } = await kv.list(root, { ...request, index, waitMs })
-      const { slots, at } = readSlots(pairs, root, limit)
-      if (Object.keys(slots.Holders).length >= limit) {
-        index = meta.index
-        continue
-      }
-      slots.Holders[session] = true
-      // This write grants the slot. The token of the contender key would give the order of arrival instead.
-      const { written, fencingToken } = await writeSlots(kv, root, slots, at, request)
-      if (!written) {
-        index = 0
-        continue
-      }
-      return {
-        fencingToken,
-        isHeld: async (read) => {
-          const { value: now, meta: seen } = await kv.list(root, read)
-          return { held: Object.hasOwn(readSlots(now, root, limit).slots.Holders, session), index: seen.index }
-        },
-        unlock: leave,
-      }
-    }
-  })
+      await kv.delete(root + session, cleanup)
+    },
+  }
+  return hold(deps, options, {}, resource)
 }
 
 /**
@@ -184,75 +195,99 @@ function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: Req
   return kv.putFenced(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas: at })
 }
 
-/** The operations on an acquired lock or semaphore slot. */
-interface Acquired {
-  fencingToken: number | undefined
-  isHeld(options: ReadOptions): Promise<{ held: boolean; index: number }>
-  unlock(): Promise<void>
+/** A lock or a semaphore. */
+interface Resource {
+  session: SessionRequest
+  /** @returns the write that has granted it; null if `until` has passed */
+  acquire(session: string, until: number | undefined, request: RequestOptions): Promise<FencedWrite | null>
+  isHeld(session: string, read: ReadOptions): Promise<{ held: boolean; index: number }>
+  /** Does not affect another holder. */
+  unlock(session: string, cleanup: RequestOptions): Promise<void>
 }
 
 /** The lifecycle that locks and semaphores share: the session, monitoring while held, and release. */
 async function hold(
   { session: sessions }: CoordinationDeps,
-  sessionRequest: SessionRequest,
   options: LockOptions,
-  acquire: (session: string, until: number | undefined) => Promise<Acquired | null>,
+  policy: LockPolicy,
+  resource: Resource,
 ): Promise<Held | null> {
-  let own: HeldSession | undefined
-  if (options.session === undefined)
-    own = await holdSession(sessions, { ...sessionRequest, TTL: options.ttl }, cleanupOf(options))
+  // Without the signal: a release must work after it has aborted, as during a shutdown.
+  const unbound = { ...requestOptions(options), signal: undefined }
+  let mayHold = true
+  const unlock = async (id: string) => {
+    if (mayHold) await resource.unlock(id, { ...unbound, timeoutMs: options.timeoutMs ?? RETRIED_TIMEOUT_MS })
+    mayHold = false
+  }
+  const settings = { ...resource.session, ...policy.session, TTL: options.ttl }
+  const creation = { ...requestOptions(options), timeoutMs: policy.sessionTimeoutMs ?? options.timeoutMs }
+  const own = options.session === undefined ? await holdSession(sessions, settings, creation, unlock) : undefined
   const session = options.session ?? own!.id
   const until = options.tryMs === undefined ? undefined : Date.now() + options.tryMs
-  let acquired: Acquired | null
+  const waiting = childOf(options.signal, own?.lost)
+  let grant: FencedWrite | null
   try {
-    acquired = await acquire(session, until)
+    grant = await resource.acquire(session, until, { ...unbound, signal: waiting.signal })
   } catch (error) {
+    const reason = own?.lost.aborted ? own.lost.reason : error
+    // A write whose response was lost may have acquired it.
     await own?.release().catch(() => {})
-    throw error
+    throw reason
+  } finally {
+    waiting.abort()
   }
-  if (acquired === null) {
+  if (grant === null) {
+    mayHold = false
     await own?.release()
     return null
   }
-  const { fencingToken, isHeld, unlock } = acquired
-  const lost = new AbortController()
-  own?.lost.addEventListener('abort', () => lost.abort(own.lost.reason))
-  void watch(isHeld, lost, options)
+  const lost = childOf(own?.lost)
+  // Whatever has ended the hold, a session that is still renewed would keep everyone else waiting.
+  onAbort(lost.signal, () => own?.abandon(lost.signal.reason))
+  const read = { ...unbound, signal: lost.signal, consistent: true, waitMs: policy.monitorWaitMs }
+  const retry = policy.monitorRetry ?? countedRetries(options.monitorRetries ?? 0)
+  void monitor((index) => resource.isHeld(session, { ...read, index }), lost, retry)
   const release = async () => {
-    const before = lost.signal.aborted
+    const wasLost = lost.signal.aborted
     lost.abort(new Error('released'))
-    try {
-      if (!before) await unlock()
-    } finally {
-      await own?.release()
-    }
+    if (own !== undefined) await own.release()
+    // After a loss, the caller may have acquired it again with the same session.
+    else if (!wasLost) await unlock(session)
   }
-  return { session, fencingToken, lost: lost.signal, release, [Symbol.asyncDispose]: release }
+  return disposable({ session, fencingToken: grant.fencingToken, lost: lost.signal, release }, release)
 }
 
 /** Monitors with blocking queries whether the lock or slot is still held. */
-async function watch(isHeld: Acquired['isHeld'], lost: AbortController, options: LockOptions): Promise<void> {
-  const { datacenter, token, namespace, monitorRetries = 0 } = options
+async function monitor(
+  isHeld: (index: number) => ReturnType<Resource['isHeld']>,
+  lost: AbortController,
+  retry: MonitorRetry,
+): Promise<void> {
   let index = 0
-  let retries = monitorRetries
   while (!lost.signal.aborted) {
     try {
-      const now = await isHeld({ datacenter, token, namespace, signal: lost.signal, consistent: true, index })
+      const now = await isHeld(index)
       if (!now.held) return lost.abort(new Error('the lock is no longer held'))
       index = now.index
-      retries = monitorRetries
+      retry.reset()
     } catch (error) {
       if (lost.signal.aborted) return
-      if (retries-- <= 0 || !isTransient(error)) return lost.abort(error)
+      const delayMs = isTransient(error) ? retry.next(error) : undefined
+      if (delayMs === undefined) return lost.abort(error)
       index = 0
-      await pause(MONITOR_RETRY_MS, lost.signal).catch(() => {})
+      await pause(delayMs, lost.signal)
     }
   }
 }
 
-/** Connection errors and 5xx responses, such as a missing leader, may be transient. */
-function isTransient(error: unknown): boolean {
-  return !(error instanceof ApiError) || error.status >= 500
+function countedRetries(limit: number): MonitorRetry {
+  let failures = 0
+  return {
+    next: () => (++failures > limit ? undefined : MONITOR_RETRY_MS),
+    reset() {
+      failures = 0
+    },
+  }
 }
 
 /** The next wait time; undefined if the deadline has passed. The first attempt is always made. */
@@ -261,28 +296,4 @@ function waitFor(until: number | undefined, first: boolean): number | undefined 
   const left = until - Date.now()
   if (left <= 0 && !first) return undefined
   return Math.max(1, Math.min(WAIT_MS, left))
-}
-
-function pause(ms: number, signal?: AbortSignal): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const stop = () => {
-      clearTimeout(timer)
-      reject(signal!.reason as Error)
-    }
-    const timer = setTimeout(() => {
-      signal?.removeEventListener('abort', stop)
-      resolve()
-    }, ms)
-    if (signal?.aborted) stop()
-    else signal?.addEventListener('abort', stop, { once: true })
-  })
-}
-
-/** Without the signal: a release must work after it has aborted, as during a shutdown. */
-function cleanupOf({ datacenter, token, namespace }: LockOptions): RequestOptions {
-  return { datacenter, token, namespace }
-}
-
-function requestOf({ datacenter, token, namespace, signal }: LockOptions): RequestOptions {
-  return { datacenter, token, namespace, signal }
 }

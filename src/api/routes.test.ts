@@ -12,10 +12,13 @@ import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 
 /** These are built on the other methods. */
-const COMPOSED = ['watch', 'hold', 'lock', 'semaphore', 'announce']
+const COMPOSED = ['watch', 'hold', 'lock', 'semaphore', 'announce', 'discover', 'watchPrefix', 'elect']
 
 /** For each client method, one call, or several if it can request different routes or HTTP methods. */
 const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unknown>[]> = {
+  'kv.getText': ({ kv }) => kv.getText('k'),
+  'kv.getJson': ({ kv }) => kv.getJson('k'),
+  'kv.putJson': ({ kv }) => kv.putJson('k', {}),
   'acl.bootstrap': ({ acl }) => acl.bootstrap(),
   'acl.replication': ({ acl }) => acl.replication(),
   'acl.login': ({ acl }) => acl.login({ AuthMethod: 'm', BearerToken: 't' }),

@@ -55,6 +55,8 @@ function agentClient(flags: HttpFlagValues, io: Io, options: ConnectOptions): Co
     certFile: flags['client-cert'],
     keyFile: flags['client-key'],
     serverName: flags['tls-server-name'],
+    // As with Consul, a command waits until it is interrupted.
+    timeoutMs: 0,
     env: io.env,
     warn: (line) => io.err(line),
   })

@@ -7,7 +7,8 @@
  *
  * Source of the rules: Consul's api/api.go (defaultConfig, NewClient).
  */
-import { type Consul, connect as connectBy } from '../api/index.ts'
+import type { AgentRoute } from '../api/client.ts'
+import { type Consul, makeConsul } from '../api/consul.ts'
 import { parseGoBool } from '../base/go-flags.ts'
 import { quoteGo } from '../base/go-quote.ts'
 import { ClientConfigError, readFolder, readKeyPair, readText, readToken } from './credentials.ts'
@@ -22,6 +23,16 @@ export type Environment = Readonly<Record<string, string | undefined>>
 export interface ConnectOptions {
   /** host:port with an optional http:// or https:// prefix, or unix:// and a socket path. Default: CONSUL_HTTP_ADDR. */
   address?: string
+  /**
+   * Several agents of one datacenter, instead of `address`. After a failure the next one is used. A write is repeated
+   * there only if it was never sent. `agent` and `announce` always use the first.
+   */
+  addresses?: readonly string[]
+  /**
+   * Time limit of a request, in addition to the wait of a blocking query; 0 for none. Streams have none. Default: 60 s,
+   * or 10 s with several addresses and in helpers that retry.
+   */
+  timeoutMs?: number
   /** ACL token. Default: CONSUL_HTTP_TOKEN. */
   token?: string
   /** File containing the token; takes precedence over `token`. Default, without `token`: CONSUL_HTTP_TOKEN_FILE. */
@@ -51,23 +62,28 @@ export interface ConnectOptions {
 export function connect(options: ConnectOptions = {}): Consul {
   const env = options.env ?? process.env
   const warn = options.warn ?? (() => {})
-  const address = splitAddress(options.address || env.CONSUL_HTTP_ADDR || '127.0.0.1:8500')
-  const https = address.scheme === 'https' || readBool(env, 'CONSUL_HTTP_SSL', warn) === true
+  const listed = options.addresses?.filter((each) => each !== '') ?? []
+  const texts = listed.length > 0 ? listed : [options.address || env.CONSUL_HTTP_ADDR || '127.0.0.1:8500']
+  const agents = texts.map(splitAddress)
+  const allHttps = agents.every(({ scheme }) => scheme === 'https') || readBool(env, 'CONSUL_HTTP_SSL', warn) === true
   const files = tlsFiles(options, env)
-  return connectBy({
-    address: `${https ? 'https' : 'http'}://${address.socket === undefined ? address.rest : 'localhost'}`,
+  const settings = {
     token: readToken(options, env),
     datacenter: options.datacenter,
     namespace: options.namespace || env.CONSUL_NAMESPACE,
     partition: options.partition || env.CONSUL_PARTITION,
     auth: readAuth(env),
-    transport: nodeTransport({
-      socket: address.socket,
-      keepAlive: options.keepAlive,
-      tls: https ? tlsOptions(files, options.serverName || env.CONSUL_TLS_SERVER_NAME, env, warn) : undefined,
-      env,
-    }),
+    timeoutMs: options.timeoutMs,
+  }
+  const routes = agents.map(({ scheme, rest, socket }): AgentRoute => {
+    const https = allHttps || scheme === 'https'
+    const tls = https ? tlsOptions(files, options.serverName || env.CONSUL_TLS_SERVER_NAME, env, warn) : undefined
+    return {
+      address: `${https ? 'https' : 'http'}://${socket === undefined ? rest : 'localhost'}`,
+      transport: nodeTransport({ socket, keepAlive: options.keepAlive, tls, env }),
+    }
   })
+  return makeConsul(settings, routes)
 }
 
 function splitAddress(text: string): { scheme: string; rest: string; socket?: string } {

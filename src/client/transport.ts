@@ -82,8 +82,9 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
       return await exchange(sent, request)
     } catch (error) {
       const wasReset = sent.reusedSocket && (error as NodeJS.ErrnoException).code === 'ECONNRESET'
-      if (wasReset && !request.signal?.aborted) return await sendOnce(request, options)
-      throw error
+      if (!wasReset || request.signal?.aborted) throw error
+      // The first attempt may have arrived, so the error of a write must not suggest that it was never sent.
+      return await sendOnce(request, options).catch((again) => Promise.reject(request.method === 'GET' ? again : error))
     }
   } catch (error) {
     throw failure(request, goReason(error, target.host, options.socket), error)

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { promisify } from 'node:util'
 import { connect } from '../../../src/api/index.ts'
 import { clientSuite } from '../../e2e/library/client.suite.ts'
+import { healingSuite } from '../../e2e/library/healing.suite.ts'
 import { startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL, realConsul } from '../../support/real-consul.ts'
 
@@ -12,6 +13,7 @@ const run = promisify(execFile)
 const real = realConsul()
 
 clientSuite('Consul', { command: real, skip: NO_CONSUL })
+healingSuite(process.env.REAL_CONSUL_1_16 === undefined ? '1.8.7' : '1.16.4')
 
 for (const [name, command] of Object.entries({ Proconsul: undefined, Consul: real })) {
   test(`on ${name}, the client's locks exclude those of \`consul lock\``, { skip: NO_CONSUL }, async (t) => {

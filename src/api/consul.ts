@@ -1,0 +1,133 @@
+/** The client: one property for each group of endpoints, and the helpers that are built on them. */
+import { type Acl, makeAcl } from './acl.ts'
+import { type Agent, makeAgent, type ServiceDefinition } from './agent.ts'
+import { type Announced, type AnnounceOptions, announce } from './announce.ts'
+import { type Catalog, makeCatalog } from './catalog.ts'
+import { type AgentRoute, type ClientOptions, decodeJson, expectOk, makeCaller, type RequestOptions } from './client.ts'
+import { type ConfigEntries, makeConfigEntries } from './config.ts'
+import { type Mesh, makeMesh } from './connect.ts'
+import { type Coordinates, makeCoordinates } from './coordinate.ts'
+import type { DiscoverOptions, Discovery } from './discover.ts'
+import { type DiscoveryChains, makeDiscoveryChains } from './discovery-chain.ts'
+import type { Election, ElectOptions } from './elect.ts'
+import { type Events, makeEvents } from './event.ts'
+import { agentFeatures } from './features.ts'
+import { type FollowedRead, type FollowOptions, followMany } from './follow-many.ts'
+import { type Health, makeHealth } from './health.ts'
+import { type HeldSession, holdSession } from './held-session.ts'
+import { type Intentions, makeIntentions } from './intention.ts'
+import { type Federation, makeFederation, makeUi, type Ui } from './internal.ts'
+import { type Keyring, makeKeyring } from './keyring.ts'
+import { type KV, makeKV } from './kv.ts'
+import type { Live } from './live.ts'
+import type { Held, LockOptions } from './lock.ts'
+import { makeOperator, type Operator } from './operator.ts'
+import { makePeerings, type Peerings } from './peering.ts'
+import { makeQueries, type Queries } from './query.ts'
+import { makeSessions, type SessionRequest, type Sessions } from './session.ts'
+import { makeSnapshots, type Snapshots } from './snapshot.ts'
+import { makeStatus, type Status } from './status.ts'
+import { RETRIED_TIMEOUT_MS } from './timeouts.ts'
+import { makeTxn, type Txn } from './txn.ts'
+import { runWatch, type WatchPlan, type WatchRun } from './watch.ts'
+import type { WatchPrefixOptions } from './watch-prefix.ts'
+
+export interface Consul {
+  kv: KV
+  catalog: Catalog
+  health: Health
+  agent: Agent
+  /** Runs a watch until its signal aborts (see `parseWatch`). */
+  watch(plan: WatchPlan, run: WatchRun): Promise<void>
+  session: Sessions
+  keyring: Keyring
+  status: Status
+  event: Events
+  coordinate: Coordinates
+  operator: Operator
+  config: ConfigEntries
+  intention: Intentions
+  /** The service mesh: its CA and certificates. */
+  connect: Mesh
+  /** Cluster peerings. */
+  peering: Peerings
+  discoveryChain: DiscoveryChains
+  acl: Acl
+  /** The internal endpoints of the web UI. */
+  ui: Ui
+  federation: Federation
+  snapshot: Snapshots
+  query: Queries
+  /** Atomic transactions. */
+  txn: Txn
+  /** Follows several reads over one stream: yields the result of each, and then every change. A Proconsul extension. */
+  followMany(urls: readonly string[], options?: FollowOptions): AsyncIterable<FollowedRead>
+  /** The agent's OpenAPI 3.1 description of its HTTP API. A Proconsul extension. */
+  openApi(options?: RequestOptions): Promise<Record<string, unknown>>
+  /** The features beyond Consul 1.16 that the agent knows, such as "kv-expiry". Empty for Consul and early releases. */
+  features(options?: RequestOptions): Promise<string[]>
+  /** Creates a session that renews itself until it is released or lost. */
+  hold(request?: SessionRequest, options?: RequestOptions): Promise<HeldSession & AsyncDisposable>
+  /** Acquires the lock at a key; null if `tryMs` expires first. */
+  lock(key: string, options?: LockOptions): Promise<Held | null>
+  /** Acquires one of `limit` slots of the semaphore at a prefix; null if `tryMs` expires first. */
+  semaphore(prefix: string, limit: number, options?: LockOptions): Promise<Held | null>
+  /** Registers a service with a TTL check and sends its heartbeats until stopped. */
+  announce(service: ServiceDefinition, options?: AnnounceOptions): Promise<Announced>
+  /** Keeps the healthy instances of a service in memory. Resolves once it has them. */
+  discover(service: string, options?: DiscoverOptions): Promise<Discovery>
+  /** Keeps the values under a prefix in memory, by their full keys. Resolves once it has them. */
+  watchPrefix<T = string>(prefix: string, options?: WatchPrefixOptions<T>): Promise<Live<ReadonlyMap<string, T>>>
+  /** A leader election on a key. Iterate over the result to take part. */
+  elect(key: string, options?: ElectOptions): Promise<Election>
+}
+
+/** Loaded on first use, so that the command and the web UI do without them. */
+const helpers = () => import('./helpers.ts')
+
+export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): Consul {
+  const caller = makeCaller(options, routes)
+  const retried = <T extends RequestOptions>(callOptions: T | undefined) => ({
+    ...callOptions,
+    timeoutMs: callOptions?.timeoutMs ?? options.timeoutMs ?? RETRIED_TIMEOUT_MS,
+  })
+  const health = makeHealth(caller)
+  const kv = makeKV(caller)
+  const agent = makeAgent(caller)
+  const session = makeSessions(caller)
+  return {
+    kv,
+    catalog: makeCatalog(caller),
+    health,
+    agent,
+    watch: (plan, run) => runWatch(caller, plan, run),
+    session,
+    keyring: makeKeyring(caller),
+    status: makeStatus(caller),
+    event: makeEvents(caller),
+    coordinate: makeCoordinates(caller),
+    operator: makeOperator(caller),
+    peering: makePeerings(caller),
+    config: makeConfigEntries(caller),
+    intention: makeIntentions(caller),
+    connect: makeMesh(caller),
+    discoveryChain: makeDiscoveryChains(caller),
+    acl: makeAcl(caller),
+    ui: makeUi(caller),
+    federation: makeFederation(caller),
+    snapshot: makeSnapshots(caller),
+    query: makeQueries(caller),
+    txn: makeTxn(caller),
+    followMany: (urls, callOptions) => followMany(caller, urls, callOptions),
+    openApi: async (callOptions) => decodeJson(expectOk(await caller.send('GET', '/v1/openapi.json', callOptions))),
+    features: (callOptions) => agentFeatures(caller, callOptions),
+    hold: (request, callOptions) => holdSession(session, request, callOptions),
+    lock: async (key, callOptions) => (await helpers()).acquireLock({ kv, session }, key, callOptions),
+    semaphore: async (prefix, limit, callOptions) =>
+      (await helpers()).acquireSemaphore({ kv, session }, prefix, limit, callOptions),
+    announce: (service, callOptions) => announce(agent, service, retried(callOptions)),
+    discover: async (service, callOptions) => (await helpers()).discover(health, service, retried(callOptions)),
+    watchPrefix: async (prefix, callOptions) => (await helpers()).watchPrefix(kv, prefix, retried(callOptions)),
+    elect: async (key, callOptions) => (await helpers()).elect({ kv, session }, key, retried(callOptions)),
+  }
+}

@@ -1,0 +1,5 @@
+/** The helpers that the client loads on first use. */
+export { discover } from './discover.ts'
+export { elect } from './elect.ts'
+export { acquireLock, acquireSemaphore } from './lock.ts'
+export { watchPrefix } from './watch-prefix.ts'
