@@ -9,10 +9,9 @@ import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { matchesNow } from '../../core/filter/filter.ts'
 import { isServer } from '../../core/gossip/pools.ts'
+import { assertionsHold } from '../../core/login/claim-assertions.ts'
 import type { Identity } from '../../core/login/identity.ts'
-import { interpolate } from '../../core/login/template.ts'
 import { nodeTokenCommand } from '../../core/methods/acl-node-token.ts'
 import { writtenToken } from '../../core/methods/acl-token.ts'
 import { connectCaMethods, throwConnectDisabled } from '../../core/methods/connect-ca.ts'
@@ -145,12 +144,6 @@ function onlyNode(node: string): Authorizer {
   return { allowed: (resource, access, name) => resource === 'node' && access === 'write' && name === node, all: false }
 }
 
-/**
- * Request fields are interpolated into quoted strings of claim assertions, so they must not contain quotes or
- * whitespace.
- */
-const QUOTES = /[`'"\s]/
-
 async function checkClaims(
   validators: Validators,
   authorization: Authorization,
@@ -164,14 +157,8 @@ async function checkClaims(
   } catch (error) {
     throw denied(`Failed JWT authorization: ${messageOf(error)}`, error)
   }
-  for (const [field, value] of Object.entries({ node: Node, segment: Segment, partition: Partition })) {
-    if (QUOTES.test(value)) throw refused(`Invalid request field. ${field} = \`${value}\``)
-  }
   const names = { node: Node, segment: Segment, partition: Partition || 'default' }
-  for (const assertion of authorization.assertions) {
-    const holds = matchesNow(interpolate(assertion, names), identity.selectable, identity.row)
-    if (!holds) throw denied('Failed JWT claim assertion')
-  }
+  if (!assertionsHold(authorization.assertions, names, identity)) throw denied('Failed JWT claim assertion')
 }
 
 /** Defaults for the auth method fields that the configuration does not set. */

@@ -57,6 +57,14 @@ test('reads the proxy of another node from the catalog', async () => {
   assert.equal(config.stats_config.stats_tags.at(-1).fixed_value, 'dc9')
 })
 
+test('looks up a proxy whose ID has quotes and backslashes', async () => {
+  const filter = new URLSearchParams({ filter: String.raw`ID == "a\x22b\\"` })
+  const { config, err } = await envoy(['-bootstrap', '-proxy-id=a"b\\', '-node-name=n1'], {
+    [`GET /v1/catalog/node-services/n1?${filter}&merge-central-config=`]: { body: { Services: [SIDECAR] } },
+  })
+  assert.equal(config?.node.metadata.node_name, 'n1', err)
+})
+
 test('uses TLS to the agent only if it can verify it', async () => {
   async function target(args: string[], responses = {}, variables = {}) {
     const { config, err } = await envoy(['-bootstrap', '-proxy-id=web1-proxy', ...args], responses, variables)

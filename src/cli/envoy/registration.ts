@@ -1,5 +1,7 @@
 /** Looks up a proxy's registration, merged with the central configuration. */
+
 import type { Consul } from '../../api/index.ts'
+import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { NodeService } from '../../model/catalog.ts'
 
@@ -27,7 +29,7 @@ async function fromAgent(consul: Consul, id: string): Promise<Registration> {
 }
 
 async function fromCatalog(consul: Consul, id: string, nodeName: string): Promise<Registration> {
-  const options = { filter: `ID == ${JSON.stringify(id)}`, mergeCentralConfig: true }
+  const options = { filter: `ID == ${filterString(id)}`, mergeCentralConfig: true }
   const { value } = await consul.catalog.nodeServices(nodeName, options).catch((error) => {
     throw new Error(`failed to fetch proxy config from catalog for node "${nodeName}": ${messageOf(error)}`)
   })
@@ -44,4 +46,9 @@ export async function gatewayOf(consul: Consul, kind: string): Promise<string> {
   throw new Error(
     `Cannot lookup the ${kind}'s proxy ID because multiple are registered with the agent. Pass -proxy-id with one of: ${ids.join(', ')}`,
   )
+}
+
+/** In a filter, even an escaped quote ends a string. */
+function filterString(text: string): string {
+  return quoteGo(text).replace(/\\./g, (sequence) => (sequence === '\\"' ? '\\x22' : sequence))
 }
