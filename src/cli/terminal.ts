@@ -9,6 +9,22 @@ export function listed(io: Io, name: string): string {
   return io.isTerminal ? escapeControls(name) : name
 }
 
+/**
+ * Applies `listed` to every string in a response, including the keys of its maps.
+ * @param blocks fields that are printed as several lines, and are left as they are
+ */
+export function listedFields<T>(io: Io, value: T, blocks: readonly string[] = []): T {
+  if (!io.isTerminal) return value
+  if (typeof value === 'string') return escapeControls(value) as T
+  if (Array.isArray(value)) return value.map((item) => listedFields(io, item, blocks)) as T
+  if (typeof value !== 'object' || value === null) return value
+  const fields = Object.entries(value).map(([key, field]) => [
+    escapeControls(key),
+    blocks.includes(key) ? field : listedFields(io, field, blocks),
+  ])
+  return Object.fromEntries(fields) as T
+}
+
 /** A value in a listing keeps its lines. */
 export function listedValue(io: Io, value: Uint8Array): Uint8Array {
   return io.isTerminal ? bytesFromText(escapeControlsInLines(textFromBytes(value))) : value

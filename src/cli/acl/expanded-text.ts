@@ -27,7 +27,8 @@ export function showExpanded(io: Io, flags: OutputFlags, token: AclTokenExpanded
   return show(
     io,
     flags,
-    () => tokenHead(token, flags.meta) + permissionsText(token),
+    token,
+    (token) => tokenHead(token, flags.meta) + permissionsText(token),
     () => ({
       ExpandedPolicies: token.ExpandedPolicies?.map((each) => ordered(each, POLICY_FIELDS)) ?? null,
       ExpandedRoles: token.ExpandedRoles?.map((each) => ordered(each, ROLE_FIELDS)) ?? null,

@@ -20,8 +20,7 @@ const RULE_FIELDS: Fields<AclBindingRule> = [
 
 const optionalRow = (label: string, value: string | undefined): Row[] => (value ? [[label, value]] : [])
 
-/** @returns the exit code */
-export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod): number {
+function methodText(method: AclAuthMethod, meta?: boolean): string {
   const { Name, Type, DisplayName, Description = '', MaxTokenTTL, TokenLocality, Config } = method
   const rows: Row[] = [
     ['Name', Name],
@@ -31,12 +30,18 @@ export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod
     ['Description', Description],
     ...optionalRow('MaxTokenTTL', MaxTokenTTL),
     ...optionalRow('TokenLocality', TokenLocality),
-    ...metaRows(flags.meta, method),
+    ...metaRows(meta, method),
   ]
+  return `${labelled(rows, METHOD_WIDTH)}Config:\n${writePlain(Config as Plain, '  ')}`
+}
+
+/** @returns the exit code */
+export function showAuthMethod(io: Io, flags: OutputFlags, method: AclAuthMethod): number {
   return show(
     io,
     flags,
-    () => `${labelled(rows, METHOD_WIDTH)}Config:\n${writePlain(Config as Plain, '  ')}`,
+    method,
+    (method) => methodText(method, flags.meta),
     () => ordered(method, METHOD_FIELDS),
   )
 }
@@ -56,7 +61,8 @@ export function showAuthMethods(io: Io, flags: OutputFlags, methods: AclAuthMeth
   return show(
     io,
     flags,
-    () => methods.map(listed).join(''),
+    methods,
+    (methods) => methods.map(listed).join(''),
     () => methods.map((method) => ordered(method, METHOD_LISTED_FIELDS)),
   )
 }
@@ -78,7 +84,8 @@ export function showBindingRule(io: Io, flags: OutputFlags, rule: AclBindingRule
   return show(
     io,
     flags,
-    () => labelled([['ID', rule.ID], ...ruleRows(rule, flags.meta)], WIDTH),
+    rule,
+    (rule) => labelled([['ID', rule.ID], ...ruleRows(rule, flags.meta)], WIDTH),
     () => ordered(rule, RULE_FIELDS),
   )
 }
@@ -87,7 +94,8 @@ export function showBindingRules(io: Io, flags: OutputFlags, rules: AclBindingRu
   return show(
     io,
     flags,
-    () => rules.map((rule) => `${rule.ID}:\n${labelled(ruleRows(rule, flags.meta), WIDTH, INDENT)}`).join(''),
+    rules,
+    (rules) => rules.map((rule) => `${rule.ID}:\n${labelled(ruleRows(rule, flags.meta), WIDTH, INDENT)}`).join(''),
     () => rules.map((rule) => ordered(rule, RULE_FIELDS)),
   )
 }

@@ -1,6 +1,7 @@
 /** Prints the result of a `consul acl` command as text or JSON. */
 import { type Plain, writePlain } from '../../api/index.ts'
 import type { Io } from '../command-types.ts'
+import { listedFields } from '../terminal.ts'
 
 /** An object's fields in the order in which Consul's CLI prints them. A trailing `?` means omit if empty. */
 export type Fields<Thing> = readonly ((keyof Thing & string) | `${keyof Thing & string}?`)[]
@@ -11,15 +12,22 @@ export interface OutputFlags {
 }
 
 /**
- * @param pretty returns newline-terminated lines; an empty string prints nothing
+ * @param pretty gets `found` escaped for a terminal, and returns newline-terminated lines; an empty string prints nothing
  * @returns the exit code
  */
-export function show(io: Io, { format = 'pretty' }: OutputFlags, pretty: () => string, json: () => unknown): number {
+export function show<T>(
+  io: Io,
+  { format = 'pretty' }: OutputFlags,
+  found: T,
+  pretty: (found: T) => string,
+  json: () => unknown,
+): number {
   if (format !== 'pretty' && format !== 'json') {
     io.err(`Unknown format: ${format}`)
     return 1
   }
-  const output = format === 'json' ? writePlain(json() as Plain, '    ') : pretty()
+  const output =
+    format === 'json' ? writePlain(json() as Plain, '    ') : pretty(listedFields(io, found, ['Rules', 'Config']))
   if (output !== '') io.out(output)
   return 0
 }

@@ -26,13 +26,11 @@ function rows(policy: AclPolicyListed, meta?: boolean): Row[] {
 
 /** @returns the exit code */
 export function showPolicy(io: Io, flags: OutputFlags, policy: AclPolicy): number {
-  const { ID, Name, Rules } = policy
-  return show(
-    io,
-    flags,
-    () => `${labelled([['ID', ID], ['Name', Name], ...rows(policy, flags.meta)], WIDTH)}Rules:\n${Rules}`,
-    () => ordered(policy, POLICY_FIELDS),
-  )
+  const text = (policy: AclPolicy) => {
+    const { ID, Name, Rules } = policy
+    return `${labelled([['ID', ID], ['Name', Name], ...rows(policy, flags.meta)], WIDTH)}Rules:\n${Rules}`
+  }
+  return show(io, flags, policy, text, () => ordered(policy, POLICY_FIELDS))
 }
 
 export function showPolicies(io: Io, flags: OutputFlags, policies: AclPolicyListed[]): number {
@@ -41,7 +39,8 @@ export function showPolicies(io: Io, flags: OutputFlags, policies: AclPolicyList
   return show(
     io,
     flags,
-    () => policies.map(listed).join(''),
+    policies,
+    (policies) => policies.map(listed).join(''),
     () => policies.map((policy) => ordered(policy, LISTED_FIELDS)),
   )
 }

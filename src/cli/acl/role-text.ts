@@ -26,14 +26,15 @@ function rows(role: AclRole, meta?: boolean): Row[] {
 
 /** @returns the exit code */
 export function showRole(io: Io, flags: OutputFlags, role: AclRole): number {
-  const head: Row[] = [
-    ['ID', role.ID],
-    ['Name', role.Name],
+  const head = ({ ID, Name }: AclRole): Row[] => [
+    ['ID', ID],
+    ['Name', Name],
   ]
   return show(
     io,
     flags,
-    () => labelled([...head, ...rows(role, flags.meta)], WIDTH) + grantedLines(role),
+    role,
+    (role) => labelled([...head(role), ...rows(role, flags.meta)], WIDTH) + grantedLines(role),
     () => ordered(role, ROLE_FIELDS),
   )
 }
@@ -46,7 +47,8 @@ export function showRoles(io: Io, flags: OutputFlags, roles: AclRole[]): number 
   return show(
     io,
     flags,
-    () => roles.map(listed).join(''),
+    roles,
+    (roles) => roles.map(listed).join(''),
     () => roles.map((role) => ordered(role, ROLE_FIELDS)),
   )
 }

@@ -55,7 +55,8 @@ export function showToken(io: Io, flags: OutputFlags, token: AclToken): number {
   return show(
     io,
     flags,
-    () => tokenText(token, flags.meta),
+    token,
+    (token) => tokenText(token, flags.meta),
     () => ordered(token, TOKEN_FIELDS),
   )
 }
@@ -64,7 +65,8 @@ export function showTokens(io: Io, flags: OutputFlags, tokens: AclTokenListed[])
   return show(
     io,
     flags,
-    () => tokens.map((token) => tokenText(token, flags.meta)).join('\n'),
+    tokens,
+    (tokens) => tokens.map((token) => tokenText(token, flags.meta)).join('\n'),
     () => tokens.map((token) => ordered(token, LISTED_FIELDS)),
   )
 }

@@ -58,12 +58,7 @@ RESOURCE is an ACL resource type (key, service, node, session, operator, …) an
         const accessor = prefix && (await withContext('Error determining token ID', tokenAccessor(consul, prefix)))
         const pending = consul.acl.explain({ Resource, Access, Segment }, { accessor, stale: flags.stale })
         const found = await withContext('Error explaining the permission', pending)
-        const code = show(
-          io,
-          flags,
-          () => pretty(found),
-          () => found,
-        )
+        const code = show(io, flags, found, pretty, () => found)
         return code === 0 && !found.Allow ? DENIED : code
       })
     },

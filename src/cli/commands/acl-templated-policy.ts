@@ -38,7 +38,8 @@ const list = command({
       return show(
         io,
         flags,
-        () => names.map((name) => `${name}\n`).join(''),
+        names,
+        (names) => names.map((name) => `${name}\n`).join(''),
         () => all,
       )
     }),
@@ -61,7 +62,8 @@ const read = command({
       return show(
         io,
         flags,
-        () => templateText(found, flags.meta),
+        found,
+        (found) => templateText(found, flags.meta),
         () => found,
       )
     })

@@ -4,6 +4,7 @@ import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
 import { boolFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
+import { listedFields } from '../terminal.ts'
 
 const RELAY_FACTOR_MAX = 5
 
@@ -47,7 +48,7 @@ const keyring: Command = command({
       if (list || primary) {
         io.out(`==> Gathering installed ${primary ? 'primary ' : ''}encryption keys...`)
         for (const pool of await keys.list({ relayFactor, localOnly })) {
-          io.out(poolText(pool, (primary ? pool.PrimaryKeys : pool.Keys) ?? {}))
+          io.out(poolText(listedFields(io, pool), (primary ? pool.PrimaryKeys : pool.Keys) ?? {}))
         }
       } else if (install) {
         io.out('==> Installing new gossip encryption key...')

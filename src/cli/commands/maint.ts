@@ -6,6 +6,7 @@ import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
+import { listed } from '../terminal.ts'
 
 export const commands = {
   maint: command({
@@ -62,8 +63,8 @@ async function list(io: Io, consul: Consul): Promise<number> {
   const { Config } = await consul.agent.self()
   const show = (title: string, name: string, reason: string) => {
     io.out(`${title}:`)
-    io.out(name)
-    io.out(`  Reason: ${reason}`)
+    io.out(listed(io, name))
+    io.out(`  Reason: ${listed(io, reason)}`)
     io.out('')
   }
   for (const { CheckID, ServiceID, Notes } of Object.values(await consul.agent.checks())) {

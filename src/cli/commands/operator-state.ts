@@ -5,6 +5,7 @@ import { withAgent } from '../client.ts'
 import { command } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { listedFields } from '../terminal.ts'
 
 export const commands = {
   'operator autopilot state': command({
@@ -24,7 +25,7 @@ export const commands = {
         'Error querying Autopilot state',
         async ({ operator }) => {
           const state = await operator.autopilotState({ stale: flags.stale })
-          io.out(format === 'json' ? JSON.stringify(state, null, 4) : pretty(state))
+          io.out(format === 'json' ? JSON.stringify(state, null, 4) : pretty(listedFields(io, state)))
           return 0
         },
         'Error initializing client',

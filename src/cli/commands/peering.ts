@@ -6,6 +6,7 @@ import { command, group } from '../command.ts'
 import type { Io } from '../command-types.ts'
 import { FORMAT, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
+import { listedFields } from '../terminal.ts'
 
 const HTTP = [...CLIENT_FLAGS, PARTITION_FLAG] as const
 const NAME = stringFlag('name', 'Local name of the peer cluster. Required.')
@@ -101,7 +102,7 @@ Each subcommand has its own help.`,
       return withAgent(io, flags, 'Error listing peerings', async ({ peering }) => {
         const found = (await peering.list()).sort((a, b) => (a.Name < b.Name ? -1 : 1))
         if (format === 'json') io.out(JSON.stringify(found))
-        else io.out(found.length === 0 ? 'There are no peering connections.' : table(found))
+        else io.out(found.length === 0 ? 'There are no peering connections.' : table(listedFields(io, found)))
         return 0
       })
     },
@@ -116,7 +117,7 @@ Each subcommand has its own help.`,
       return withAgent(io, flags, 'Error reading peering', async ({ peering }) => {
         const found = await peering.get(name)
         if (found === null) return reportMissing(io, name)
-        io.out(format === 'json' ? JSON.stringify(found) : pretty(found))
+        io.out(format === 'json' ? JSON.stringify(found) : pretty(listedFields(io, found)))
         return 0
       })
     },
@@ -134,7 +135,7 @@ Each subcommand has its own help.`,
         if (found === null) return reportMissing(io, name)
         const names = found.StreamStatus?.ExportedServices ?? []
         if (format === 'json') io.out(JSON.stringify(names))
-        else if (names.length > 0) io.out(names.join('\n'))
+        else if (names.length > 0) io.out(listedFields(io, names).join('\n'))
         return 0
       })
     },

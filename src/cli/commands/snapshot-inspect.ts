@@ -10,6 +10,7 @@ import { tabbed } from '../columns.ts'
 import { command } from '../command.ts'
 import { boolFlag, FORMAT, intFlag, stringFlag } from '../flag-kinds.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
+import { listedFields } from '../terminal.ts'
 import { canRead, oneFile } from './snapshot.ts'
 
 const DEPTH = 2
@@ -59,7 +60,7 @@ FILE may also be a state.bin in a server's data directory, with its meta.json in
         basename(file).toLowerCase() === BARE_STATE
           ? await ofState(file, grouping)
           : await ofArchive(file, flags['encryption-key-file'], grouping)
-      io.out(format === 'json' ? json(found) : pretty(found))
+      io.out(format === 'json' ? json(found) : pretty(listedFields(io, found)))
       return 0
     } catch (error) {
       return fail(`Error reading snapshot: ${messageOf(error)}`)

@@ -7,7 +7,7 @@ import { diagnose } from '../envoy/diagnose.ts'
 import { destinationsOf, explicitUpstreams, transparentUpstreams } from '../envoy/upstreams.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
-import { printColumns } from '../terminal.ts'
+import { listed, printColumns } from '../terminal.ts'
 
 const DEFAULT_ENDPOINT = 'localhost:19000'
 const ENVOY_ADMIN = stringFlag(
@@ -81,7 +81,7 @@ const upstreams = command({
       const config = await activeConfig(endpoint)
       const ids = [...explicitUpstreams(config).keys()].sort()
       io.out(`==> Upstreams (explicit upstreams only) (${ids.length})\n`)
-      for (const id of ids) io.out(`  ${id}`)
+      for (const id of ids) io.out(`  ${listed(io, id)}`)
       const rows = transparentUpstreams(config).map(({ ips, chain }) => [
         ips.join(', '),
         String(ips.some((ip) => VIRTUAL_IP.test(ip))),
