@@ -71,7 +71,7 @@ export function compileGoRegexp(pattern: string): GoRegexp {
 }
 
 /**
- * Compiles without a budget: what is stored or in the log stays valid, whoever accepted it.
+ * Compiles without a budget: what is stored or in the log stays valid, whichever version accepted it.
  * @throws GoRegexpError with Go's error message
  */
 export function compileStoredGoRegexp(pattern: string): GoRegexp {

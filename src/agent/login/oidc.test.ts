@@ -19,10 +19,18 @@ before(async () => {
 after(() => provider.close())
 
 const methodWith = (settings: JsonObject) => ({
-  ...{ Name: `m${++count}`, Type: 'oidc', DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' },
-  ...{ CreateIndex: 1, ModifyIndex: 1 },
+  Name: `m${++count}`,
+  Type: 'oidc',
+  DisplayName: '',
+  Description: '',
+  MaxTokenTTL: 0,
+  TokenLocality: '',
+  CreateIndex: 1,
+  ModifyIndex: 1,
   Config: {
-    ...{ OIDCDiscoveryURL: provider.url, OIDCClientID: provider.client.id, AllowedRedirectURIs: [redirect] },
+    OIDCDiscoveryURL: provider.url,
+    OIDCClientID: provider.client.id,
+    AllowedRedirectURIs: [redirect],
     ClaimMappings: { sub: 'name' },
     ...settings,
   },
