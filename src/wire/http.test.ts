@@ -202,8 +202,9 @@ suite('ChunkedReader', () => {
       fc.property(
         fc.array(fc.string({ unit: 'binary-ascii', minLength: 1, maxLength: 40 }), { maxLength: 8 }),
         fc.array(fc.nat({ max: 300 }), { maxLength: 10 }),
-        (chunks, cuts) => {
-          const framed = chunks.map((chunk) => `${chunk.length.toString(16)};x=y\r\n${chunk}\r\n`).join('')
+        fc.constantFrom('', ';x=y'),
+        (chunks, cuts, extension) => {
+          const framed = chunks.map((chunk) => `${chunk.length.toString(16)}${extension}\r\n${chunk}\r\n`).join('')
           const bytes = Buffer.from(`${framed}0\r\nTrailer: x\r\n\r\nGET`, 'latin1')
           const at = [...new Set([0, ...cuts.map((cut) => Math.min(cut, bytes.length)), bytes.length])].sort(
             (a, b) => a - b,

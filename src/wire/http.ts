@@ -15,6 +15,7 @@ const CHUNK_LINE_BYTES_MAX = 4096
 const TRAILER_BYTES_MAX = 64 << 10
 /** Keeps lengths below 2^52, so that their sums stay exact. */
 const CHUNK_DIGITS_MAX = 12
+const HEX_DIGITS = '0123456789abcdef'
 const LENGTH_DIGITS_MAX = 15
 
 const LF = 10
@@ -301,6 +302,11 @@ export class ChunkedReader {
         if (this.#remaining === 0) this.#part = 'data end'
         continue
       }
+      const plainEnd = this.#line === '' ? this.#readPlainLine(bytes, at) : -1
+      if (plainEnd >= 0) {
+        at = plainEnd
+        continue
+      }
       const lf = bytes.indexOf(LF, at)
       const end = lf < 0 ? bytes.length : lf + 1
       if (this.#line.length + end - at > CHUNK_LINE_BYTES_MAX) return undefined
@@ -309,6 +315,21 @@ export class ChunkedReader {
       if (lf >= 0 && !this.#endLine()) return undefined
     }
     return at
+  }
+
+  /** Reads the end of a chunk, or a size without extensions, and allocates nothing. @returns its end; -1 for any other line */
+  #readPlainLine(bytes: Buffer, start: number): number {
+    let at = start
+    let size = 0
+    for (; this.#part === 'size' && at < start + CHUNK_DIGITS_MAX; at++) {
+      const digit = HEX_DIGITS.indexOf(String.fromCharCode(bytes[at] ?? 0))
+      if (digit < 0) break
+      size = size * 16 + digit
+    }
+    if (bytes[at] !== CR || bytes[at + 1] !== LF || (size === 0 && this.#part !== 'data end')) return -1
+    this.#remaining = size
+    this.#part = size === 0 ? 'size' : 'data'
+    return at + 2
   }
 
   #endLine(): boolean {

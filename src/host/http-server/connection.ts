@@ -38,6 +38,8 @@ import { streamBytes } from './stream-bytes.ts'
 const UNREAD_BYTES_MAX = 64 << 10
 /** Maximum pipelined requests handled before yielding to the event loop. */
 const PIPELINED_BATCH_MAX = 50
+/** After a read with more chunks, the next waits for a later event loop tick. Node would do 32 in a row. */
+const READ_CHUNKS_MAX = 256
 /** The heap cost of a header's name or value, besides its text. */
 const HEADER_STRING_BYTES = 32
 const CONTINUE = 'HTTP/1.1 100 Continue\r\n\r\n'
@@ -206,7 +208,8 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
   updateBackpressure(): void {
     const full = this.#incoming === undefined ? this.#unread.bytes.length > UNREAD_BYTES_MAX : this.#streamIsFull()
     const busy = this.#responding || this.#needsDrain || this.#yielding
-    const hold = ((full && busy) || this.#transfers?.mustWait === true) && !this.#ending
+    const bodyWaits = this.#transfers?.mustWait === true || (this.#yielding && this.#incoming !== undefined)
+    const hold = ((full && busy) || bodyWaits) && !this.#ending
     if (hold === this.#paused) return
     this.#paused = hold
     if (hold) this.socket.pause()
@@ -297,6 +300,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#unread.consume(end)
     if (!incoming.isComplete) {
       if (this.#halfClosed) this.#onTruncatedBody(incoming)
+      else if (incoming.lastChunks > READ_CHUNKS_MAX) this.#yield()
       return false
     }
     this.#incoming = undefined

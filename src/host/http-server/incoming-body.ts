@@ -14,6 +14,8 @@ export class IncomingBody {
   mode: 'collect' | 'stream' | 'discard'
   /** Bytes still to come; -1 for a chunked body. */
   dueBytes: number
+  /** The number of chunks in the last `read`. */
+  lastChunks = 0
   readonly #length: number
   readonly #owner: BodyOwner
   readonly #bytesMax: number
@@ -44,6 +46,7 @@ export class IncomingBody {
 
   /** @returns how many of the bytes belong to the body; undefined if its chunked encoding is malformed */
   read(unread: Buffer): number | undefined {
+    this.lastChunks = 0
     if (this.#chunked !== undefined) return this.#chunked.read(unread, (data) => this.#onData(data))
     const end = Math.min(this.dueBytes, unread.length)
     this.dueBytes -= end
@@ -63,6 +66,7 @@ export class IncomingBody {
   }
 
   #onData(data: Buffer): void {
+    this.lastChunks += 1
     if (this.mode === 'stream') this.#owner.onStreamed(data)
     else if (this.mode === 'discard') this.#owner.onDiscarded(data.length)
     else if (this.collectedBytes + data.length > this.#bytesMax) {

@@ -132,6 +132,15 @@ test('bodies that do not fit together wait, and all complete', async () => {
   for (const { received } of sockets) assert.match(received, /^HTTP\/1.1 200 .*200000$/s)
 })
 
+test('after a read with many small chunks, the socket is paused until the next event loop tick', async () => {
+  const { connect } = listen(({ body }) => ({ status: 200, headers: [], body: `${body.length}` }))
+  const socket = await connect('a', 'PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n')
+  socket.push('1\r\nx\r\n'.repeat(1000))
+  assert.equal(socket.isPaused(), true)
+  await socket.send('0\r\n\r\n')
+  assert.match(socket.received, /^HTTP\/1.1 200 .*1000$/s)
+})
+
 test('the long URLs of blocking queries count too', async () => {
   let running = 0
   const { connect } = listen((request) => {
