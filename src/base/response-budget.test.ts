@@ -24,7 +24,7 @@ function setUp(isMemoryFull = false) {
     budget.hold(transfer, budget.counted(bytes))
     return transfer
   }
-  return { shed, start, tick }
+  return { budget, shed, start, tick }
 }
 
 test('one response may be larger than the budget', () => {
@@ -58,6 +58,22 @@ test('readers may pause for seconds, unless the budget is far exceeded; a client
   for (let n = 0; n < 10; n++) start('a', 'large', 7 * MB)
   tick(5)
   assert.deepEqual(shed, Array(12).fill('large'))
+})
+
+test('far over the budget, the reads of the client that holds the most wait, and then start one by one', () => {
+  const { budget, start, tick } = setUp()
+  start('modest', 'modest', MB)
+  const held = Array.from({ length: 6 }, () => start('a', 'large', 6 * MB))
+  assert.deepEqual([budget.mustWait('a'), budget.mustWait('modest'), budget.mustWait('new')], [true, false, false])
+  const started: string[] = []
+  const wait = (name: string) => budget.wait('a', () => started.push(name) && start('a', name, 6 * MB))
+  wait('cancelled')()
+  for (const name of ['first', 'second']) wait(name)
+  budget.hold(held[0]!, 0)
+  tick(2)
+  assert.deepEqual(started, ['first'])
+  tick(10)
+  assert.deepEqual(started, ['first', 'second'])
 })
 
 test('while memory is full, the grace period is the shortest', () => {

@@ -1,6 +1,7 @@
 /**
  * Bounds the memory of a listener's responses that are not yet read. A response's size is unknown before it exists, so
  * the budget can be exceeded. Responses that have stalled are then shed: the further it is exceeded, the sooner.
+ * When it is far exceeded, the clients that hold the most must also wait before they get further responses.
  */
 import {
   type Held,
@@ -21,10 +22,20 @@ const SHORTEST_GRACE_LOAD = 4
 export interface ResponseBudgetOptions extends TransferBudgetOptions {
   /** How long a response may stall while the budget is barely exceeded. */
   graceMs: Millis
+  onWait(client: string): void
+}
+
+interface Waiting {
+  readonly client: string
+  start(): void
 }
 
 export class ResponseBudget extends TransferBudget {
   readonly #options: ResponseBudgetOptions
+  readonly #clientBytes = new Map<string, number>()
+  /** In order of arrival. */
+  readonly #waiting = new Set<Waiting>()
+  #isStartScheduled = false
 
   constructor(options: ResponseBudgetOptions) {
     super(options)
@@ -42,7 +53,42 @@ export class ResponseBudget extends TransferBudget {
 
   /** Sets what a transfer holds; 0 releases it. */
   hold(transfer: Transfer, bytes: number): void {
-    this.setBytes(transfer, bytes)
+    const growth = this.setBytes(transfer, bytes)
+    if (growth === 0) return
+    const { client } = transfer
+    const clientBytes = (this.#clientBytes.get(client) ?? 0) + growth
+    if (clientBytes > 0) this.#clientBytes.set(client, clientBytes)
+    else this.#clientBytes.delete(client)
+    this.#scheduleStart()
+  }
+
+  /** Whether a new read of this client must wait: the budget is far exceeded, and the client holds at least the mean. */
+  mustWait(client: string): boolean {
+    if (this.bytes <= this.#options.limits.responseBytes * SHORTEST_GRACE_LOAD) return false
+    return (this.#clientBytes.get(client) ?? 0) * this.#clientBytes.size >= this.bytes
+  }
+
+  /** Calls `start` once the client need not wait any longer. @returns the function that cancels this */
+  wait(client: string, start: () => void): () => void {
+    const waiting = { client, start }
+    this.#waiting.add(waiting)
+    this.#options.onWait(client)
+    return () => void this.#waiting.delete(waiting)
+  }
+
+  /** One read starts at a time, so that its response is counted before the next. */
+  #scheduleStart(): void {
+    if (this.#waiting.size === 0 || this.#isStartScheduled) return
+    this.#isStartScheduled = true
+    this.#options.after(0, () => {
+      this.#isStartScheduled = false
+      for (const next of this.#waiting) {
+        if (this.mustWait(next.client)) continue
+        this.#waiting.delete(next)
+        this.#scheduleStart()
+        return next.start()
+      }
+    })
   }
 
   protected onTick(): void {

@@ -31,6 +31,7 @@ export function makeTransfers(
   const paused = `paused reading ${protocol} request bodies: too many large ones at once; send fewer in parallel`
   const rejected = `rejected ${protocol} request: unfinished requests take too much memory, most of it for this client; check it`
   const aborted = `aborted ${protocol} response: unread responses take too much memory, most of it for this client; check it`
+  const delayed = `delayed ${protocol} request: unread responses take too much memory, most of it for this client; check it`
   return {
     requests: new RequestBudget({
       limits,
@@ -42,6 +43,7 @@ export function makeTransfers(
       limits,
       after,
       graceMs: RESPONSE_GRACE_MS[protocol],
+      onWait: reporter('response_backlog', delayed, 'responseBytes'),
       onShed: reporter('response_memory', aborted, 'responseBytes'),
     }),
   }

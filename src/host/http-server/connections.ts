@@ -9,6 +9,7 @@ import type { Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpLimits } from '../host.ts'
 import { afterUnref } from '../net/timer.ts'
 import { HttpConnection } from './connection.ts'
+import { delayingReads } from './delayed-reads.ts'
 import type { ListenerState } from './listener-state.ts'
 
 /** Timeouts for receiving the headers and the entire request. */
@@ -38,13 +39,14 @@ export async function openConnections(
   limits: HttpLimits,
 ): Promise<Connections> {
   const { reportLimit = IGNORE_LIMITS, contain = rethrow, secure } = limits
+  const transfers = makeTransfers('HTTP', reportLimit, afterUnref, limits.transfers)
   const listener: ListenerState = {
-    handle,
+    handle: delayingReads(handle, transfers.responses),
     reportLimit,
     contain,
     bodyBytesMax,
     connections: new Set(),
-    transfers: makeTransfers('HTTP', reportLimit, afterUnref, limits.transfers),
+    transfers,
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
     sweeps: 1,
     closing: false,
