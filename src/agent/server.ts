@@ -28,6 +28,7 @@ import { peeringStreams } from './peering/streams.ts'
 import { leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { bindServerPort, type ServerPort } from './rpc/accept.ts'
+import { serverPeers } from './server-peers.ts'
 import { serveSubscriptions } from './subscribe/serve.ts'
 import { watchCaExpiry } from './telemetry/ca-expiry.ts'
 import { peersHost } from './tls/dial.ts'
@@ -180,7 +181,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     },
     valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
   }
-  port.open({ caller, bootstrap, gossip, raft: raft.accept, snapshot, grpc: subscriptions.accept })
+  const isServer = serverPeers(config, tls, () => [...(pools.wan?.serf.members() ?? []), ...members()])
+  port.open({ caller, bootstrap, gossip, raft: raft.accept, snapshot, grpc: subscriptions.accept, isServer })
   disposables.adopt(port, close)
   disposables.adopt(subscriptions, stop)
   const workers = openReadWorkers({ ...deps, config, raft, backend, restoredAt, onReload, isReady: dispatch.isReady })

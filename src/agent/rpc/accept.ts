@@ -8,6 +8,8 @@ import { codeOf } from '../../base/errno.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Limit, limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
+import type { TransferLimits } from '../../base/transfer-budget.ts'
+import { afterOn, makeTransfers, type Transfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
 import { guardedHandler, guardedTimers } from '../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
@@ -63,6 +65,8 @@ export interface PortLimits {
   connsPerClientMax: number
   /** Timeout for the first byte; 0 for none. */
   handshakeMs: Millis
+  /** The budgets for requests and for unread responses. By default they follow the memory limit. */
+  transfers?: TransferLimits
 }
 
 /** TLS settings and handshakes of the port. They may change at runtime. */
@@ -94,7 +98,9 @@ export interface ServerPortDeps {
   raft(conn: Conn): ConnHandler
   snapshot: SnapshotCaller
   /** Takes over an HTTP/2 connection. */
-  grpc(conn: Conn): ConnHandler | undefined
+  grpc(conn: Conn, isFromServer: boolean): ConnHandler | undefined
+  /** Whether the peer is another server. Its calls are exempt from the budgets, which have counted them where they entered. */
+  isServer?(conn: Conn, secured: SecureConn | undefined): boolean
   /** Takes over a connection, not yet opened, that carries WAN gossip through mesh gateways. */
   gossip?(conn: SecureConn): void
   log: Log
@@ -103,8 +109,13 @@ export interface ServerPortDeps {
 /** Ignores the remaining events of a connection that was upgraded to TLS or closed. */
 const IGNORE: ConnHandler = { data() {}, end() {}, close() {} }
 
+const requestsOf = ({ requests }: Transfers, { remote }: Conn) => ({ budget: requests, client: remote.host })
+
 /** The protocol handlers. */
-type ProtocolHandlers = Pick<ServerPortDeps, 'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip'>
+type ProtocolHandlers = Pick<
+  ServerPortDeps,
+  'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip' | 'isServer'
+>
 
 export interface ServerPort extends Listener {
   /** Starts serving. Connections accepted earlier wait until then. */
@@ -119,6 +130,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const contain = containment(host, log)
   const validators = new Validators()
+  const transfers = makeTransfers('RPC', reportLimit, afterOn(host), deps.limits.transfers)
   const perClient = new Map<string, number>()
   let handlers: ProtocolHandlers | undefined
   const early: Conn[] = []
@@ -192,8 +204,9 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         })
       : isBootstrap
         ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
+            const requests = requestsOf(transfers, conn)
             const serve = (duplex: Duplex) =>
-              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain })
+              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain, requests })
             secured.open(guardedHandler(plainDuplex(secured, from, serve), closing(secured, from)))
           })
         : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
@@ -212,20 +225,43 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     }
   }
 
+  function rpcHandler(isMultiplexed: boolean, conn: Conn, from: string, budgets: Transfers | undefined): ConnHandler {
+    const { caller } = handlers!
+    const requests = budgets && requestsOf(budgets, conn)
+    const responses = budgets?.responses
+    const serve = (duplex: Duplex) =>
+      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, reportLimit, validators, requests })
+    if (!isMultiplexed) return plainDuplex(conn, from, serve, responses && { responses, now: () => host.now() })
+    return makeMux({
+      host: guardedTimers(host, closing(conn, from)),
+      conn,
+      role: 'server',
+      from,
+      serve,
+      reportLimit,
+      responses,
+      closed(error) {
+        if (error !== undefined)
+          log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
+      },
+    }).handler
+  }
+
   function handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
-    const { caller, raft, snapshot, grpc } = handlers!
+    const { raft, snapshot, grpc, isServer = () => false } = handlers!
     if (secured === undefined && tls?.rejectsPlaintext) {
       log.warn('Non-TLS connection attempted with VerifyIncoming set', { conn: `from=${from}` })
       conn.destroy()
       return undefined
     }
-    const serve = (duplex: Duplex) =>
-      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, reportLimit, validators })
     const fail = closing(conn, from)
     meters.accepted.add(1)
     switch (byte) {
       case RPC:
-        return guardedHandler(plainDuplex(conn, from, serve), fail)
+      case MULTIPLEXED: {
+        const budgets = isServer(conn, secured) ? undefined : transfers
+        return guardedHandler(rpcHandler(byte === MULTIPLEXED, conn, from, budgets), fail)
+      }
       case RAFT:
         if (secured !== undefined && !tls!.mayBeServer(secured)) {
           log.warn('rejected Raft connection: not a server certificate of this datacenter', { conn: `from=${from}` })
@@ -234,26 +270,10 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         }
         meters.raft.add(1)
         return raft(conn)
-      case MULTIPLEXED:
-        return guardedHandler(
-          makeMux({
-            host: guardedTimers(host, fail),
-            conn,
-            role: 'server',
-            from,
-            serve,
-            reportLimit,
-            closed(error) {
-              if (error !== undefined)
-                log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
-            },
-          }).handler,
-          fail,
-        )
       case SNAPSHOT:
         return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
       case GRPC:
-        return grpc(conn)
+        return grpc(conn, isServer(conn, secured))
       default: {
         const what = NAMES[byte]
         log.error(what === undefined ? 'unrecognized RPC byte' : `${what} is not served on this port`, {

@@ -8,8 +8,9 @@ import type { Contain } from '../../base/containment.ts'
 import { IGNORE_LIMITS, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { isIdempotent } from '../../core/methods/idempotent.ts'
 import { Cancellation } from '../../model/cancellation.ts'
-import { ConsulError } from '../../model/errors.ts'
+import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
@@ -28,6 +29,7 @@ import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
+import { type PeerBudget, StreamRequests } from './stream-requests.ts'
 import type { Validators } from './validators.ts'
 
 /** Maximum number of queued requests before backpressure. Consul waits for each response and never queues any. */
@@ -55,6 +57,8 @@ export interface CallsDeps {
   reportLimit?: ReportLimit
   /** If absent, conditional reads are answered in full. */
   validators?: Validators
+  /** If absent, requests are not counted. */
+  requests?: PeerBudget | undefined
 }
 
 export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
@@ -70,9 +74,26 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
   let uncredited = 0
   /** Cancels the call in progress. */
   let cancellation: Cancellation | undefined
+  /** Whether the call in progress may be aborted, since its client can repeat it. */
+  let isRepeatable = false
+  const requests = deps.requests && new StreamRequests(deps.requests, { reader, waiting, credit, abort })
+
+  function abort(): boolean {
+    if (busy && !isRepeatable) return false
+    close()
+    duplex.destroy()
+    return true
+  }
+
+  function close(): void {
+    closed = true
+    waiting.length = 0
+    requests?.close()
+    cancellation?.abort()
+  }
 
   function credit(): void {
-    if (uncredited === 0 || waiting.length > WAITING_CALLS_MAX) return
+    if (uncredited === 0 || waiting.length > WAITING_CALLS_MAX || requests?.mustWait) return
     duplex.consumed(uncredited)
     uncredited = 0
   }
@@ -81,11 +102,13 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     if (closed) return
     closed = true
     waiting.length = 0
+    requests?.close()
     duplex.end()
   }
 
   function run(): void {
     while (!busy && !closed && !blocked) {
+      requests?.onServed()
       if (duplex.unsent > UNSENT_BYTES_MAX) {
         blocked = true
         duplex.whenSent(() => {
@@ -96,12 +119,13 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       }
       const next = waiting.shift()
       if (next === undefined) return
+      requests?.onServing(next)
       credit()
       serve(next)
     }
   }
 
-  function serve({ header, body, exceededBytesMax }: Received<CallHeader>): void {
+  function serve({ header, body, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
     const { Seq: seq, ServiceMethod: name } = header
     meters.requests.add(1)
     const isServed = (method: string) => isBootstrapMethod(method) === (methods === 'bootstrap')
@@ -117,6 +141,11 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     if (exceededBytesMax !== undefined) {
       reportLimit(ARGUMENT_SIZE, { method: name, client: duplex.from, max: exceededBytesMax })
       fail(seq, name, `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`)
+      return
+    }
+    if (isDiscarded) {
+      // Agents retry after this error, writes too.
+      fail(seq, name, ERRORS['retry-elsewhere'].text)
       return
     }
     startActivity(() => ({ name: `RPC ${name}`, from: duplex.from }))
@@ -159,12 +188,15 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       return
     }
     busy = true
+    isRepeatable = isIdempotent(method)
     cancellation = new Cancellation()
     const failed = (error: unknown) => {
       fail(header.Seq, method, textOf(error))
       serveNext()
     }
-    caller.call(method, args, { signal: cancellation, activity }).then((reply) => {
+    const succeeded = (reply: unknown) => {
+      // One change can wake all queries of a connection. Their replies share the rows until they are encoded.
+      if (isRepeatable && !closed && duplex.unsent > UNSENT_BYTES_MAX) return duplex.whenSent(() => succeeded(reply))
       startActivity(activity)
       try {
         respond(header, codec, reply)
@@ -172,11 +204,13 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
         return failed(error)
       }
       serveNext()
-    }, failed)
+    }
+    caller.call(method, args, { signal: cancellation, activity }).then(succeeded, failed)
   }
 
   function serveNext(): void {
     busy = false
+    isRepeatable = false
     cancellation = undefined
     run()
   }
@@ -214,7 +248,9 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       if (closed) return
       uncredited += bytes.length
       try {
-        for (const call of reader.push(bytes)) waiting.push(call)
+        const calls = reader.push(bytes)
+        for (const call of calls) waiting.push(call)
+        requests?.onReceived(bytes.length, calls)
       } catch (error) {
         if (!(error instanceof MsgpackError)) throw error
         log.error('RPC error', { conn: `from=${duplex.from}`, error: error.message })
@@ -228,10 +264,6 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
       cancellation?.abort()
       finish()
     },
-    close() {
-      closed = true
-      waiting.length = 0
-      cancellation?.abort()
-    },
+    close,
   }
 }

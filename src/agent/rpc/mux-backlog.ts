@@ -9,6 +9,8 @@ import { RESPONSE_TIMEOUT_MS } from './duplex.ts'
 /** No further call is served while this much is unread; and the same while the budget is exceeded. */
 const BYTES_MAX = 64 << 20
 const CONGESTED_BYTES_MAX = 1 << 20
+/** A socket's high-water mark. Less is not counted, since the connection does not report when it has drained. */
+const UNCOUNTED_BYTES_MAX = 64 << 10
 
 interface Waiting {
   /** All of a response counts until its last byte is sent, since the remainder keeps it alive. */
@@ -67,8 +69,7 @@ export class MuxBacklog implements Transfer {
       this.#waitingBytes -= waiting.bytes
     }
     const held = this.#bytes()
-    // The connection does not report when less than this has drained.
-    this.#budget.hold(this, held > CONGESTED_BYTES_MAX ? held : 0)
+    this.#budget.hold(this, held > UNCOUNTED_BYTES_MAX ? held : 0)
   }
 
   /** Call it periodically. Resets the streams without progress. @returns whether there were any */
@@ -90,7 +91,7 @@ export class MuxBacklog implements Transfer {
   }
 
   shed(): boolean {
-    if (this.#conn.unsent > CONGESTED_BYTES_MAX) this.#conn.destroy(new Error('the client does not read its responses'))
+    if (this.#conn.unsent > UNCOUNTED_BYTES_MAX) this.#conn.destroy(new Error('the client does not read its responses'))
     else for (const stream of this.#waiting.keys()) this.#reset(stream)
     this.close()
     return true

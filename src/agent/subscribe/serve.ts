@@ -86,7 +86,7 @@ export interface SubscribeDeps {
 
 export interface Subscriptions {
   /** Takes over a connection. @returns the handler for its events */
-  accept(conn: Conn): ConnHandler
+  accept(conn: Conn, isFromServer: boolean): ConnHandler
   /** Ends all subscriptions with a shutdown error and resolves once that is sent. Idempotent. */
   stop(): Promise<void>
 }

@@ -74,7 +74,7 @@ export interface AgentTls {
    * because gateways are reachable from other networks.
    */
   secureNative(conn: Conn, serverName: string, protocol: string): Promise<Conn>
-  /** Whether the client of a native TLS connection has a server certificate of any datacenter. */
+  /** Whether the client of a TLS connection has a server certificate of any datacenter. */
   isServer(conn: SecureConn): boolean
   /** The agent's certificate and trusted CAs, for connections to anything but Consul servers. */
   credentials(): ProbeCredentials

@@ -107,8 +107,17 @@ export function shortError(error: string): string {
 export interface Received<Header> {
   header: Header
   body: Reader
+  /** The size of the header, and of the body unless it was skipped. */
+  bytes: number
   /** Set to the size limit if the body exceeded it. The body was then skipped, and `body` has nothing to read. */
   exceededBytesMax?: number
+  /** The body was skipped because of `discard`. */
+  isDiscarded?: true
+}
+
+/** The message without its body. */
+export function discarded<Header>({ header }: Received<Header>): Received<Header> {
+  return { header, body: new Reader(new Uint8Array(0)), bytes: 0, isDiscarded: true }
 }
 
 /** Splits a byte stream into header and body pairs, regardless of chunk boundaries. */
@@ -118,10 +127,12 @@ class PairReader<Header> {
   readonly #bodyScanner: ValueScanner
   readonly #limitOf: (header: Header) => number
   #header: Header | undefined
+  #headerBytes = 0
   readonly #parts = new ByteCollector()
   /** Size of the current value so far. Beyond `#limit` it is discarded. */
   #bytes = 0
   #limit = Number.POSITIVE_INFINITY
+  #isDiscarding = false
 
   /**
    * @param bodyBytesMax hard limit: a longer body fails the stream
@@ -150,6 +161,17 @@ class PairReader<Header> {
   }
 
   /**
+   * Frees the incomplete body, and skips its rest. The message is then returned without it.
+   * @returns whether a body was arriving
+   */
+  discard(): boolean {
+    if (this.#header === undefined) return false
+    this.#isDiscarding = true
+    this.#parts.clear()
+    return true
+  }
+
+  /**
    * @param chunk ownership passes to the reader
    * @throws MsgpackError, after which the stream is unusable
    */
@@ -161,20 +183,24 @@ class PairReader<Header> {
       const end = scanner.push(chunk, at)
       const part = chunk.subarray(at, end < 0 ? chunk.length : end)
       this.#bytes += part.length
-      const skipped = this.#bytes > this.#limit
+      const skipped = this.#bytes > this.#limit || this.#isDiscarding
       const isWhole = end >= 0 && this.#bytes === part.length && !skipped
       if (skipped) this.#parts.clear()
       else if (!isWhole) this.#parts.append(part)
       if (end < 0) return pairs
       const value = new Reader(isWhole ? part : Buffer.concat(this.#parts.takeParts()))
+      const bytes = this.#bytes
       this.#bytes = 0
       at = end
       if (this.#header === undefined) {
         this.#header = this.#readHeader(value)
+        this.#headerBytes = bytes
         this.#limit = this.#limitOf(this.#header)
       } else {
-        const pair = { header: this.#header, body: value }
-        pairs.push(skipped ? { ...pair, exceededBytesMax: this.#limit } : pair)
+        const pair = { header: this.#header, body: value, bytes: this.#headerBytes + (skipped ? 0 : bytes) }
+        if (bytes > this.#limit) pairs.push({ ...pair, exceededBytesMax: this.#limit })
+        else pairs.push(skipped ? { ...pair, isDiscarded: true } : pair)
+        this.#isDiscarding = false
         this.#header = undefined
         this.#limit = Number.POSITIVE_INFINITY
       }
