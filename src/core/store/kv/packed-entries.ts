@@ -30,6 +30,8 @@ const HEADER_BYTES = 44
  */
 const POOLED_BYTES_MAX = 1024
 const POOL_BYTES = 16 * 1024
+/** Lists share their copy of a value of this size, so that many responses in progress do not multiply it. */
+const SHARED_BYTES_MIN = 16 * 1024
 /** Arguments of one call of `String.fromCharCode`, which are on the stack. */
 const CHARACTERS_PER_CALL = 4096
 /** Flag in the key length field: the key is ASCII and needs no decoding. */
@@ -91,7 +93,10 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   private readonly retired = new RetiredRecords<OrderedView<number>>({
     // An address is not reused while a snapshot sees it, so it identifies the version.
     sees: (view, address) => view.get(this.reader.key(address)) === address,
-    free: (address) => this.arena.release(address, this.reader.size(address)),
+    free: (address) => {
+      this.reader.forget(address)
+      this.arena.release(address, this.reader.size(address))
+    },
   })
 
   constructor(limits = BULK_DELETE_LIMITS) {
@@ -261,6 +266,7 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   }
 
   private write(address: number, key: string, row: DirEntry, session: string): void {
+    this.reader.forget(address)
     const { u8, u32, f64 } = this.arena.page(address)
     const at = this.arena.offset(address)
     f64[at >>> 3] = row.CreateIndex
@@ -291,6 +297,8 @@ class EntryReader {
   private readonly arena: Arena
   private pool = new Page(0)
   private pooled = 0
+  /** The large values that lists may still hold, by address. */
+  private readonly listed = new Map<number, WeakRef<Uint8Array>>()
 
   constructor(arena: Arena) {
     this.arena = arena
@@ -329,6 +337,22 @@ class EntryReader {
 
   *heads(view: OrderedView<number>, prefix: string): Generator<EntryHead> {
     for (const cursor = view.cursor(prefix); cursor.next(); ) yield this.head(cursor.key, cursor.value!)
+  }
+
+  /** Like `entry`, but reuses the copy of a large value that another list still holds. */
+  listEntry(key: string, address: number): DirEntry {
+    const length = this.arena.page(address).u32[(this.arena.offset(address) >>> 2) + 8]! - 1
+    if (length < SHARED_BYTES_MIN) return this.entry(key, address)
+    const shared = this.listed.get(address)?.deref()
+    const entry = this.entry(key, address, shared === undefined)
+    if (shared === undefined) this.listed.set(address, new WeakRef(entry.Value!))
+    else entry.Value = shared
+    return entry
+  }
+
+  /** Call it when the bytes at this address are overwritten or freed. */
+  forget(address: number): void {
+    if (this.listed.size > 0) this.listed.delete(address)
   }
 
   entry(key: string, address: number, withValue = true): DirEntry {
@@ -405,7 +429,7 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
     this.cursor ??= this.view.cursor(this.prefix, this.after)
     const { cursor } = this
     return cursor.next()
-      ? { done: false, value: this.reader.entry(cursor.key, cursor.value!) }
+      ? { done: false, value: this.reader.listEntry(cursor.key, cursor.value!) }
       : { done: true, value: undefined }
   }
 }
