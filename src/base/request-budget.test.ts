@@ -116,3 +116,11 @@ test('one request may be larger than the budget', () => {
   tick(100, () => large.read(MB))
   assert.deepEqual([shed, large.isComplete()], [[], true])
 })
+
+test('many stalled requests do not take one turn each before a later one of the same client is read', () => {
+  const { start, tick } = setUp()
+  for (let n = 0; n < 100; n++) start('a', 'stalled', MB)
+  const later = start('a', 'later', 4 * READ_BYTES)
+  tick(100, () => later.waits || later.read())
+  assert.ok(later.isComplete())
+})

@@ -23,6 +23,8 @@ const SINGLE_TURN_SHARE = 3 / 4
 const STALL_TICKS = 3_000 / TICK_MS
 /** What stalled requests, which include blocking queries, may keep while others wait. */
 const STALLED_SHARE = 1 / 8
+/** What waiting requests may keep after one has stalled in its turn. Otherwise each could stall in a turn of its own. */
+const WAITING_SHARE = 1 / 4
 /** One request above this share is left out of the total that is enforced, so that it may be larger than the budget. */
 const LARGE_SHARE = 1 / 4
 
@@ -141,12 +143,17 @@ export class RequestBudget extends TransferBudget {
 
   #shedStalled(): void {
     const stalled = [...this.held.values()].filter((held) => this.#stalledTicks(held) > 0)
+    let hasWastedTurn = false
     for (const held of stalled) {
       const { transfer } = held
       if (this.#turns.get(transfer.client) !== transfer) continue
       // A write that is being applied stays, but loses its turn: it may itself depend on a waiting request.
       this.#turns.delete(transfer.client)
-      this.shed(held)
+      if (this.shed(held)) hasWastedTurn = true
+    }
+    if (hasWastedTurn) {
+      const waiting = [...this.held.values()].filter(({ transfer }) => this.#waiting.has(transfer))
+      this.shedDownTo(this.#bytesMax * WAITING_SHARE, waiting, ({ since }) => this.ticks - since)
     }
     const remaining = stalled.filter(({ transfer }) => this.held.has(transfer))
     this.shedDownTo(this.#bytesMax * STALLED_SHARE, remaining, ({ bytes }) => bytes)
