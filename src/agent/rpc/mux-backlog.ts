@@ -20,12 +20,18 @@ interface Waiting {
   since: Instant
 }
 
+export interface BackloggedStreams {
+  reset(stream: number): void
+  /** The streams whose next call, or reply, waits for the backlog. */
+  heldBack(): Iterable<number>
+}
+
 export class MuxBacklog implements Transfer {
   readonly client: string
   readonly #budget: ResponseBudget
   readonly #conn: Conn
   readonly #session: Yamux
-  readonly #reset: (stream: number) => void
+  readonly #streams: BackloggedStreams
   /** The streams that wait for a window. */
   readonly #waiting = new Map<number, Waiting>()
   #waitingBytes = 0
@@ -33,12 +39,12 @@ export class MuxBacklog implements Transfer {
   #unflushedBytes = 0
   #flushedBytes = 0
 
-  constructor(budget: ResponseBudget, conn: Conn, session: Yamux, reset: (stream: number) => void) {
+  constructor(budget: ResponseBudget, conn: Conn, session: Yamux, streams: BackloggedStreams) {
     this.client = conn.remote.host
     this.#budget = budget
     this.#conn = conn
     this.#session = session
-    this.#reset = reset
+    this.#streams = streams
   }
 
   get isFull(): boolean {
@@ -79,7 +85,7 @@ export class MuxBacklog implements Transfer {
       const queued = this.#session.queued(stream)
       if (queued !== waiting.queued) Object.assign(waiting, { queued, since: now })
       else if (now - waiting.since >= RESPONSE_TIMEOUT_MS) {
-        this.#reset(stream)
+        this.#streams.reset(stream)
         found = true
       }
     }
@@ -92,7 +98,7 @@ export class MuxBacklog implements Transfer {
 
   shed(): boolean {
     if (this.#conn.unsent > UNCOUNTED_BYTES_MAX) this.#conn.destroy(new Error('the client does not read its responses'))
-    else for (const stream of this.#waiting.keys()) this.#reset(stream)
+    else for (const stream of [...this.#waiting.keys(), ...this.#streams.heldBack()]) this.#streams.reset(stream)
     this.close()
     return true
   }

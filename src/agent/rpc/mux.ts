@@ -51,7 +51,7 @@ export function makeMux({ host, conn, role, from, serve, closed, reportLimit, re
   const owners = new Map<number, DuplexHandler>()
   /** Drain callbacks, by stream ID. */
   const unsent = new Map<number, () => void>()
-  const backlog = responses && new MuxBacklog(responses, conn, session, reset)
+  const backlog = responses && new MuxBacklog(responses, conn, session, { reset, heldBack: () => unsent.keys() })
   let ended = false
   let receiving = false
   let scheduled = false
