@@ -12,18 +12,22 @@ export interface ResolverSettings {
   ndots: number
   timeoutMs: number
   attempts: number
-  /** The system has no sources but the hosts file and DNS, in this order. */
-  isComplete: boolean
+  /** The system has no sources for this name but the hosts file and DNS, in this order. */
+  isComplete(name: string): boolean
 }
 
 const HOSTS = isWindows ? `${process.env.SystemRoot ?? 'C:\\Windows'}\\System32\\drivers\\etc\\hosts` : '/etc/hosts'
 
+/** Defaults of Red Hat and of desktops. They know only single labels, the machine's own name and `LOCAL_DOMAINS`. */
+const LOCAL_SOURCES = /\bmyhostname |\bmdns[46]?_minimal (?:\[NOTFOUND=return\] )?/g
+const LOCAL_DOMAINS = /\.(?:local|localhost|localdomain)$/
+
 const hosts = cachedFile(HOSTS, parseHosts)
 const resolvConf = cachedFile('/etc/resolv.conf', (text) => parseResolvConf(text, hostname(), process.env))
-const hasOnlyFilesAndDns = cachedFile('/etc/nsswitch.conf', (text) => isLinux && usesOnlyFilesAndDns(text))
+const nsswitch = cachedFile('/etc/nsswitch.conf', (text) => (isLinux ? parseNsswitch(text, hostname()) : () => false))
 
 export function readResolverSettings(): ResolverSettings {
-  return { ...resolvConf(), hosts: hosts(), isComplete: hasOnlyFilesAndDns() }
+  return { ...resolvConf(), hosts: hosts(), isComplete: nsswitch() }
 }
 
 export function parseHosts(text: string): Map<string, string[]> {
@@ -57,9 +61,16 @@ export function parseResolvConf(text: string, ownName: string, { LOCALDOMAIN, RE
   }
 }
 
-export function usesOnlyFilesAndDns(nsswitch: string): boolean {
-  const sources = wordsByLine(nsswitch).find(([key]) => key === 'hosts:')
-  return sources === undefined || sources.join(' ') === 'hosts: files dns'
+/** @returns whether the system looks a name up only in the hosts file and in DNS */
+export function parseNsswitch(text: string, ownName: string): (name: string) => boolean {
+  const line = wordsByLine(text).find(([key]) => key === 'hosts:')
+  const sources = line?.slice(1).join(' ') ?? 'files dns'
+  if (sources === 'files dns') return () => true
+  if (`${sources} `.replace(LOCAL_SOURCES, '') !== 'files dns ') return () => false
+  return (given) => {
+    const name = given.toLowerCase().replace(/\.$/, '')
+    return name.includes('.') && name !== ownName.toLowerCase() && !LOCAL_DOMAINS.test(name)
+  }
 }
 
 function wordsByLine(text: string): string[][] {

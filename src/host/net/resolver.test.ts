@@ -7,7 +7,7 @@ import { setImmediate } from 'node:timers/promises'
 import { decode, encode } from 'dns-packet'
 import { lookUpDirectly } from './direct-lookup.ts'
 import { makeResolver } from './resolver.ts'
-import { parseHosts, parseResolvConf, usesOnlyFilesAndDns } from './resolver-files.ts'
+import { parseHosts, parseNsswitch, parseResolvConf } from './resolver-files.ts'
 
 const ZONE: Record<string, string> = {
   'db.corp.test': '10.0.0.1',
@@ -35,7 +35,7 @@ async function stalledResolver(t: TestContext, isComplete = true) {
   const settings = {
     ...parseResolvConf('search broken.test corp.test', 'vm', {}),
     hosts: parseHosts('127.0.0.1 localhost\n10.9.9.9 Pinned alias # comment'),
-    isComplete,
+    isComplete: () => isComplete,
   }
   let isOver = false
   const resolve = makeResolver({
@@ -99,6 +99,14 @@ test("reads the system resolver's configuration", () => {
   assert.deepEqual(parseResolvConf(text, 'vm', env), { ...expected, search: ['c.test'], ndots: 2 })
   assert.deepEqual(parseResolvConf('', 'vm.own.test', {}).search, ['own.test'])
   assert.deepEqual(parseHosts('# 10.0.0.1 localhost\r\n').get('localhost'), ['127.0.0.1', '::1'])
-  const lines = ['', 'hosts:   files dns\n', 'hosts: files dns myhostname', 'hosts: dns files']
-  assert.deepEqual(lines.map(usesOnlyFilesAndDns), [true, true, false, false])
+})
+
+test('sources that know only local names do not hold up the others', () => {
+  const NAMES = ['db.corp.test', 'printer.LOCAL.', 'app.localhost', '_gateway', 'vm.own.test']
+  const complete = (line: string) => NAMES.filter(parseNsswitch(line, 'vm.own.test'))
+  for (const line of ['', 'hosts:   files dns\n']) assert.deepEqual(complete(line), NAMES)
+  for (const sources of ['files dns myhostname', 'files mdns4_minimal [NOTFOUND=return] dns myhostname'])
+    assert.deepEqual(complete(`hosts: ${sources}`), ['db.corp.test'])
+  for (const sources of ['dns files', 'files mdns4 dns', 'files myhostname resolve [!UNAVAIL=return] dns'])
+    assert.deepEqual(complete(`hosts: ${sources}`), [])
 })

@@ -64,11 +64,11 @@ export function makeResolver(sources: ResolverSources): (name: string) => Promis
       if (addresses !== undefined) return succeed([...addresses])
       const settings = sources.settings()
       // The system may just be slow for this name, and know better: a VPN, for example, has its own name servers.
-      if (!waiting.has(askSystem) && !settings.isComplete) return
+      if (!waiting.has(askSystem) && !settings.isComplete(name)) return
       direct = new AbortController()
       sources.direct(name, settings, direct.signal).then(succeed, (error: unknown) => {
         // A name that DNS lacks may be in a source that only the system has.
-        const isFinal = settings.isComplete || codeOf(error) !== 'ENOTFOUND'
+        const isFinal = settings.isComplete(name) || codeOf(error) !== 'ENOTFOUND'
         if (isFinal && waiting.has(askSystem)) fail(error)
       })
     }
