@@ -45,7 +45,7 @@ import {
   readService,
   readState,
 } from './persisted.ts'
-import { sameData } from './same.ts'
+import { sameData, sameService } from './same.ts'
 import type { LocalState } from './state.ts'
 import { registrationToken } from './tokens.ts'
 import type { Previous, UndoLog } from './undo.ts'
@@ -103,7 +103,10 @@ export function makeRegistry(context: LocalContext, state: LocalState, checks: C
     const id = service.ID
     warnAboutNames(service)
     const before = [...state.checksOf(id)].filter((checkId) => state.check(checkId) !== undefined)
+    const synced = state.dirtyServices.has(id) ? undefined : state.service(id)
     storeService(service, rest.token, definition, rest.defaults && usedDefaults(rest.defaults))
+    // Repeating a registration does not undo the tags that were set in the catalog: a full sync adopts them first.
+    if (synced?.EnableTagOverride && sameService(synced, state.service(id)!)) state.needsFullSync = true
     checks.serviceChanged(id)
     if (definition === undefined) persist('services', id, persistedService(service, rest.token))
     const named = namedChecks(id, rest.checks)

@@ -67,6 +67,16 @@ suite('local: tags set in the catalog under EnableTagOverride', () => {
     assert.deepEqual(tags(agent), ['primary'])
   })
 
+  test('survive a repeated registration, but not one with other tags', () => {
+    const register = (agent: Harness, Tags: string[]) => {
+      const own = service('web', { ID: 'web', EnableTagOverride: true, Tags })
+      return agent.request({ kind: 'register-service', registration: web({ service: own, checks: [] }) })
+    }
+    assert.deepEqual(tags(register(overridden(), ['replica'])), ['primary'])
+    assert.deepEqual(tags(register(overridden(), ['new'])), ['new'])
+    assert.deepEqual(tags(register(register(overridden(), ['new']), ['new'])), ['new'])
+  })
+
   test("survive a change of a proxy's central configuration", () => {
     const defaults = readCentralDefaults({ ProxyConfig: { protocol: 'http' } })
     const agent = overridden(webProxy()).step({ kind: 'central-defaults', id: 'web', defaults })
