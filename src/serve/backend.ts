@@ -97,13 +97,13 @@ export interface Self {
   /**
    * Resolves once the service is in the local state and persisted; anti-entropy then syncs it to the catalog. If it
    * rejects, neither the service nor its sidecar is registered.
-   * @param authorize runs right before the local state changes, which may be after waiting for the servers; throws to
-   *   deny
+   * @param confirm runs right before the local state changes, which may be after waiting for the servers. It throws to
+   *   deny, and returns the sidecar with a port that is still free
    */
   registerService(
     registration: ServiceRegistration,
     sidecar?: ServiceRegistration,
-    authorize?: () => void,
+    confirm?: () => ServiceRegistration | undefined,
   ): Promise<void>
   /** Throws `ConsulError` (not-found: unknown service). */
   deregisterService(id: string): Promise<void>

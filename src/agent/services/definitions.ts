@@ -8,6 +8,8 @@ import type { LocalDefinitions } from '../../core/local/local.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { checkRunError, taggedAddressError } from '../../model/registration-rules.ts'
+import { withDefaultPort } from '../../model/service-ports.ts'
+import { sidecarId } from '../../model/sidecar.ts'
 import type { ServiceRegistration } from '../../serve/backend.ts'
 import { ownRegistration, sidecarRegistration, standaloneRegistration } from '../../serve/http/decode/definitions.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -24,7 +26,11 @@ type DefinitionsConfig = Pick<
  */
 export function localDefinitions(config: DefinitionsConfig, others: Iterable<NodeService>): LocalDefinitions {
   const services: ServiceRegistration[] = []
-  const known = new Map([...others].map((service) => [service.ID, service]))
+  const fixed = withOwnPorts(config.services)
+  const fixedPorts = new Set(fixed.map(({ Port }) => Port))
+  const sidecars = new Set(config.services.map(({ service }) => sidecarId(service.ID || service.Service)))
+  const staying = [...others].filter(({ ID, Port }) => !(sidecars.has(ID) && fixedPorts.has(Port)))
+  const known = new Map([...staying, ...fixed].map((service) => [service.ID, service]))
   const add = (registration: ServiceRegistration, name: string, what: string) => {
     const error = serviceError(registration, config.enableLocalScriptChecks)
     if (error !== undefined) throw new ConsulError('refused', `Failed to register ${what} ${quoteGo(name)}: ${error}`)
@@ -50,6 +56,15 @@ export function localDefinitions(config: DefinitionsConfig, others: Iterable<Nod
     return standaloneRegistration(check, check.token)
   })
   return { services, checks, meta: config.nodeMeta, discardCheckOutput: config.discardCheckOutput }
+}
+
+/** The services and sidecars that name their ports, which take precedence over automatically assigned ones. */
+function withOwnPorts(definitions: DefinitionsConfig['services']): NodeService[] {
+  return definitions.flatMap(({ service, sidecar }) => {
+    const ID = service.ID || service.Service
+    const both = [{ ...service, ID }, ...(sidecar ? [{ ...sidecar.service, ID: sidecarId(ID) }] : [])]
+    return both.map(withDefaultPort).filter(({ Port }) => Port > 0)
+  })
 }
 
 type Check = Parameters<typeof standaloneRegistration>[0]

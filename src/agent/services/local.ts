@@ -16,6 +16,7 @@ import {
   type LocalInput,
   type LocalServiceRegistration,
   makeLocal,
+  persistedServices,
 } from '../../core/local/local.ts'
 import { serviceUse } from '../../core/methods/feature-uses.ts'
 import { drive } from '../../host/drive.ts'
@@ -35,6 +36,7 @@ import { followCentral } from './central.ts'
 import { localDefinitions } from './definitions.ts'
 import { localFiles } from './files.ts'
 import { hadOutage, recordLastRun } from './last-run.ts'
+import { openSidecarPorts } from './sidecar-ports.ts'
 
 export interface RunningLocal {
   self: Pick<
@@ -279,13 +281,16 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
     const { service, token } = registration
     if (!config.centralConfig || !isCentral(service)) return registration
+    // A watch keeps them current, and an application must be able to restart while the servers are down.
+    if (core.hasDefaultsFor(service)) return registration
     const request = centralConfigRequest(service, token, config.datacenter)
     return { ...registration, defaults: await central.fetch(service.ID || service.Service, request) }
   }
 
-  const load = async (newConfig: ReloadableConfig) => {
-    const others = core.services().map(({ service }) => service)
-    return submit({ kind: 'load', definitions: localDefinitions(newConfig, others) })
+  async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
+    const definitions = localDefinitions(newConfig, others)
+    await submit({ kind: 'load', definitions })
+    await sidecarPorts.record(definitions.services.map(({ service }) => service))
   }
 
   /** Refuses a reload that adds or changes named ports while a server lacks them. Unchanged ones do not block it. */
@@ -315,7 +320,9 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   })
   const restored = await files.read()
   const outage = await hadOutage(host, disk)
-  const loaded = load(config)
+  const sidecarPorts = await openSidecarPorts(disk, host.log)
+  // The persisted services are restored after the configured ones, but already hold their ports.
+  const loaded = load(config, [...sidecarPorts.previous, ...persistedServices(restored)])
   driven.send({ kind: 'restore', date: host.date(), files: restored, outage })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
@@ -326,13 +333,13 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       services: () => core.services(),
       checks: () => core.checks(),
       exposedChecks: core.exposedChecks,
-      async registerService(given, givenSidecar, authorize) {
+      async registerService(given, givenSidecar, confirm) {
         const use = serviceUse(given.service) ?? serviceUse(givenSidecar?.service)
         if (use !== undefined) await features.check(use, { Token: given.token })
         const registration = await withDefaults(given)
         const sidecar = givenSidecar && (await withDefaults(givenSidecar))
-        authorize?.()
-        await submit({ kind: 'register-service', registration, sidecar })
+        const confirmed = confirm?.()
+        await submit({ kind: 'register-service', registration, sidecar: sidecar && { ...sidecar, ...confirmed } })
       },
       deregisterService: (id) => submit({ kind: 'deregister-service', id }),
       registerCheck: (registration) => submit({ kind: 'register-check', registration }),

@@ -12,6 +12,7 @@ import type { Instant } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog.ts'
 import type { ExposedCheck } from '../../model/check-settings.ts'
 import type { HealthCheck } from '../../model/health.ts'
+import { hasDefaultsFor } from './carry-over.ts'
 import { earliest, makeChecks } from './checks.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
 import type { LocalContext, LocalDefinitions, LocalEffect, LocalInput, LocalSettings } from './messages.ts'
@@ -38,6 +39,7 @@ export type {
   PersistFolder,
   SyncMethod,
 } from './messages.ts'
+export { persistedServices } from './persisted.ts'
 
 export interface LocalOptions extends LocalSettings {
   random: Random
@@ -58,6 +60,8 @@ export interface Local extends Core<LocalInput, LocalEffect> {
   services(): LocalService[]
   checks(): { check: HealthCheck; token: string }[]
   exposedChecks(service: string): ExposedCheck[]
+  /** Whether a registration of this service replaces one whose central configuration it can keep. */
+  hasDefaultsFor(service: NodeService): boolean
   /** The node metadata, as it is synced to the catalog. */
   meta(): Record<string, string>
   /** Number of TTL checks. */
@@ -200,6 +204,10 @@ export function makeLocal(options: LocalOptions): Local {
         found.push(entry.awaitingDefaults ? { ...one, awaitingDefaults: true } : one)
       }
       return found
+    },
+    hasDefaultsFor(service) {
+      const entry = state.services.get(service.ID || service.Service)
+      return !entry?.deleted && hasDefaultsFor(entry, service)
     },
     checks() {
       const found: { check: HealthCheck; token: string }[] = []

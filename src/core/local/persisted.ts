@@ -10,6 +10,7 @@ import type { CentralDefaults } from '../../model/config-entries/central-config.
 import { omit } from '../../model/field-tables.ts'
 import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
 import { NO_SERVICE, type NodeService, SERVICE_SETTINGS } from '../../model/service.ts'
+import type { PersistedFiles } from './messages.ts'
 import { readField, readFields } from './persisted-fields.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'
 import { readInteger, readObject, readString } from './untrusted.ts'
@@ -54,6 +55,10 @@ export function readService(raw: unknown): { service: NodeService; token: string
   if (file === undefined || ID === '') return undefined
   const LocallyRegisteredAsSidecar = file.LocallyRegisteredAsSidecar === true
   return { token: readString(file.Token), service: { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar } }
+}
+
+export function persistedServices(files: PersistedFiles): NodeService[] {
+  return files.services.flatMap((raw) => readService(raw)?.service ?? [])
 }
 
 /** The check fields that are read from a file. The omitted ones are set again by the agent or the servers. */

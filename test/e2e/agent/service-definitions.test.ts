@@ -1,9 +1,9 @@
 /**
- * Named ports, localities, the cache limit and certificate telemetry, on a durable server and a client agent with TLS and
- * default deny. The tests run in order, and later ones restart the agents.
+ * Named ports, sidecars' ports, localities, the cache limit and certificate telemetry, on a durable server and a client
+ * agent with TLS and default deny. The tests run in order, and later ones restart the agents.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -216,6 +216,45 @@ suite('service definitions through a client agent', { timeout: 300_000 }, () => 
     writeFileSync(file, SERVICE_FILE)
     await client.reload()
     await until('the entry is refreshed', async () => (await cached()).includes('late'))
+  })
+
+  /** The ports of the sidecars whose IDs have this prefix, in the order of their IDs. */
+  async function sidecarPorts(prefix: string): Promise<number[]> {
+    const services = await must<Record<string, NodeService>>('GET', 'agent/services')
+    const ids = Object.keys(services).filter((id) => id.startsWith(prefix) && id.endsWith('-sidecar-proxy'))
+    return ids.sort().map((id) => services[id]!.Port)
+  }
+  const registerInMesh = (Name: string) =>
+    must('PUT', 'agent/service/register', { Name, Port: 80, Connect: { SidecarService: {} } })
+  const inMesh = (name: string, sidecar = '') =>
+    `services { name = "${name}" port = 80 connect { sidecar_service { ${sidecar} } } }\n`
+
+  test('concurrent registrations get different sidecar ports', async () => {
+    await Promise.all(['mesh-a', 'mesh-b', 'mesh-c', 'mesh-d'].map(registerInMesh))
+    assert.deepEqual((await sidecarPorts('mesh-')).sort(), [21001, 21002, 21003, 21004])
+  })
+
+  test('a configured sidecar avoids the ports of later definitions and of registrations, and keeps its own', async () => {
+    writeFileSync(file, `${SERVICE_FILE}\n${inMesh('file-a')}${inMesh('file-b', 'port = 21005')}`)
+    await client.reload()
+    assert.deepEqual(await sidecarPorts('file-'), [21006, 21005])
+    await client.stop()
+    writeFileSync(file, `${inMesh('file-c')}${readFileSync(file, 'utf8')}`)
+    await startClient('a')
+    assert.deepEqual(await sidecarPorts('file-'), [21006, 21005, 21007])
+    writeFileSync(file, `${readFileSync(file, 'utf8')}${inMesh('file-d', 'port = 21007')}`)
+    await client.reload()
+    assert.deepEqual(await sidecarPorts('file-'), [21006, 21005, 21008, 21007])
+  })
+
+  test('a service with a sidecar registers again while the server is down, and keeps its defaults', async () => {
+    await must('PUT', 'config', { Kind: 'service-defaults', Name: 'again', Protocol: 'http' })
+    await registerInMesh('again')
+    await server.stop()
+    await registerInMesh('again').finally(startServer)
+    assert.deepEqual((await must<NodeService>('GET', 'agent/service/again-sidecar-proxy')).Proxy.Config, {
+      protocol: 'http',
+    })
   })
 
   test('ports survive a restart, and a new zone reaches the node and the services that inherit it', async () => {

@@ -162,12 +162,14 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
   const { params, backend, context } = exchange
   const definition = (await decodeBody(exchange, serviceDefinitionBody))!
   const replace = params.get('replace-existing-checks')
-  const registrations = serviceRegistrations(definition, token(exchange), {
-    replaceExistingChecks: params.has('replace-existing-checks') && (replace === '' || replace === 'true'),
-    scriptsAllowed: context.scriptsAllowed,
-    services: backend.self.services().map(({ service }) => service),
-    sidecarPorts: backend.self.sidecarPorts,
-  })
+  const expand = () =>
+    serviceRegistrations(definition, token(exchange), {
+      replaceExistingChecks: params.has('replace-existing-checks') && (replace === '' || replace === 'true'),
+      scriptsAllowed: context.scriptsAllowed,
+      services: backend.self.services().map(({ service }) => service),
+      sidecarPorts: backend.self.sidecarPorts,
+    })
+  const registrations = expand()
   const [registration, sidecar] = registrations
   const caller = await authorizer(exchange)
   // A `sidecar_service` may have a token of its own.
@@ -181,7 +183,11 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
     }
   }
   authorize()
-  await backend.self.registerService(registration!, sidecar, authorize)
+  await backend.self.registerService(registration!, sidecar, () => {
+    authorize()
+    // A concurrent registration may have taken the sidecar's port meanwhile.
+    return sidecar && expand()[1]
+  })
   return done()
 }
 
