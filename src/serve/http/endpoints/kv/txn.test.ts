@@ -14,7 +14,7 @@ suite('transactions over HTTP', () => {
     const limits = { kvMaxValueSize: 4, txnMaxReqLen: 1000 }
     const api = makeTestHttpApi(limits)
     const long = { tooLarge: true, headers: { 'Content-Length': '1001' } }
-    const docs = 'See https://www.consul.io/docs/agent/options.html#txn_max_req_len.'
+    const docs = "See the agent's setting limits.txn_max_req_len."
     const withLength = await api.request('PUT', '/v1/txn', long)
     assert.deepEqual(
       [withLength.status, withLength.text],

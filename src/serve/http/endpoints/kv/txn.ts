@@ -31,7 +31,6 @@ import { callRpc } from '../../framework/read.ts'
 import { confirmExpiry, parseExpireAfter } from './expiry.ts'
 import { withFencingToken } from './fencing.ts'
 
-const LIMIT_DOCS = 'https://www.consul.io/docs/agent/options.html#txn_max_req_len'
 /** Longer results are encoded in chunks of this size, as the client reads them. */
 const CHUNK_CHARS = 256 << 10
 /** The indentation of a result. */
@@ -115,7 +114,7 @@ async function decode(exchange: Exchange): Promise<Partial<OpBody>[]> {
     const size = length === undefined ? '' : `(${length} bytes)`
     throw new HttpError(
       413,
-      `Request body${size} too large, max size: ${context.txnBytesMax} bytes. See ${LIMIT_DOCS}.`,
+      `Request body${size} too large, max size: ${context.txnBytesMax} bytes. See the agent's setting limits.txn_max_req_len.`,
     )
   }
   const makeError = (reason: string) => new HttpError(400, `Failed to parse body: ${reason}`)
