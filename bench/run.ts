@@ -18,7 +18,6 @@ ${COMMON_HELP}
   --consul PATH        Consul 1.16.4 (default: $REAL_CONSUL_1_16)
   --etcd PATH          etcd, for the KV rows (default: $REAL_ETCD; skipped without it)
   --alone              measure only Proconsul, and print the CPU time of each process
-  --floor              with --alone, also measure the floor: a Node.js server that returns constant bytes
   --profile DIR        run each row once more under the profiler, and write a .cpuprofile and a .txt summary per thread
   --build              only build the command; the build is cached until a source file changes
   --only PART          run another benchmark instead: ${PARTS.join(', ')}
@@ -34,7 +33,6 @@ const { values } = parseArgs({
     ...COMMON_OPTIONS,
     consul: { type: 'string' },
     etcd: { type: 'string' },
-    floor: { type: 'boolean', default: false },
     alone: { type: 'boolean', default: false },
     profile: { type: 'string' },
     build: { type: 'boolean', default: false },
@@ -62,7 +60,6 @@ async function runAlone(): Promise<void> {
     ...planOf(values),
     products: [await checkoutProduct()],
     profileFolder: values.profile,
-    floor: values.floor,
   }
   const results = await measureRows(plan)
   printRun({ plan, results, tables: [aloneTable(results)], notes: [] }, values)
@@ -77,7 +74,6 @@ async function runAgainstConsul(): Promise<void> {
     `A ratio is Proconsul divided by ${consul.name}: the median of alternating pairs. Servers are durable.`,
     'Secured: TLS on RPC and HTTPS, gossip encryption, default deny, and a token with one policy.',
     "HTTP/2 requests (h2load) accept gzip, as Consul's Go client does; HTTP/1.1 requests (wrk) have only the token.",
-    `The floor is one Node.js thread that returns Proconsul's response as constant bytes (${pairs} × ${seconds} s).`,
     etcd === undefined
       ? 'etcd was skipped: set REAL_ETCD to its path.'
       : `etcd ${firstLineOf(etcd, '--version').split(' ').at(-1)} serves gRPC in every row, secured with TLS and a user's token (${pairs} × ${seconds} s).`,
@@ -86,7 +82,6 @@ async function runAgainstConsul(): Promise<void> {
     ...settings,
     products: [consul, await checkoutProduct()],
     profileFolder: values.profile,
-    floor: true,
     etcd,
   }
   const results = await measureRows(plan)

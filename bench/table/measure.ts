@@ -6,7 +6,6 @@ import { mkdirSync } from 'node:fs'
 import { CACHE, requireTool } from '../load.ts'
 import type { Product } from './agents.ts'
 import { type EtcdCluster, etcdSubjectOf, hasEtcdEquivalent, startEtcd } from './etcd.ts'
-import { startFloor } from './floor.ts'
 import { dnsP99Ms, GENERATORS, generateLoad } from './generators.ts'
 import { measureMemory } from './memory.ts'
 import { profile } from './profile.ts'
@@ -25,8 +24,6 @@ export interface Plan {
   warmUpSeconds: number
   /** Where to write CPU profiles of the products that have the hook. */
   profileFolder?: string
-  /** Also measure the floor, with the responses of the last product. */
-  floor?: boolean
   /** Path of etcd, to measure it in the KV rows. */
   etcd?: string
 }
@@ -35,7 +32,6 @@ export interface LoadResult {
   row: LoadRow
   /** For each product, one sample per pair. */
   samples: Sample[][]
-  floor?: Sample[]
   etcd?: Sample[]
 }
 
@@ -51,7 +47,7 @@ type Schedule = Pick<Plan, 'pairs' | 'seconds' | 'warmUpSeconds'>
 
 const DNS_LATENCY_SECONDS = 1
 
-/** The floor and etcd have no target, and get shorter runs. */
+/** etcd has no target, and gets shorter runs. */
 export function referenceSchedule({ pairs, seconds }: Schedule): Schedule {
   return { pairs: Math.min(pairs, 3), seconds: Math.min(seconds, 2), warmUpSeconds: 1 }
 }
@@ -90,12 +86,6 @@ async function measureLoad(plan: Plan, row: LoadRow, clusters: Cluster[], etcd?:
   }
   const result: LoadResult = { row, samples }
   const reference = async (subject: Subject) => (await alternate([subject], referenceSchedule(plan)))[0]
-  if (plan.floor) {
-    const { workload, verify } = subjects.at(-1)!
-    result.floor = await scoped(async (disposables) =>
-      reference(await startFloor(disposables, workload, await verify())),
-    )
-  }
   if (etcd !== undefined && hasEtcdEquivalent(row)) result.etcd = await reference(etcdSubjectOf(row, etcd))
   return result
 }

@@ -13,10 +13,9 @@ export function aloneTable(results: Result[]): Table {
     const samples = result.samples[0]!
     const roles = Object.keys(samples[0]!.cpuUs)
     const byRole = roles.map((role) => `${role} ${round(median(samples.map(({ cpuUs }) => cpuUs[role]!)))}`)
-    const floor = result.floor === undefined ? '' : `${rate(result.floor)}, ${cpu(result.floor)} µs`
-    return [result.row.id, rate(samples), p99(samples), cpu(samples), mainThread(samples), byRole.join(', '), floor]
+    return [result.row.id, rate(samples), p99(samples), cpu(samples), mainThread(samples), byRole.join(', ')]
   })
-  return [['', 'result', 'p99, ms', 'CPU, µs', 'main thread, µs', 'CPU by process, µs', 'floor'], ...lines]
+  return [['', 'result', 'p99, ms', 'CPU, µs', 'main thread, µs', 'CPU by process, µs'], ...lines]
 }
 
 /** Rates and memory against Consul, with the targets. */
@@ -27,23 +26,23 @@ export function targetTable(results: Result[]): Table {
     const met = kind === 'memory' ? ratio <= target : ratio >= target
     const verdict = [ratio.toFixed(2), `${kind === 'memory' ? '≤' : '≥'} ${target}${met ? '' : ', missed'}`]
     if ('megabytes' in result) return [title, ...result.megabytes.map(megabytes), ...verdict]
-    return [title, ...result.samples.map(rate), ...verdict, ...formatEach([result.floor, result.etcd], rate)]
+    return [title, ...result.samples.map(rate), ...verdict, ...formatEach([result.etcd], rate)]
   })
-  return [['', 'Consul', 'Proconsul', 'ratio', 'target', 'floor', 'etcd'], ...lines]
+  return [['', 'Consul', 'Proconsul', 'ratio', 'target', 'etcd'], ...lines]
 }
 
 /** CPU time per request and latency against Consul. */
 export function costTable(results: Result[]): Table {
   const lines = results
     .filter((result) => 'samples' in result)
-    .map(({ row, samples, floor, etcd }) => [
+    .map(({ row, samples, etcd }) => [
       row.title,
       ...samples.map(cpu),
       mainThread(samples[1]!),
-      ...formatEach([floor, etcd], cpu),
+      ...formatEach([etcd], cpu),
       ...formatEach([...samples, etcd], p99),
     ])
-  const cpuHeadings = ['CPU, µs: Consul', 'Proconsul', 'its main thread', 'floor', 'etcd']
+  const cpuHeadings = ['CPU, µs: Consul', 'Proconsul', 'its main thread', 'etcd']
   return [['', ...cpuHeadings, 'p99, ms: Consul', 'Proconsul', 'etcd'], ...lines]
 }
 
