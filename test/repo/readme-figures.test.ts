@@ -13,12 +13,18 @@ function rates(page: string): string[][] {
   return [...rows.matchAll(/^\| (.*) \|$/gm)].map(([, row]) => row!.split(' | ').slice(0, 4))
 }
 
-test('each figure in the README is a secured row of the benchmark', () => {
+test('each figure in the README is a row of the performance page', () => {
   const measured = rates('docs/reference/performance.md')
-  const shown = rates('README.md').map(([what, ...figures]) => [`secured, ${what}`, ...figures])
+  const shown = rates('README.md')
   assert.notEqual(shown.length, 0)
   assert.deepEqual(
     shown,
     shown.map(([what]) => measured.find(([name]) => name === what)),
   )
+})
+
+test('each ratio follows from its rates', () => {
+  const number = (cell: string | undefined) => Number(cell?.replaceAll(',', ''))
+  for (const [what, consul, proconsul, ratio] of rates('docs/reference/performance.md'))
+    assert.equal(ratio, (number(proconsul) / number(consul)).toFixed(1), `the ratio of ${what}`)
 })
