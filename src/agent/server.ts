@@ -8,8 +8,10 @@ import type { Log } from '../base/log.ts'
 import type { SerfMember } from '../core/gossip/serf.ts'
 import { serverOf } from '../core/leader/autopilot.ts'
 import type { Server } from '../core/raft/messages.ts'
+import { storedNesting } from '../core/store/catalog/stored-nesting.ts'
 import { withListenError } from '../host/net/listen-error.ts'
 import type { SecureConn } from '../host/tls/secure-conn.ts'
+import type { RegisterRequest } from '../model/catalog.ts'
 import { servingOlderAgents } from './acl/older-agents.ts'
 import { openServerBackups } from './backup/open.ts'
 import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
@@ -178,6 +180,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     largeWrites: {
       authorize: async (token: string) => (await resolveToken(token)).authorizer,
       nextTick: () => new Promise<void>(host.soon),
+      storedNesting: (request: RegisterRequest) => store.read((txn) => storedNesting(txn, request)),
     },
     valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
   }

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { makeCluster } from '../../../test/support/cluster.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
+import { storedNesting } from '../../core/store/catalog/stored-nesting.ts'
 import { sampleCheck, sampleService } from '../../core/store/testing/samples.ts'
+import type { Command } from '../../model/command.ts'
 import { NESTING_MAX, REQUEST_LIMITS, TEXT_BYTES_MAX } from '../../model/request-limits.ts'
 import type { Method } from '../../model/rpc.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
@@ -15,9 +18,13 @@ import { readArguments } from './read-arguments.ts'
 const DENY_ALL: Authorizer = { allowed: () => false, all: false }
 const authorize = async (token: string) => (token === 'writer' ? allowAll : DENY_ALL)
 
-async function read(method: Method, args: object, codec = methodCodec(method)!.args) {
+async function read(method: Method, args: object, codec = methodCodec(method)!.args, store = makeCluster().store) {
   const bytes = encodeWith((w) => codec.write(w, args as never))
-  return readArguments(method, methodCodec(method)!.args, new Reader(bytes), { authorize, nextTick: setImmediate })
+  return readArguments(method, methodCodec(method)!.args, new Reader(bytes), {
+    authorize,
+    nextTick: setImmediate,
+    storedNesting: (request) => store.read((txn) => storedNesting(txn, request)),
+  })
 }
 
 const nested = (levels: number): unknown => (levels === 0 ? 1 : { a: nested(levels - 1) })
@@ -34,6 +41,38 @@ test('free-form values, unknown fields and embedded entries have one nesting lim
   for (const [method, args] of requests(nested(NESTING_MAX))) await read(method, args)
   for (const [method, args] of requests(nested(NESTING_MAX + 1)))
     await assert.rejects(read(method, args), /limited to 64 levels of nesting/, method)
+})
+
+test('a registration may be nested as deeply as its stored service or defaults, and no deeper', async () => {
+  const { Service: plain } = sampleService('n', 'web')
+  const withConfig = (levels: number) => ({ Config: { a: nested(levels) } })
+  const withExtension = (levels: number) => ({
+    EnvoyExtensions: [
+      { Name: 'e', Required: false, Arguments: { a: nested(levels) }, ConsulVersion: '', EnvoyVersion: '' },
+    ],
+  })
+  const registration = (proxy: object) => ({
+    Datacenter: 'dc1',
+    Node: 'n',
+    Address: '127.0.0.1',
+    Service: { ...plain, Proxy: { ...plain.Proxy, ...proxy } },
+  })
+  const entry = (kind: 'proxy-defaults' | 'service-defaults', name: string, fields: object) => ({
+    type: 'ConfigEntry',
+    body: { Op: 'upsert', Entry: { ...emptyEntry(kind, name), ...fields } },
+  })
+  for (const [stored, proxy] of [
+    [entry('proxy-defaults', 'global', withConfig(990)), withConfig],
+    [entry('service-defaults', 'web', withExtension(990)), withExtension],
+    [{ type: 'Register', body: registration(withConfig(990)) }, withConfig],
+  ] as const) {
+    const { apply, store } = makeCluster()
+    const register = (levels: number) => read('Catalog.Register', registration(proxy(levels)), undefined, store)
+    await assert.rejects(register(990), /limited to 64 levels of nesting; flatten/)
+    assert.notEqual(apply(stored as Command).result.kind, 'failed')
+    assert.partialDeepStrictEqual(await register(990), { Node: 'n' })
+    await assert.rejects(register(991), /limited to 64 levels of nesting/)
+  }
 })
 
 test('a large write is decoded only for a token that may write', async () => {

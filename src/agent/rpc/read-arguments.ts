@@ -13,6 +13,7 @@ import {
   EXTRA_KEYS_MAX,
   FREE_KEYS,
   NESTING_MAX,
+  STORED_NESTING_MAX,
   TEXT_BYTES_MAX,
 } from '../../model/request-limits.ts'
 import type { Args, Method } from '../../model/rpc.ts'
@@ -56,6 +57,8 @@ export interface LargeWrites {
   authorize(token: string): Promise<Authorizer>
   /** Yields to the event loop. */
   nextTick(): Promise<void>
+  /** The nesting of the stored values that this registration may repeat. */
+  storedNesting(request: Args<'Catalog.Register'>): number
 }
 
 /**
@@ -74,10 +77,28 @@ export function readArguments(
     body.limits = new ReadLimits(ANY_CALLER)
     return codec.read(body)
   } catch (error) {
+    const isDeep = error instanceof MsgpackError && error.reason === 'too-deep'
+    if (isDeep && method === 'Catalog.Register' && largeWrites !== undefined)
+      return readDeepRegistration(codec, () => body.from(start), largeWrites)
     const isLong = error instanceof MsgpackError && HIGHER_FOR_WRITES.includes(error.reason)
     if (!isLong || largeWrites === undefined || writtenResources(method).length === 0)
       throw refusal(error, method, ANY_CALLER)
     return readLargeWrite(method, codec, () => body.from(start), largeWrites)
+  }
+}
+
+/** Agents repeat what an earlier version has stored, so a registration may be nested as deeply as that. */
+function readDeepRegistration(
+  codec: Codec<Args<Method>>,
+  reread: () => Reader,
+  { storedNesting }: LargeWrites,
+): Args<Method> {
+  const read = (nesting: number) =>
+    codec.read(Object.assign(reread(), { limits: new ReadLimits({ ...ANY_CALLER, nesting }) }))
+  try {
+    return read(storedNesting(read(STORED_NESTING_MAX) as Args<'Catalog.Register'>))
+  } catch (error) {
+    throw refusal(error, 'Catalog.Register', ANY_CALLER)
   }
 }
 
@@ -128,7 +149,7 @@ function refusal(error: unknown, method: Method, { values, textBytes, allTextByt
   if (!(error instanceof MsgpackError) || !isExceededLimit(error.reason)) return error
   const limits: Record<ExceededLimit, string> = {
     'too-many': `${values} values`,
-    'too-deep': `${NESTING_MAX} levels of nesting`,
+    'too-deep': `${NESTING_MAX} levels of nesting; flatten its free-form values, such as a proxy's Config`,
     'too-wide': `${extraKeys} keys beyond the first ${FREE_KEYS} of each map`,
     'too-long': `${textBytes} bytes per string`,
     'too-much-text': `${allTextBytes} bytes of text`,
