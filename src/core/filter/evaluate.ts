@@ -4,6 +4,7 @@
  * are those of hashicorp/go-bexpr 0.1.2 (validate.go, coerce.go, evaluate.go).
  */
 
+import { saturatedBigInt } from '../../base/big-int.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { FilterError } from './errors.ts'
 import type { Predicate, Term } from './evaluation.ts'
@@ -265,6 +266,6 @@ function parseInt64(text: string): bigint | 'invalid syntax' | 'value out of ran
   if (found === null) return 'invalid syntax'
   const [, sign, hex, binary, octal, decimal] = found
   const digits = (hex ?? binary ?? (octal === undefined ? decimal! : `0o${octal}`)).replaceAll('_', '').toLowerCase()
-  const value = sign === '-' ? -BigInt(digits) : BigInt(digits)
+  const value = sign === '-' ? -saturatedBigInt(digits) : saturatedBigInt(digits)
   return BigInt.asIntN(64, value) === value ? value : 'value out of range'
 }

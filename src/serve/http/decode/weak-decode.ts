@@ -8,6 +8,7 @@
  * loop's initializer or steps, or by a decoder without a loop.
  */
 
+import { saturatedBigInt } from '../../../base/big-int.ts'
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
@@ -81,7 +82,7 @@ export const weakUint32: Weak<number> = (given, at, found) => {
 
 export const weakUint64: Weak<bigint> = (given, at, found) => {
   const value = single(given)
-  if (typeof value === 'string' && /^\d+$/.test(value)) return BigInt.asUintN(64, BigInt(value))
+  if (typeof value === 'string' && /^\d+$/.test(value)) return BigInt.asUintN(64, saturatedBigInt(value))
   return BigInt.asUintN(64, BigInt(weakInt(value, at, found)))
 }
 

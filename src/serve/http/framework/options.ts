@@ -2,6 +2,7 @@
  * Parses the query options common to all reads: datacenter, token, consistency, index and wait, caching, and `near`.
  * They are parsed in Consul's order, so a request with several errors gets the same message (agent/http.go).
  */
+import { saturatedBigInt } from '../../../base/big-int.ts'
 import { parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
@@ -100,7 +101,7 @@ const INT64_MAX = 2n ** 63n - 1n
 
 /** Converts to nanoseconds, wrapping around on 64-bit overflow as Go does. */
 function cacheSeconds(text: string): Nanos {
-  const seconds = /^[+-]?\d+$/.test(text) ? BigInt(text.replace('+', '')) : undefined
+  const seconds = /^[+-]?\d+$/.test(text) ? saturatedBigInt(text) : undefined
   if (seconds === undefined || seconds < INT64_MIN || seconds > INT64_MAX) {
     throw new HttpError(400, 'Invalid Cache-Control header.')
   }
@@ -168,7 +169,7 @@ const UINT64_MAX = 2n ** 64n - 1n
 /** @returns undefined unless `text` is decimal digits for an unsigned 64-bit number */
 export function parseUint64(text: string): bigint | undefined {
   if (!/^\d+$/.test(text)) return undefined
-  const value = BigInt(text)
+  const value = saturatedBigInt(text)
   return value > UINT64_MAX ? undefined : value
 }
 
