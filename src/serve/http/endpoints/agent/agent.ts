@@ -11,6 +11,7 @@ import {
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog.ts'
 import { ConsulError } from '../../../../model/errors.ts'
+import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
 import { isProxyOrGateway } from '../../../../model/service-rules.ts'
 import { type Decode, struct, text } from '../../../../wire/json/decode.ts'
 import { jsonMap, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
@@ -252,7 +253,7 @@ const checkReport: Decode<Partial<{ Status: string; Output: string }>> = struct<
 )
 
 export async function checkUpdate(exchange: Exchange): Promise<HttpResponse> {
-  const { Status = '', Output = '' } = (await decodeBody(exchange, checkReport)) ?? {}
+  const { Status = '', Output = '' } = (await decodeBody(exchange, checkReport, LONG_TEXT_LIMITS)) ?? {}
   if (Status !== 'passing' && Status !== 'warning' && Status !== 'critical') {
     throw new HttpError(400, `Invalid check status: '${Status}'`)
   }
