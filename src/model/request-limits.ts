@@ -50,6 +50,13 @@ export const ENTRY_LIST_MAX = 65_536
 /** The values of a decoded config entry, counting the fields that its body omits. Its cost to a server follows from them. */
 export const ENTRY_VALUES_MAX = 300_000
 
+/** The subsets of a resolver, each of which is a cluster in every proxy that calls it, and the length of all their filters. */
+export const SUBSETS_MAX = 2048
+export const SUBSET_FILTER_CHARS_MAX = 256 << 10
+
+/** A message counts all the problems of a request, and lists this many. */
+export const LISTED_PROBLEMS_MAX = 100
+
 /** Whether the value holds more than `max` list elements, fields and map entries. It visits no more than that. */
 export function hasMoreValuesThan(value: object, max: number): boolean {
   const pending = [value]

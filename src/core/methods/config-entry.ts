@@ -13,6 +13,7 @@ import {
 import { withHash } from '../../model/config-entries/content-hash.ts'
 import { configEntryError, entryWarnings, normalizedEntry } from '../../model/config-entries/rules.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../model/request-limits.ts'
 import { timeOf } from '../../model/time.ts'
 import type { Authorizer, Resource } from '../acl/authorizer.ts'
 import { trackVisibility } from '../acl/denial-tracker.ts'
@@ -209,7 +210,11 @@ function sameContent(a: ConfigEntry, b: ConfigEntry): boolean {
 
 function subsetsError(entry: ConfigEntry): string | undefined {
   if (entry.Kind !== 'service-resolver') return undefined
-  for (const [name, { Filter }] of Object.entries(entry.Subsets ?? {})) {
+  const subsets = Object.entries(entry.Subsets ?? {})
+  if (subsets.length > SUBSETS_MAX) return `Too many subsets: a resolver may have ${SUBSETS_MAX}`
+  if (subsets.reduce((chars, [, { Filter }]) => chars + Filter.length, 0) > SUBSET_FILTER_CHARS_MAX)
+    return `The filters of a resolver's subsets are limited to ${SUBSET_FILTER_CHARS_MAX} characters in total`
+  for (const [name, { Filter }] of subsets) {
     const problem = filterSyntaxError(Filter)
     if (problem !== undefined) return `Filter for subset "${name}" is not a valid expression: ${problem}`
   }
