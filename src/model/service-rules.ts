@@ -7,6 +7,7 @@
  */
 import { joinHostPort } from '../base/host-port.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
+import { LISTED_PROBLEMS_MAX } from './request-limits.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
 const PORT_MAX = 65535
@@ -37,9 +38,9 @@ function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
 }
 
 /** Formats several errors as HashiCorp's go-multierror does. */
-export function formatMultiError(errors: string[]): string {
+export function formatMultiError(errors: string[], describe = (error: string) => error): string {
   const head = errors.length === 1 ? '1 error occurred:' : `${errors.length} errors occurred:`
-  return `${head}\n\t* ${errors.join('\n\t* ')}\n\n`
+  return `${head}\n\t* ${errors.slice(0, LISTED_PROBLEMS_MAX).map(describe).join('\n\t* ')}\n\n`
 }
 
 function validateProxy(service: NodeService, errors: string[]): void {

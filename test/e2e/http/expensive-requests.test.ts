@@ -58,6 +58,11 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       Name: 'web',
       Routes: Array(15_000).fill({ Match: { HTTP: {} }, Destination: {} }),
     }
+    const resolver = (count: number, Filter: string) => ({
+      Kind: 'service-resolver',
+      Name: 'web',
+      Subsets: Object.fromEntries(Array.from({ length: count }, (_, n) => [`s${n}`, { Filter }])),
+    })
     const refusals: [method: string, path: string, body: unknown, status: number, message: RegExp][] = [
       ['PUT', `/v1/kv/a?cas=1&acquire=x${'&a'.repeat(15_000)}`, 'v', 414, /more than 10000 query parameters/],
       ['GET', `/v1/kv/a?wait=${'1s'.repeat(1000)}`, undefined, 400, /Invalid wait time/],
@@ -66,6 +71,8 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       ['PUT', '/v1/catalog/register', { ...node, NodeMeta: keys }, 413, /more than 16384 keys/],
       ['PUT', '/v1/catalog/register', { ...node, ID: 'é'.repeat(1_100_000) }, 413, /string of more than 2097152 bytes/],
       ['PUT', '/v1/config', router, 413, /more than 300000 values/],
+      ['PUT', '/v1/config', resolver(2049, ''), 500, /may have 2048/],
+      ['PUT', '/v1/config', resolver(100, `Node.Node == ${'a'.repeat(3000)}`), 500, /262144 characters in total/],
     ]
     for (const agent of [client, server]) {
       for (const [method, path, body, status, message] of refusals) {
@@ -87,8 +94,21 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     assert.equal((await client.must<{ Permissions: unknown[] }>('GET', path)).Permissions.length, 2000)
   })
 
-  test('rules may be longer than other strings', async () => {
+  test('an error message is no larger than the request, however many problems lie below a long key', async () => {
+    const unknown = Object.fromEntries(Array.from({ length: 1000 }, (_, n) => [`k${n}`, 1]))
+    for (const failover of [unknown, { Targets: Array(1000).fill(1) }]) {
+      const entry = { Kind: 'service-resolver', Name: 'web', Failover: { ['x'.repeat(100_000)]: failover } }
+      const { status, body } = await client.request('PUT', '/v1/config', entry, '')
+      assert.equal(status, 400)
+      assert.ok(body.length < 100_000, `${body.length} characters`)
+      assert.match(body, /1000 error/)
+    }
+  })
+
+  test('output and rules may be longer than other strings', async () => {
     const long = 'x'.repeat(3 << 20)
+    await client.must('PUT', '/v1/agent/check/register', { Name: 'long', TTL: '1h' })
+    await client.must('PUT', '/v1/agent/check/update/long', { Status: 'passing', Output: long })
     await client.must('PUT', '/v1/acl/policy', { Name: 'long', Rules: `# ${long}\nnode "a" { policy = "read" }` })
   })
 

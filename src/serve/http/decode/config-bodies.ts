@@ -70,13 +70,13 @@ export function readEntry(body: unknown, findings: Findings = emptyFindings()): 
   const entry = ENTRIES.get(rawKind)!(raw, '', findings)
   const error = formatDecodeErrors(findings)
   if (error !== undefined) return error
-  const unknown = [...findings.unused, ...Object.keys(raw).filter(isMisspeltIndex)].map((name) =>
-    name.toLowerCase().endsWith('namespace')
-      ? `invalid config key ${JSON.stringify(name)}, namespaces are a consul enterprise feature`
-      : `invalid config key ${JSON.stringify(name)}`,
-  )
-  if (unknown.length > 0) return formatMultiError(unknown)
-  return entry
+  const unknown = [...findings.unused, ...Object.keys(raw).filter(isMisspeltIndex)]
+  return unknown.length > 0 ? formatMultiError(unknown, invalidKey) : entry
+}
+
+function invalidKey(name: string): string {
+  const hint = name.toLowerCase().endsWith('namespace') ? ', namespaces are a consul enterprise feature' : ''
+  return `invalid config key ${JSON.stringify(name)}${hint}`
 }
 
 export function emptyFindings(): Findings {

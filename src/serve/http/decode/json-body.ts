@@ -8,7 +8,7 @@ import { REQUEST_LIMITS } from '../../../model/request-limits.ts'
 import { type Decode, decodeJson, decodeJsonInSlices, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
 import { HttpError } from '../framework/errors.ts'
 import type { Exchange } from '../framework/exchange.ts'
-import type { Slices } from '../framework/slicer.ts'
+import { runSlices, type Slices } from '../framework/slicer.ts'
 
 /** Largest body that is decoded synchronously: about two milliseconds of work. */
 const SYNC_BYTES_MAX = 64 << 10
@@ -39,11 +39,12 @@ export async function readJson<T>(
 }
 
 /**
- * Runs a computation on the decoded body, in time slices if the body is large.
+ * Runs a computation on the decoded body, in time slices. Even a small body can have 20,000 empty structs.
  * @param compute must meet the requirements of `Resumable`
  */
 export async function computeFromBody<T>(exchange: Exchange, compute: () => T): Promise<T> {
-  return isSmall(exchange) ? compute() : exchange.context.slicer.run(exchange, inSlices(compute))
+  const slices = inSlices(compute)
+  return isSmall(exchange) ? runSlices(exchange, slices) : exchange.context.slicer.run(exchange, slices)
 }
 
 function isSmall({ request }: Exchange): boolean {

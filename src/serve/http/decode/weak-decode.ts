@@ -12,7 +12,7 @@ import { saturatedBigInt } from '../../../base/big-int.ts'
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
-import { ENTRY_LIST_MAX } from '../../../model/request-limits.ts'
+import { ENTRY_LIST_MAX, LISTED_PROBLEMS_MAX } from '../../../model/request-limits.ts'
 import { isZeroValue } from '../../../wire/json/unset.ts'
 
 /** The problems found while decoding, with their paths: errors and unknown fields. */
@@ -158,9 +158,16 @@ export function weakMap<T>(item: Weak<T>): Weak<Record<string, T> | null> {
       found.errors.push(`'${at}' expected a map, got '${kindName(value)}'`)
       return null
     }
-    return mappedFields(value, (each, name) => item(each, `${at}[${name}]`, found))
+    return mappedFields(value, (each, name) => item(each, `${at}[${shortened(name)}]`, found))
   }
   return map
+}
+
+/** The path of every problem below a map's entry repeats its key. */
+const KEY_CHARS_MAX = 256
+
+function shortened(key: string): string {
+  return key.length > KEY_CHARS_MAX ? `${key.slice(0, KEY_CHARS_MAX)}...` : key
 }
 
 function mapped<T>(list: readonly unknown[], make: (each: unknown, i: number) => T): T[] {
@@ -274,7 +281,8 @@ function kindName(value: unknown): string {
 /** Formats the errors as mapstructure does; undefined if there are none. */
 export function formatDecodeErrors({ errors }: Findings): string | undefined {
   if (errors.length === 0) return undefined
-  return `${errors.length} error(s) decoding:\n\n${[...errors]
+  return `${errors.length} error(s) decoding:\n\n${errors
+    .slice(0, LISTED_PROBLEMS_MAX)
     .sort()
     .map((error) => `* ${error}`)
     .join('\n')}`
