@@ -15,7 +15,7 @@ export interface RunResult {
 /** Runs `consul ARGV` with an isolated environment. */
 export async function run(
   argv: string[],
-  options: { env?: Io['env']; stdin?: string; isTerminal?: boolean } = {},
+  options: { env?: Io['env']; stdin?: string; isTerminal?: boolean; status?: Io['status'] } = {},
 ): Promise<RunResult> {
   const out: Uint8Array[] = []
   let err = ''
@@ -28,6 +28,7 @@ export async function run(
     stdin: () => Buffer.from(options.stdin ?? ''),
     env: options.env ?? {},
     isTerminal: options.isTerminal,
+    status: options.status,
   }
   const code = await main(argv, io)
   return { code, out: Buffer.concat(out).toString('latin1'), err }

@@ -17,6 +17,8 @@ export interface Io {
   err(line: string): void
   /** Whether stdout is a terminal. */
   isTerminal?: boolean
+  /** Shows a line of progress in place of the previous one; "" removes it. Absent unless stderr is a terminal. */
+  status?(text: string): void
   /** From now on, `out` and `err` never wait for their reader (output-queue.ts). Absent if they never do. */
   stopBlocking?(losses: OutputLosses): void
   /** Reads all of stdin. */

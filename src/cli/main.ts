@@ -11,6 +11,7 @@ import { isLinux } from '../host/process/platform/os.ts'
 import { onSignals } from '../host/process/platform/signals.ts'
 import type { Command, Io } from './command.ts'
 import { type OutputQueue, queueOutput } from './output-queue.ts'
+import { makeStatusLine } from './status-line.ts'
 import { TABLE } from './table.ts'
 
 // Not an `import`: importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run
@@ -129,16 +130,21 @@ async function load(name: string): Promise<Command> {
 /** Writes to stdout and stderr synchronously, so that output stays in order and needs no flushing. */
 function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
   let queues: Partial<Record<1 | 2, OutputQueue | undefined>> = {}
-  const write = (fd: 1 | 2, bytes: Uint8Array) => (queues[fd] ? queues[fd].write(bytes) : writeAll(fd, bytes))
-  const writer = (fd: 1 | 2) => {
-    const escapes = isTerminal(fd)
-    return (line: string) => write(fd, encode(`${escapes ? escapeControlsInLines(line) : line}\n`))
+  const terminals = { 1: isTerminal(1), 2: isTerminal(2) }
+  const statusLine = terminals[2] ? makeStatusLine((text) => writeAll(2, encode(text))) : undefined
+  const write = (fd: 1 | 2, bytes: Uint8Array, queue?: OutputQueue) => {
+    statusLine?.before(bytes, terminals[fd])
+    if (queue === undefined) writeAll(fd, bytes)
+    else queue.write(bytes)
   }
+  const writer = (fd: 1 | 2) => (line: string) =>
+    write(fd, encode(`${terminals[fd] ? escapeControlsInLines(line) : line}\n`), queues[fd])
   return {
     out: writer(1),
-    outBytes: (bytes) => writeAll(1, bytes),
+    outBytes: (bytes) => write(1, bytes),
     err: writer(2),
-    isTerminal: isTerminal(1),
+    isTerminal: terminals[1],
+    status: statusLine?.show,
     stopBlocking(losses) {
       queues = { 1: queueOutput(1, losses), 2: queueOutput(2, losses) }
     },

@@ -15,3 +15,28 @@ test('tokens and certificates may be saved as Notepad and PowerShell do', (t) =>
     assert.deepEqual(readFolder(folder), ['secret\r\n'])
   }
 })
+
+test('text that cannot be a token is refused with its remedy, and is not quoted', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'proconsul-credentials-'))
+  t.after(() => rmSync(folder, { recursive: true }))
+  const tokenFile = join(folder, 'token')
+  const refused = (pattern: RegExp) => (error: Error) => pattern.test(error.message) && !error.message.includes('s3cr')
+  assert.throws(() => readToken({}, { CONSUL_HTTP_TOKEN: 's3cr\r' }), refused(/^CONSUL_HTTP_TOKEN ends in a carriage/))
+  assert.throws(() => readToken({ token: '“s3cr”' }, {}), refused(/^the token has an invisible or typographic/))
+  const files = {
+    'AccessorID:       a\nSecretID:         s3cr\n': /keep only the value after SecretID/,
+    '{"AccessorID":"a","SecretID":"s3cr"}': /keep only the value after SecretID/,
+    's3cr\r\ns3cr\r\n': /token has a line break/,
+  }
+  for (const [content, pattern] of Object.entries(files)) {
+    writeFileSync(tokenFile, content)
+    assert.throws(() => readToken({ tokenFile }, {}), refused(pattern))
+  }
+
+  writeFileSync(tokenFile, '\n')
+  const warnings: string[] = []
+  const warn = (line: string) => void warnings.push(line)
+  assert.equal(readToken({ tokenFile, warn }, {}), undefined)
+  assert.equal(readToken({ tokenFile, warn }, { CONSUL_HTTP_TOKEN: 'other' }), 'other')
+  assert.match(warnings.join('\n'), /is empty, so no token is sent.*\n.*is empty, so it is ignored/)
+})

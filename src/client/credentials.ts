@@ -11,16 +11,49 @@ export class ClientConfigError extends Error {
   override name = 'ClientConfigError'
 }
 
-/** Uses the first that is set, as Consul does: `tokenFile`, `token`, CONSUL_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN. */
+/**
+ * Uses the first that is set, as Consul does: `tokenFile`, `token`, CONSUL_HTTP_TOKEN_FILE, CONSUL_HTTP_TOKEN.
+ * @throws ClientConfigError
+ */
 export function readToken(
-  options: { token?: string; tokenFile?: string },
+  options: { token?: string; tokenFile?: string; warn?(line: string): void },
   env: Readonly<Record<string, string | undefined>>,
 ): string | undefined {
   const token = options.token || env.CONSUL_HTTP_TOKEN
   const file = options.tokenFile || (options.token ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
-  if (file === undefined || file === '') return token
-  return readText(file, `Error loading token file ${file} `).trim() || token
+  if (file !== undefined && file !== '') {
+    const content = readText(file, `Error loading token file ${file} `).trim()
+    if (content !== '') return checkedToken(content, `the token file ${file}`)
+    const instead = token ? 'it is ignored' : 'no token is sent'
+    options.warn?.(`Warning: the token file ${file} is empty, so ${instead}. Write the token's SecretID to it.`)
+  }
+  return token && checkedToken(token, options.token ? 'the token' : 'CONSUL_HTTP_TOKEN')
 }
+
+/**
+ * Refuses text that cannot be a token's secret. The message never quotes it.
+ * @param source where it came from
+ * @throws ClientConfigError
+ */
+export function checkedToken(token: string, source: string): string {
+  const problem = TOKEN_PROBLEMS.find(([pattern]) => pattern.test(token))?.[1]
+  if (problem !== undefined) throw new ClientConfigError(`${source} ${problem}`)
+  return token
+}
+
+const TOKEN_PROBLEMS: readonly [pattern: RegExp, problem: string][] = [
+  [
+    /\bSecretID"?:/,
+    'has the output of a command such as "consul acl bootstrap": keep only the value after SecretID, without quotes',
+  ],
+  [
+    /\r$/,
+    `ends in a carriage return, as from a file with Windows line endings: remove it, for example with tr -d '\\r'`,
+  ],
+  [/[\r\n]/, 'has a line break: keep only the SecretID'],
+  // What an HTTP header cannot carry.
+  [/[^\t -~\x80-\xff]/, 'has an invisible or typographic character, as from a web page: copy the SecretID again'],
+]
 
 export function readFolder(path: string): string[] {
   try {

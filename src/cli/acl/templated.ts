@@ -5,8 +5,8 @@ import { type HclObject, type HclValue, parseHcl } from '../../base/hcl/hcl.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Io } from '../command-types.ts'
 import { stringFlag, stringsFlag } from '../flag-kinds.ts'
+import { readTextArgument } from '../input.ts'
 import { CommandError } from './errors.ts'
-import { readTextArgument } from './source.ts'
 
 export const VAR_FLAG = stringsFlag('var', 'Variable of the templated policy, as NAME:VALUE, for example name:web.')
 export const FILE_HELP = 'HCL or JSON file with blocks such as TemplatedPolicy "builtin/service" { Name = "web" }.'

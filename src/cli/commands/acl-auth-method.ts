@@ -5,10 +5,10 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { CommandError, requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { showAuthMethod, showAuthMethods } from '../acl/login-text.ts'
-import { readTextArgument } from '../acl/source.ts'
 import { command, group, type Io } from '../command.ts'
 import { boolFlag, durationFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
+import { readTextArgument } from '../input.ts'
 import { parseJsonObject } from '../json-input.ts'
 
 const META = boolFlag('meta', "Also show each auth method's Raft indexes.")

@@ -4,10 +4,10 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { policyId } from '../acl/ids.ts'
 import { showPolicies, showPolicy } from '../acl/policy-text.ts'
-import { readTextArgument } from '../acl/source.ts'
 import { command, group } from '../command.ts'
 import { boolFlag, FORMAT, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
+import { readTextArgument } from '../input.ts'
 
 const META = boolFlag('meta', "Also show each policy's hash and Raft indexes.")
 const RULES = stringFlag('rules', 'Policy rules. Use @FILE to read them from a file, or - for standard input.')

@@ -3,11 +3,11 @@ import type { AgentTokenKind } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
-import { readTextArgument } from '../acl/source.ts'
 import { showToken } from '../acl/token-text.ts'
 import { type Command, command, group, type Io } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { readTextArgument, readTokenArgument } from '../input.ts'
 
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
@@ -67,8 +67,7 @@ const setAgentToken = command({
     }
     let secret: string
     try {
-      // A file usually ends in a newline, with which no token would match.
-      secret = readTextArgument(io, token).trim()
+      secret = readTokenArgument(io, token)
     } catch (error) {
       io.err(`Error! ${messageOf(error)}`)
       return 1

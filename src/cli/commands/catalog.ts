@@ -1,13 +1,12 @@
 /** `consul catalog`: lists datacenters, nodes and services. */
 
 import type { Node, ServiceNode } from '../../api/catalog.ts'
-import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, PARTITION_FLAG, SERVER_FLAGS } from '../http-flags.ts'
-import { readArgument } from '../input.ts'
+import { readTextArgument } from '../input.ts'
 import { listed, listedRows, printColumns } from '../terminal.ts'
 
 const catalog = group(
@@ -89,7 +88,7 @@ Filter by service or metadata, or sort by distance from a node:
     if (tooMany(io, args)) return 1
     let filter: string
     try {
-      filter = textOfFile(readArgument(flags.filter ?? '', io)).toWellFormed()
+      filter = readTextArgument(io, flags.filter)
     } catch (error) {
       io.err(`Could not process filter argument: ${messageOf(error)}`)
       return 1

@@ -1,9 +1,6 @@
 /** `consul config`: manages config entries. */
 
-import { readFileSync } from 'node:fs'
 import type { ConfigEntry } from '../../api/config.ts'
-import { openError } from '../../base/errno.ts'
-import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { isConfigKind, MESH_NAME } from '../../model/config-entries/config-entry.ts'
@@ -11,7 +8,7 @@ import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
 import { boolFlag, stringFlag, uint64Flag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
-import { InputError, readStdin } from '../input.ts'
+import { readTextArgument } from '../input.ts'
 
 const KIND = stringFlag('kind', 'Kind of the config entry, such as service-defaults.')
 const NAME = stringFlag('name', 'Name of the config entry.')
@@ -80,11 +77,9 @@ function readSource(source: string, io: Io): string {
   const fail = (reason: string) => new Error(`Failed to load data: ${reason}`)
   if (source === '') throw fail("Failed to load data: must specify a file path or '-' for stdin")
   try {
-    if (source === '-') return textOfFile(readStdin(io))
-    return textOfFile(readFileSync(source))
+    return readTextArgument(io, source === '-' ? source : `@${source}`)
   } catch (error) {
-    if (error instanceof InputError) throw fail(error.message)
-    throw fail(`Failed to read file: ${openError(error, source)}`)
+    throw fail(messageOf(error))
   }
 }
 

@@ -1,12 +1,11 @@
 /** `consul connect ca`: reads and updates the service mesh CA configuration. */
 import type { CaConfigurationInput } from '../../api/index.ts'
-import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, group } from '../command.ts'
 import { boolFlag, namedFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
-import { InputError, readFileBytes } from '../input.ts'
+import { InputError, readTextFile } from '../input.ts'
 import { parseJsonObject } from '../json-input.ts'
 
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
@@ -56,8 +55,7 @@ Each subcommand has its own help.`,
           }
           let request: CaConfigurationInput
           try {
-            const bytes = readFileBytes(file, 'Error reading config file')
-            request = parseJsonObject(textOfFile(bytes)) as CaConfigurationInput
+            request = parseJsonObject(readTextFile(file, 'Error reading config file')) as CaConfigurationInput
           } catch (error) {
             io.err(error instanceof InputError ? error.message : `Error parsing config file: ${messageOf(error)}`)
             return 1

@@ -1,15 +1,13 @@
 /** `consul intention`: manages which mesh services may connect to each other. */
 
-import { readFileSync } from 'node:fs'
 import type { Intention, IntentionInput } from '../../api/intention.ts'
-import { openError } from '../../base/errno.ts'
-import { textOfFile } from '../../base/file-text.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
 import { boolFlag, pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
+import { readTextFile } from '../input.ts'
 import { parseJsonObject } from '../json-input.ts'
 import { printColumns } from '../terminal.ts'
 
@@ -147,12 +145,7 @@ function parseTarget(given: string, what: string): [namespace: string, name: str
 const DESCRIBED_FIELDS = ['SourceNS', 'SourceName', 'DestinationNS', 'DestinationName', 'Action'] as const
 
 function requestFromFile(path: string): IntentionInput {
-  let text: string
-  try {
-    text = textOfFile(readFileSync(path))
-  } catch (error) {
-    throw new Error(openError(error, path))
-  }
+  const text = readTextFile(path)
   try {
     const request = parseJsonObject(text) as IntentionInput
     const invalid = DESCRIBED_FIELDS.find((field) => typeof ((request as Partial<Intention>)[field] ?? '') !== 'string')

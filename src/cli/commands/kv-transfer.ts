@@ -2,19 +2,17 @@
 
 import type { Consul } from '../../api/index.ts'
 import type { KVPair } from '../../api/kv.ts'
-import { decodeBase64 } from '../../base/base64.ts'
-import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { trimTrailing } from '../../base/trim.ts'
-import type { WallMs } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
-import { readArgument } from '../input.ts'
-import { parseJsonInput, type Reviver } from '../json-input.ts'
+import { readTextArgument } from '../input.ts'
+import { counted } from '../kv/display.ts'
+import { type ImportEntry, ImportError, parseExport } from '../kv/import-file.ts'
 import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
+import { withProgress } from '../progress.ts'
 import { oneKey } from './kv.ts'
 
 const exportTree = command({
@@ -28,9 +26,15 @@ const exportTree = command({
     if (prefix === undefined) return 1
     const print = async ({ kv }: Consul) => {
       const options = { stale: flags.stale, at: parsePoint(flags.at), pageSize: flags['page-size'] || undefined }
-      const format = (pair: KVPair, at: number) => Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(pair))
+      let count = 0
+      const format = (pair: KVPair, at: number) => {
+        count = at + 1
+        return Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(pair))
+      }
+      const describe = () => `Exporting: ${counted(count, 'key')}`
+      const total = await withProgress(io, describe, () => printTree(io, kv, prefix, options, format))
       // After an error the list stays open, so that no import accepts a part of it.
-      io.out((await printTree(io, kv, prefix, options, format)) === 0 ? '[]' : '\n]')
+      io.out(total === 0 ? '[]' : '\n]')
       return 0
     }
     return withAgent(io, flags, 'Error querying Consul agent', print, undefined, { keepAlive: true })
@@ -48,55 +52,42 @@ Use -prefix to import the keys under another path:
 
     $ consul kv import -prefix=backup @tree.json
 
-A key with "expires_at" expires at that time, by this machine's clock. It is skipped if that time has passed.`,
+The whole input is checked before the first key is written. A key with "expires_at" expires at that time, by this machine's clock. It is skipped if that time has passed.`,
   flags: [...ALL_HTTP_FLAGS, stringFlag('prefix', 'Prefix to add to every key, separated by a slash.')],
   async run(io, flags, args) {
-    let entries: Entry[]
+    let entries: ImportEntry[]
     try {
-      entries = parseEntries(dataOf(args, io))
+      entries = parseExport(dataOf(args, io), flags.prefix ?? '', (line) => io.err(line))
     } catch (error) {
       io.err(messageOf(error))
       return 1
     }
-    return withAgent(io, flags, 'Error! Failed writing data', async (consul) => {
-      for (const entry of entries) {
-        const key = withPrefix(flags.prefix ?? '', entry.key)
-        const value = decodeBase64(entry.value)
-        if (!value.ok) {
-          io.err(`Error base 64 decoding value for key ${entry.key}: ${value.problem}`)
-          return 1
-        }
-        const leftMs = entry.expiresAt === undefined ? undefined : entry.expiresAt - Date.now()
-        if (leftMs !== undefined && leftMs <= 0) {
-          io.out(`Skipped, expired: ${key}`)
-          continue
-        }
-        const expireAfter = leftMs === undefined ? undefined : `${leftMs}ms`
-        try {
-          await consul.kv.put(key, value.bytes, { flags: entry.flags, namespace: entry.namespace, expireAfter })
-        } catch (error) {
-          io.err(`Error! Failed writing data for key ${key}: ${messageOf(error)}`)
-          return 1
-        }
-        io.out(`Imported: ${key}`)
-      }
-      return 0
-    })
+    return withAgent(io, flags, 'Error! Failed writing data', (consul) => writeEntries(io, consul, entries))
   },
 })
 
-/** Joins prefix and key with one slash. Other slashes in the key are preserved. */
-function withPrefix(prefix: string, key: string): string {
-  return prefix === '' ? key : `${trimTrailing(prefix, '/')}/${key.replace(/^\/+/, '')}`
-}
-
-interface Entry {
-  key: string
-  flags: bigint
-  /** Base64-encoded. */
-  value: string
-  namespace?: string
-  expiresAt?: WallMs
+function writeEntries(io: Io, { kv }: Consul, entries: readonly ImportEntry[]): Promise<number> {
+  let done = 0
+  const describe = () => `Importing: ${done} of ${counted(entries.length, 'key')}`
+  return withProgress(io, describe, async () => {
+    for (; done < entries.length; done++) {
+      const { key, value, flags, namespace, expiresAt } = entries[done]!
+      const leftMs = expiresAt === undefined ? undefined : expiresAt - Date.now()
+      if (leftMs !== undefined && leftMs <= 0) {
+        io.out(`Skipped, expired: ${key}`)
+        continue
+      }
+      try {
+        await kv.put(key, value, { flags, namespace, expireAfter: leftMs === undefined ? undefined : `${leftMs}ms` })
+      } catch (error) {
+        io.err(`Error! Failed writing data for key ${key}: ${messageOf(error)}`)
+        if (done > 0) io.err(`Hint: the import stopped after ${done} of ${entries.length} keys. It is safe to repeat.`)
+        return 1
+      }
+      io.out(`Imported: ${key}`)
+    }
+    return 0
+  })
 }
 
 /**
@@ -117,60 +108,15 @@ function goJson(text: string): string {
   )
 }
 
-class ImportError extends Error {
-  override name = 'ImportError'
-}
-
 function dataOf(args: string[], io: Io): string {
   if (args.length === 0) throw new ImportError('Error! Missing DATA argument')
   if (args.length > 1) throw new ImportError(`Error! Too many arguments (expected 1, got ${args.length})`)
   if (args[0] === '') throw new ImportError('Error! Empty DATA argument')
   try {
-    return textOfFile(readArgument(args[0]!, io))
+    return readTextArgument(io, args[0])
   } catch (error) {
     throw new ImportError(`Error! ${messageOf(error)}`, { cause: error })
   }
-}
-
-const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
-const FLAGS_MAX = 2n ** 64n - 1n
-
-/** Keeps all 64 bits. Tools that rewrite JSON may spell an integer as `1234.0` or `1e3`; other numbers stay as they are. */
-const reviveFlags: Reviver = (key, value, context) => {
-  if (!/^flags$/i.test(key) || typeof value !== 'number') return value
-  const digits = /^(\d+)(?:\.0+)?$/.exec(context?.source ?? '')?.[1]
-  if (digits !== undefined) return BigInt(digits)
-  return Number.isSafeInteger(value) ? BigInt(value) : value
-}
-
-function parseEntries(text: string): Entry[] {
-  let parsed: unknown
-  try {
-    parsed = parseJsonInput(text, reviveFlags)
-  } catch (error) {
-    throw new ImportError(`Cannot unmarshal data: ${messageOf(error)}`, { cause: error })
-  }
-  if (!Array.isArray(parsed)) throw new ImportError('Cannot unmarshal data: expected a JSON array')
-  return parsed.map(readEntry)
-}
-
-function readEntry(item: unknown, at: number): Entry {
-  const invalid = (reason: string) => new ImportError(`Cannot unmarshal data: entry ${at + 1}: ${reason}`)
-  if (typeof item !== 'object' || item === null || Array.isArray(item)) throw invalid('expected a JSON object')
-  // As in Go: field names are case-insensitive, and null is ignored.
-  const given = Object.entries(item).filter(([, value]) => value !== null)
-  const fields: Partial<Record<string, unknown>> = Object.fromEntries(
-    given.map(([name, value]) => [name.toLowerCase(), value]),
-  )
-  const { key = '', flags = 0n, value = '', namespace, expires_at: expiry } = fields
-  if (typeof key !== 'string' || typeof value !== 'string') throw invalid('key and value must be strings')
-  if (typeof flags !== 'bigint' || flags < 0n || flags > FLAGS_MAX) {
-    throw invalid(`flags must be an integer from 0 to ${FLAGS_MAX}`)
-  }
-  const expiresAt =
-    expiry === undefined ? undefined : RFC_3339.test(String(expiry)) ? Date.parse(String(expiry)) : Number.NaN
-  if (Number.isNaN(expiresAt)) throw invalid('expires_at must be an RFC 3339 time')
-  return { key, flags, value, namespace: typeof namespace === 'string' ? namespace : undefined, expiresAt }
 }
 
 export const commands = { 'kv export': exportTree, 'kv import': importTree }

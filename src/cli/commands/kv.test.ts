@@ -329,15 +329,18 @@ suite('export and import', () => {
     [['[]', '[]'], /^Error! Too many arguments \(expected 1, got 2\)\n$/],
     [['@/none/such'], /^Error! Failed to read file: open \/none\/such: no such file or directory\n$/],
     [['{'], /^Cannot unmarshal data: unexpected end of JSON input\n$/],
-    [['[1]'], /^Cannot unmarshal data: entry 1: expected a JSON object\n$/],
+    [['[1]'], /^Cannot unmarshal data: entry 1: expected a JSON object \(line 1; nothing was imported\)\n$/],
     ...['1.5', '-1', '1e30', '18446744073709551616'].map((flags): [string[], RegExp] => [
       [`[{"key":"a","flags":${flags}}]`],
-      /^Cannot unmarshal data: entry 1: flags must be an integer from 0 to 18446744073709551615\n$/,
+      /^Cannot unmarshal data: entry 1: flags must be an integer from 0 to 18446744073709551615 \(line 1; /,
     ]),
     [['{}'], /^Cannot unmarshal data: /],
     [['[{"key":1}]'], /^Cannot unmarshal data: /],
     [['[{"key":"a","flags":"x"}]'], /^Cannot unmarshal data: /],
-    [['[{"key":"a","value":"!"}]'], /^Error base 64 decoding value for key a: illegal base64 data at input byte 0\n$/],
+    [
+      ['[{"key":"a","value":"!"}]'],
+      /^Error base 64 decoding value for key a: illegal base64 data at input byte 0 \(line 1; /,
+    ],
     [['[{"key":"refused"}]'], /^Error! Failed writing data for key refused: Unexpected response code: 403 \(no\)\n$/],
   ]
   for (const [argv, message] of refused) {

@@ -6,8 +6,7 @@
 import { randomBytes } from 'node:crypto'
 import type { AclToken } from '../../api/acl.ts'
 import type { Consul } from '../../api/index.ts'
-import { openError, systemErrorMessage } from '../../base/errno.ts'
-import { textOfFile } from '../../base/file-text.ts'
+import { systemErrorMessage } from '../../base/errno.ts'
 import type { FlagValues } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
@@ -16,6 +15,7 @@ import { withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
+import { readTextFile } from '../input.ts'
 
 const AWS_FLAGS = [
   stringFlag('aws-access-key-id', 'AWS access key ID for signing the request. Requires -aws-secret-access-key.'),
@@ -118,13 +118,7 @@ async function bearerToken(io: Io, flags: BearerFlags): Promise<string> {
     })
   }
   if (file === '') throw new Error("Missing required '-bearer-token-file' flag")
-  const { readFileSync } = await import('node:fs')
-  let bearer: string
-  try {
-    bearer = textOfFile(readFileSync(file)).trim()
-  } catch (error) {
-    throw new Error(openError(error, file))
-  }
+  const bearer = readTextFile(file).trim()
   if (bearer === '') throw new Error(`No bearer token found in ${file}`)
   return bearer
 }

@@ -11,6 +11,8 @@ import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { showBytes } from '../kv/display.ts'
+import { counting, withProgress } from '../progress.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
@@ -43,8 +45,20 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
     return withAgent(io, flags, 'Error saving snapshot', async (consul) => {
       const { snapshot } = consul
       const file = await withSuffixes(consul, path, wanted)
-      const { index, archive } = await snapshot.save({ stale: flags.stale })
-      if ((await writeVerified(io, file, archive)) !== 0) return 1
+      let state = 'Saving: waiting for the server'
+      const index = await withProgress(
+        io,
+        () => state,
+        async () => {
+          const { index, archive } = await snapshot.save({ stale: flags.stale })
+          return (await writeVerified(io, file, archive, (text) => {
+            state = text
+          })) === 0
+            ? index
+            : undefined
+        },
+      )
+      if (index === undefined) return 1
       io.out(`Saved and verified snapshot to index ${index}`)
       return 0
     })
@@ -52,7 +66,14 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
 })
 
 /** Writes an archive under another name, and renames it once it is verified. @returns the exit code */
-async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8Array>): Promise<number> {
+async function writeVerified(
+  io: Io,
+  file: string,
+  archive: AsyncIterable<Uint8Array>,
+  report: (state: string) => void = () => {},
+): Promise<number> {
+  let size = 0
+  const { verifyArchive } = await import('../../agent/raft/archive.ts')
   const unverified = `${file}.unverified`
   const fail = (what: string, error: unknown) => {
     io.err(`Error ${what}: ${systemErrorMessage(error)}`)
@@ -60,12 +81,18 @@ async function writeVerified(io: Io, file: string, archive: AsyncIterable<Uint8A
   }
   try {
     try {
-      await writeDurably(unverified, archive)
+      await writeDurably(
+        unverified,
+        counting(archive, (bytes) => {
+          size = bytes
+          report(`Saving: ${showBytes(bytes)}`)
+        }),
+      )
     } catch (error) {
       return fail('writing unverified snapshot file', openError(error, unverified))
     }
     try {
-      await verifyFile(unverified)
+      await verifyArchive(counting(createReadStream(unverified), (bytes) => report(`Verifying: ${share(bytes, size)}`)))
     } catch (error) {
       return fail('verifying snapshot file', error)
     }
@@ -113,10 +140,26 @@ A snapshot from a newer version may contain data that this version does not unde
     if (file === undefined) return 1
     return withAgent(io, flags, 'Error restoring snapshot', async ({ snapshot }) => {
       if (!(await canRead(io, file))) return 1
-      const read = () => openSnapshotFile(file, flags['encryption-key-file'])
-      // A pipe can be read only once.
-      if ((await stat(file)).isFile()) await warnUnknownRecords(io, await read())
-      await snapshot.restore(await read())
+      const found = await stat(file)
+      let state = 'Reading'
+      async function read(step: string, last = step): Promise<AsyncIterable<Uint8Array>> {
+        const archive = await openSnapshotFile(file!, flags['encryption-key-file'])
+        return (async function* () {
+          yield* counting(archive, (bytes) => {
+            state = `${step}: ${share(bytes, found.size)}`
+          })
+          state = last
+        })()
+      }
+      await withProgress(
+        io,
+        () => state,
+        async () => {
+          // A pipe can be read only once.
+          if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
+          await snapshot.restore(await read('Sending', 'Restoring: waiting for the servers'))
+        },
+      )
       io.out('Restored snapshot')
       return 0
     })
@@ -188,11 +231,7 @@ export async function canRead(io: Io, path: string): Promise<boolean> {
   return reason === undefined
 }
 
-/** Reads and verifies the whole archive. */
-async function verifyFile(file: string) {
-  const { verifyArchive } = await import('../../agent/raft/archive.ts')
-  return verifyArchive(createReadStream(file))
-}
+const share = (bytes: number, size: number) => `${showBytes(bytes)}${size > 0 ? ` of ${showBytes(size)}` : ''}`
 
 async function writeDurably(path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
   // A file that is left over would keep its mode.

@@ -4,6 +4,7 @@ import { type BackupDeps, openBackups, type TakeBackup } from '../../agent/backu
 import { verifyArchive } from '../../agent/raft/archive.ts'
 import type { Consul } from '../../api/index.ts'
 import { openError } from '../../base/errno.ts'
+import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { connect } from '../../client/index.ts'
 import type { SnapshotAgentConfig } from './config.ts'
@@ -55,7 +56,7 @@ export async function openConnection(
 
 async function readBearerToken(path: string): Promise<string> {
   try {
-    return (await readFile(path, 'utf8')).trim()
+    return textOfFile(await readFile(path)).trim()
   } catch (error) {
     throw new Error(`cannot read the bearer token: ${openError(error, path)}`)
   }
