@@ -1,6 +1,8 @@
 /** How flags and environment select the agent and the credentials, and how connection errors are reported. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createServer as createHttp } from 'node:http'
 import { createServer as createTls } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { createServer } from 'node:net'
@@ -9,11 +11,15 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { cannedAgent, run } from './canned.suite.ts'
+import { SILENCE_MS } from './observer.ts'
+import { SILENT_AGENT_HINT } from './remedies.ts'
 
 const DATACENTERS = { 'GET /v1/catalog/datacenters': { body: ['dc1', 'dc2'] } }
 const LIST_DATACENTERS = ['catalog', 'datacenters']
 /** A privileged port that nothing listens on and that is never assigned to another test. */
 const CLOSED_ADDRESS = '127.0.0.1:1'
+const SET_ADDRESS = 'set -http-addr or CONSUL_HTTP_ADDR to the address of a running agent'
+const REFUSED_HINT = `Hint: no agent listens at this address. Start one, such as "consul agent -dev", or ${SET_ADDRESS}.\n`
 
 let folder = ''
 before(() => {
@@ -271,7 +277,7 @@ suite('request errors', () => {
     assert.equal(out, '')
     assert.equal(
       err,
-      `Error retrieving members: Get "http://${address}/v1/agent/members?segment=_all": dial tcp ${address}: connect: connection refused\n`,
+      `Error retrieving members: Get "http://${address}/v1/agent/members?segment=_all": dial tcp ${address}: connect: connection refused\n${REFUSED_HINT}`,
     )
   })
   test('connection refused on a write', async () => {
@@ -279,7 +285,7 @@ suite('request errors', () => {
     const { err } = await run(['kv', 'put', 'x', 'y'], { env: { CONSUL_HTTP_ADDR: address } })
     assert.equal(
       err,
-      `Error! Failed writing data: Put "http://${address}/v1/kv/x": dial tcp ${address}: connect: connection refused\n`,
+      `Error! Failed writing data: Put "http://${address}/v1/kv/x": dial tcp ${address}: connect: connection refused\n${REFUSED_HINT}`,
     )
   })
   test('invalid port', async () => {
@@ -293,7 +299,7 @@ suite('request errors', () => {
     assert.equal(code, 1)
     assert.equal(
       err,
-      `Error listing datacenters: Get "http://localhost/v1/catalog/datacenters": dial unix ${path}: connect: no such file or directory\n`,
+      `Error listing datacenters: Get "http://localhost/v1/catalog/datacenters": dial unix ${path}: connect: no such file or directory\nHint: no agent has created this socket. Start the agent, or ${SET_ADDRESS}.\n`,
     )
   })
   test('connection closed by the server', async () => {
@@ -304,6 +310,23 @@ suite('request errors', () => {
     server.close()
     assert.equal(code, 1)
     assert.match(err, /^Error listing datacenters: Get "http:.*": EOF\n$/)
+  })
+  test('a frozen agent is named while the command keeps waiting, and a slow request is not', async (t) => {
+    t.mock.timers.enable({ apis: ['setTimeout'] })
+    for (const isFrozen of [true, false]) {
+      const server = createHttp().listen(0, '127.0.0.1')
+      t.after(() => server.close())
+      await once(server, 'listening')
+      const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${(server.address() as AddressInfo).port}` }
+      const result = run(LIST_DATACENTERS, { env })
+      const [, response] = await once(server, 'request')
+      t.mock.timers.tick(SILENCE_MS)
+      const [{ socket }, probe] = await once(server, 'request')
+      if (!isFrozen) await Promise.all([once(socket, 'close'), probe.setHeader('Connection', 'keep-alive').end()])
+      t.mock.timers.tick(SILENCE_MS)
+      response.end('["dc1"]')
+      assert.deepEqual(await result, { code: 0, out: 'dc1\n', err: isFrozen ? `${SILENT_AGENT_HINT}\n` : '' })
+    }
   })
   test('error response from the agent', async () => {
     const failing = await cannedAgent({ 'GET /v1/catalog/datacenters': { status: 500, body: 'No cluster leader' } })

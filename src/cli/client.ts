@@ -4,9 +4,17 @@ import { messageOf } from '../base/message-of.ts'
 import { type ConnectOptions, connect } from '../client/index.ts'
 import type { Io } from './command.ts'
 import type { HttpFlagValues } from './http-flags.ts'
+import { makeObserver } from './observer.ts'
+
+interface AgentOptions extends Pick<ConnectOptions, 'keepAlive'> {
+  /** The command only searches the lists that it reads, so ACL filtering matters only if it fails. */
+  looksUp?: boolean
+}
 
 /**
- * Runs `action` with an API client. On failure, prints the error to stderr and returns exit code 1.
+ * Runs `action` with an API client. On failure, prints the error to stderr and returns exit code 1. Warns if ACLs
+ * have filtered a result, unless the command has succeeded in a write.
+ * @param action may call `warnIfFiltered` if it runs for a long time
  * @param errorPrefix prefix for errors of `action`; "" for none
  * @param connectErrorPrefix prefix for errors in creating the client
  */
@@ -14,24 +22,39 @@ export async function withAgent(
   io: Io,
   flags: HttpFlagValues,
   errorPrefix: string,
-  action: (consul: Consul) => Promise<number>,
+  action: (consul: Consul, warnIfFiltered: () => Promise<void>) => Promise<number>,
   connectErrorPrefix = 'Error connecting to Consul agent',
-  options: Pick<ConnectOptions, 'keepAlive'> = {},
+  { keepAlive, looksUp = false }: AgentOptions = {},
 ): Promise<number> {
+  const observer = makeObserver(io)
   let consul: Consul
   try {
-    consul = agentClient(flags, io, options)
+    consul = agentClient(flags, io, { keepAlive, intercept: observer.intercept })
   } catch (error) {
     io.err(`${connectErrorPrefix}: ${messageOf(error)}`)
     return 1
   }
+  const warnIfFiltered = () => observer.reportFiltered(consul)
+  let code = 1
   try {
-    return await action(consul)
+    code = await action(consul, warnIfFiltered)
   } catch (error) {
     const reason = isShapeError(error) ? UNEXPECTED_RESPONSE : messageOf(error)
     io.err(errorPrefix === '' ? reason : `${errorPrefix}: ${reason}`)
-    return 1
   }
+  if (code !== 0) observer.reportFailure()
+  if (code !== 0 || !(looksUp || observer.hasWritten())) await warnIfFiltered()
+  return code
+}
+
+/** `withAgent` for a command that `looksUp`. */
+export function withLookups(
+  io: Io,
+  flags: HttpFlagValues,
+  errorPrefix: string,
+  action: (consul: Consul) => Promise<number>,
+): Promise<number> {
+  return withAgent(io, flags, errorPrefix, action, undefined, { looksUp: true })
 }
 
 const UNEXPECTED_RESPONSE =

@@ -7,7 +7,7 @@
  *
  * Source of the rules: Consul's api/api.go (defaultConfig, NewClient).
  */
-import type { AgentRoute } from '../api/client.ts'
+import type { AgentRoute, Transport } from '../api/client.ts'
 import { type Consul, makeConsul } from '../api/consul.ts'
 import { parseGoBool } from '../base/go-flags.ts'
 import { quoteGo } from '../base/go-quote.ts'
@@ -54,8 +54,10 @@ export interface ConnectOptions {
   keepAlive?: boolean
   /** Defaults to `process.env`. */
   env?: Environment
-  /** Receives warnings about invalid environment variables. */
+  /** Receives warnings about invalid environment variables, and about an empty token file. */
   warn?(line: string): void
+  /** Wraps the function that sends each request to an agent, for example to log or trace. */
+  intercept?(transport: Transport): Transport
 }
 
 /** @throws ClientConfigError */
@@ -78,9 +80,10 @@ export function connect(options: ConnectOptions = {}): Consul {
   const routes = agents.map(({ scheme, rest, socket }): AgentRoute => {
     const https = allHttps || scheme === 'https'
     const tls = https ? tlsOptions(files, options.serverName || env.CONSUL_TLS_SERVER_NAME, env, warn) : undefined
+    const transport = nodeTransport({ socket, keepAlive: options.keepAlive, tls, env })
     return {
       address: `${https ? 'https' : 'http'}://${socket === undefined ? rest : 'localhost'}`,
-      transport: nodeTransport({ socket, keepAlive: options.keepAlive, tls, env }),
+      transport: options.intercept?.(transport) ?? transport,
     }
   })
   return makeConsul(settings, routes)

@@ -4,7 +4,7 @@ import { makeLog } from '../../base/log.ts'
 import { textLine } from '../../base/log-lines.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { bootstrapJson } from '../../core/xds/bootstrap/bootstrap.ts'
-import { withAgent } from '../client.ts'
+import { withLookups } from '../client.ts'
 import { command } from '../command.ts'
 import { configure } from '../envoy/configure.ts'
 import { checkVersion, findEnvoy, runEnvoy } from '../envoy/exec.ts'
@@ -29,7 +29,7 @@ Pass options to Envoy, or only print the configuration, which contains the token
     $ consul connect envoy -sidecar-for web -bootstrap`,
   flags: ENVOY_FLAGS,
   run: (io, given, args) =>
-    withAgent(io, given, '', async (consul) => {
+    withLookups(io, given, '', async (consul) => {
       const flags = normalizeFlags(given, io.env)
       const log = makeLog(
         'envoy',

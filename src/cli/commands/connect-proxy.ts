@@ -95,7 +95,7 @@ const proxy = command({
       io.out('==> Consul Connect proxy shutdown')
       return 0
     }
-    return withAgent(io, flags, 'Error preparing configuration', run, undefined, { keepAlive: true })
+    return withAgent(io, flags, 'Error preparing configuration', run, undefined, { keepAlive: true, looksUp: true })
   },
 })
 

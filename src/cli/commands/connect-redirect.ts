@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process'
 import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withAgent } from '../client.ts'
+import { withLookups } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { DEFAULT_OUTBOUND_PORT, type ProxyPorts, proxyPorts, restoreInput } from '../envoy/redirect.ts'
 import { fetchRegistration } from '../envoy/registration.ts'
@@ -72,12 +72,17 @@ const redirectTraffic = command({
       return 0
     }
     if (!proxyId) return apply({ inboundPort, outboundPort, excludedInboundPorts: [] })
-    return withAgent(io, flags, 'Failed to create configuration to apply traffic redirection rules', async (consul) => {
-      const registration = await fetchRegistration(consul, proxyId, nodeName)
-      // Only an agent exposes checks.
-      const checks = registration.Proxy.Expose?.Checks && !nodeName ? await consul.agent.checks() : {}
-      return apply(proxyPorts(registration, Object.values(checks)))
-    })
+    return withLookups(
+      io,
+      flags,
+      'Failed to create configuration to apply traffic redirection rules',
+      async (consul) => {
+        const registration = await fetchRegistration(consul, proxyId, nodeName)
+        // Only an agent exposes checks.
+        const checks = registration.Proxy.Expose?.Checks && !nodeName ? await consul.agent.checks() : {}
+        return apply(proxyPorts(registration, Object.values(checks)))
+      },
+    )
   },
 })
 

@@ -4,7 +4,7 @@ import { roundTripMs } from '../../api/coordinate.ts'
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withAgent } from '../client.ts'
+import { withLookups } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
@@ -20,7 +20,7 @@ const rtt: Command = command({
       io.err(`One or two node names must be specified\n\n${commandHelp('rtt', rtt, {})}`)
       return 1
     }
-    return withAgent(io, flags, 'Error getting coordinates', async (consul) => {
+    return withLookups(io, flags, 'Error getting coordinates', async (consul) => {
       const [first, second = await ownName(io, consul, flags.wan === true)] = names as [string, string?]
       if (second === undefined) return 1
       const nodes: [string, string] = [first, second]

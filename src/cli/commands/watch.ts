@@ -48,9 +48,9 @@ const watchCommand: Command = command({
     }
     const plan = readPlan(io, flags)
     if (plan === undefined) return 1
-    return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
+    return withAgent(io, flags, 'Error querying Consul agent', async (consul, warnIfFiltered) => {
       await consul.status.leader()
-      return watch(io, consul, plan, args, flags.shell ?? true)
+      return watch(io, consul, plan, args, flags.shell ?? true, warnIfFiltered)
     })
   },
 })
@@ -94,7 +94,15 @@ function readPlan(io: Io, flags: Partial<WatchFlags>): WatchPlan | undefined {
   }
 }
 
-async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], shell: boolean): Promise<number> {
+async function watch(
+  io: Io,
+  consul: Consul,
+  plan: WatchPlan,
+  args: string[],
+  shell: boolean,
+  warnIfFiltered: () => Promise<void>,
+): Promise<number> {
+  let warned: Promise<void> | undefined
   const stop = new AbortController()
   let code = 0
   let terminated: Promise<void> | undefined
@@ -118,6 +126,8 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
           stop.abort()
           return
         }
+        // With a handler, the command may never end.
+        warned ??= warnIfFiltered()
         try {
           const env = { ...io.env, CONSUL_INDEX: index }
           handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
@@ -142,6 +152,7 @@ async function watch(io: Io, consul: Consul, plan: WatchPlan, args: string[], sh
         }),
     })
     await terminated
+    await warned
     return code
   } finally {
     stopListening()

@@ -12,7 +12,7 @@ import { run } from '../../../src/cli/canned.suite.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import type { CliCommand } from '../cli/commands.ts'
-import { type Outcome, outcomeOf } from '../cli/outcomes.ts'
+import { type Outcome, outcomeOf, withoutHints } from '../cli/outcomes.ts'
 import { ACL_AGENT, ACL_RECORDED, normalizeAclOutcome, withIds } from './command-outcomes.ts'
 import { ACL_COMMANDS } from './commands.ts'
 
@@ -35,7 +35,7 @@ async function runInProcess({ args, input, env }: CliCommand, agent: AgentProces
     stdin: input,
     env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`, ...env },
   })
-  return { code, stdout: Buffer.from(out, 'latin1').toString(), stderr: err }
+  return withoutHints({ code, stdout: Buffer.from(out, 'latin1').toString(), stderr: err })
 }
 
 function difference(row: CliCommand, ours: Outcome, theirs: Outcome): string[] {

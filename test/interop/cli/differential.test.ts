@@ -14,7 +14,16 @@ import { type AgentProcess, CONSUL, settled, startAgentProcess } from '../../sup
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { AGENT_DEPENDENT_COMMANDS, CLI_COMMANDS, type CliCommand } from './commands.ts'
 import { explain } from './known-differences.ts'
-import { agentArgs, keysOf, normalizeOutcome, type Outcome, outcomeOf, RECORDED, type Recorded } from './outcomes.ts'
+import {
+  agentArgs,
+  keysOf,
+  normalizeOutcome,
+  type Outcome,
+  outcomeOf,
+  RECORDED,
+  type Recorded,
+  withoutHints,
+} from './outcomes.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 
@@ -22,7 +31,7 @@ const real = process.env.REAL_CONSUL_1_16
 const NEEDS_PROCESS = new Set(['agent', 'lock', 'watch'])
 
 function run(row: CliCommand, agent: AgentProcess): Promise<Outcome> {
-  return NEEDS_PROCESS.has(row.args[0] ?? '') ? outcomeOf(CONSUL, row, agent) : runHere(row, agent)
+  return (NEEDS_PROCESS.has(row.args[0] ?? '') ? outcomeOf(CONSUL, row, agent) : runHere(row, agent)).then(withoutHints)
 }
 
 async function runHere({ args, input = '', env }: CliCommand, { ports }: AgentProcess): Promise<Outcome> {

@@ -38,6 +38,11 @@ export async function outcomeOf(command: string, row: CliCommand, agent: AgentPr
   return runCommand(row.args, { command, input: row.input, env, timeoutMs: TIMEOUT_MS })
 }
 
+/** Leaves out the remedies that follow our errors. The errors themselves must be Consul's. */
+export function withoutHints(outcome: Outcome): Outcome {
+  return { ...outcome, stderr: outcome.stderr.replace(/(?<=\n)Hint: .*\n/g, '') }
+}
+
 /** Reduces an outcome to the compared part, with agent-specific values replaced by placeholders. */
 export function normalizeOutcome(
   { compare }: CliCommand,

@@ -1,0 +1,71 @@
+/**
+ * Explains a result that ACLs have shortened. The agent flags it only for requests with a token. For the others, it is
+ * asked what they may read.
+ */
+import type { AclAccess, Consul } from '../api/index.ts'
+import { quoteGo } from '../base/go-quote.ts'
+
+/** A read whose result is, or may be, incomplete. */
+export interface SuspectRead {
+  url: string
+  /** Whether the agent has flagged it. Otherwise it had no token, under default deny. */
+  isFlagged: boolean
+  hasToken: boolean
+}
+
+/** The lists that commands read, by path below /v1/, and the resources that ACLs filter them by. */
+const LISTS: readonly [path: RegExp, resources: readonly ('node' | 'service' | 'event')[]][] = [
+  [/^(agent\/members|catalog\/nodes|coordinate\/nodes?)\b/, ['node']],
+  [/^(agent\/services|catalog\/services|config\/[^/]+|connect\/intentions)$/, ['service']],
+  [/^(agent\/checks|catalog\/(node|node-services|service)\/|health\/)/, ['node', 'service']],
+  [/^event\/list$/, ['event']],
+]
+const KV_LIST = /(?:^|&)(?:recurse|keys|deleted)=/
+const ONE_SERVICE = /^(?:catalog\/service|health\/(?:service|checks|connect))\/(.+)/
+
+/** The command has done its work, so it does not wait long for an explanation. */
+const AUTHORIZE_MS = 2000
+
+/** @returns a warning, or undefined if nothing is missing */
+export async function filteredWarning(consul: Consul, read: SuspectRead): Promise<string | undefined> {
+  const needed = accessFor(read.url)
+  const lacking = needed.length === 0 ? [] : await lacks(consul, needed)
+  if (!read.isFlagged && lacking.length === 0) return undefined
+  const what = read.isFlagged ? 'ACLs removed some results' : 'results may be missing, since ACLs deny by default'
+  const rules = lacking.map(ruleText).join(' and ')
+  if (!read.hasToken) {
+    const needs = rules === '' ? '' : ` The token needs ${rules}.`
+    return `Warning: ${what} and no token was given. Set CONSUL_HTTP_TOKEN or CONSUL_HTTP_TOKEN_FILE.${needs}`
+  }
+  return `Warning: ${what}. ${rules === '' ? '"consul acl explain" shows what the token may read' : `To see all, the token needs ${rules}`}.`
+}
+
+/** What a token needs for the complete result. Empty if the URL is not that of a known list. */
+function accessFor(url: string): AclAccess[] {
+  const [, path = '', query = ''] = /\/v1\/([^?]*)\??(.*)/.exec(url) ?? []
+  if (path.startsWith('kv/')) {
+    return KV_LIST.test(query)
+      ? [{ Resource: 'key', Segment: unescaped(path.slice('kv/'.length)), Access: 'read' }]
+      : []
+  }
+  const service = unescaped(ONE_SERVICE.exec(path)?.[1] ?? '')
+  const resources = LISTS.find(([pattern]) => pattern.test(path))?.[1] ?? []
+  return resources.map((Resource) => ({ Resource, Segment: Resource === 'service' ? service : '', Access: 'read' }))
+}
+
+/** Unlike `decodeURIComponent`, accepts bytes that are not valid UTF-8. */
+const unescaped = (path: string) => process.getBuiltinModule('node:querystring').unescape(path)
+
+async function lacks({ acl }: Consul, needed: readonly AclAccess[]): Promise<AclAccess[]> {
+  try {
+    const decisions = await acl.authorize(needed, { signal: AbortSignal.timeout(AUTHORIZE_MS) })
+    return decisions.filter(({ Allow }) => !Allow)
+  } catch {
+    return []
+  }
+}
+
+function ruleText({ Resource, Segment = '' }: AclAccess): string {
+  const isExact = Resource === 'service' && Segment !== ''
+  return `${Resource}${isExact ? '' : '_prefix'} ${quoteGo(Segment)} { policy = "read" }`
+}

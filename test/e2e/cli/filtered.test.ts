@@ -1,0 +1,61 @@
+/** Under default deny, a command whose result ACLs have shortened says so on stderr, through a client agent. */
+import assert from 'node:assert/strict'
+import { after, before, suite, test } from 'node:test'
+import { run } from '../../../src/cli/canned.suite.ts'
+import { type KvCluster, startKvCluster } from '../../support/kv-cluster.ts'
+import { MANAGEMENT } from '../../support/secured.ts'
+
+suite('results that ACLs have filtered', { timeout: 300_000 }, () => {
+  let cluster: KvCluster
+  let narrow: string
+  const cli = (line: string, token?: string) =>
+    run(line.split(' '), { env: { CONSUL_HTTP_ADDR: cluster.address, CONSUL_HTTP_TOKEN: token } })
+
+  before(async () => {
+    cluster = await startKvCluster({ workers: 0 })
+    await cluster.fill(['app/open', 'app/secret'])
+    await cluster.consul.agent.registerService({ Name: 'web' })
+    await cluster.consul.config.set({ Kind: 'service-defaults', Name: 'web' })
+    assert.equal((await cli('intention create a web', MANAGEMENT)).code, 0)
+    await cluster.server.until('the catalog has both nodes and the service', async () => {
+      const { catalog } = cluster.consul
+      return (await catalog.nodes()).value.length === 2 && 'web' in (await catalog.services()).value
+    })
+    narrow = (await cluster.token('key "app/open" { policy = "read" } service "own" { policy = "write" }')).token
+  })
+  after(() => cluster.stop())
+
+  const LISTS: [line: string, code: number, anonymous: string, rule: string][] = [
+    ['kv export app/', 0, '[]\n', 'key_prefix "app/"'],
+    ['kv export -page-size=1 app/', 0, '[]\n', 'key_prefix "app/"'],
+    ['kv get -recurse app/', 0, '', 'key_prefix "app/"'],
+    ['kv get -keys app/', 0, '', 'key_prefix "app/"'],
+    ['watch -type=keyprefix -prefix=app/', 0, 'null\n', 'key_prefix "app/"'],
+    ['members', 2, '', 'node_prefix ""'],
+    ['catalog nodes', 0, '', 'node_prefix ""'],
+    ['catalog nodes -service=web', 0, '', 'service "web"'],
+    ['catalog services', 0, '', 'service_prefix ""'],
+    ['config list -kind=service-defaults', 0, '', 'service_prefix ""'],
+    ['intention list', 2, '', 'service_prefix ""'],
+  ]
+  for (const [line, code, out, rule] of LISTS) {
+    test(line, async () => {
+      const [anonymous, limited, full] = [await cli(line), await cli(line, narrow), await cli(line, MANAGEMENT)]
+      assert.deepEqual([anonymous.code, anonymous.out], [code, out])
+      assert.match(anonymous.err, /^Warning: results may be missing.* no token was given\. Set CONSUL_HTTP_TOKEN/m)
+      assert.match(limited.err, /^Warning: ACLs removed some results\./m)
+      for (const { err } of [anonymous, limited]) assert.ok(err.includes(`${rule} { policy = "read" }`), err)
+      assert.deepEqual([full.code, full.err], [0, ''])
+    })
+  }
+
+  test('a successful write is silent about its lookups', async () => {
+    assert.equal((await cli('services register -name=own', narrow)).err, '')
+    assert.equal((await cli('services deregister -id=own', narrow)).err, '')
+  })
+
+  test("an empty result is silent if the agent's default token may read everything", async () => {
+    await cluster.consul.agent.setToken('default', MANAGEMENT)
+    assert.deepEqual(await cli('kv export none/'), { code: 0, out: '[]\n', err: '' })
+  })
+})
