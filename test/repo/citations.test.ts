@@ -22,3 +22,9 @@ test('every cited file exists', () => {
   })
   assert.deepEqual(missing, [])
 })
+
+test("the program does not link to Consul's site", () => {
+  const sources = files.filter((file) => /^(src|ui)\//.test(file))
+  const linking = sources.filter((file) => /\/\/(www\.)?consul\.io/.test(readFileSync(join(ROOT, file), 'utf8')))
+  assert.deepEqual(linking, [])
+})
