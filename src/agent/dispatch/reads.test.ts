@@ -2,8 +2,9 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import { kvMethods } from '../../core/methods/kv.ts'
-import type { FoundOf, Read } from '../../core/methods/table.ts'
+import { type FoundOf, type Read, sliced } from '../../core/methods/table.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
+import { kvListSlices } from '../../core/store/kv/kv.ts'
 import { makeStore, type Store } from '../../core/store/store.ts'
 import { kvKeys, kvList, sampleEntry } from '../../core/store/testing/samples.ts'
 import type { IndexedDirEntries } from '../../model/kv.ts'
@@ -119,6 +120,26 @@ suite('a large read', () => {
     )
     assert.ok(keys.turns >= 10)
   })
+
+  for (const moment of ['during', 'after'] as const) {
+    test(`blocks on a row that only its last slice reads, and which changes ${moment} the read`, async () => {
+      const { store } = fill()
+      const turns = makeLoop()
+      const definition = sliced<'KVS.List'>(function* (txn) {
+        yield* kvListSlices(txn, 'k/')
+        return { Index: txn.tableIndex('nodes'), Entries: null }
+      })
+      const register = () => store.apply(store.applied + 1, { type: 'Register', body: { Node: 'n', Address: '::1' } })
+      const wait = { exceedsMinIndex: ({ Index }: { Index: number }) => Index > 0, until: 1e9 }
+      const found = blockingRead(makeReads(turns.host, store), definition, all, wait)
+      if (moment === 'after') {
+        await assert.rejects(turns.until(found), /still blocked/)
+        register()
+      }
+      const { value } = await turns.until(found, (tick) => moment === 'during' && tick === 2 && register())
+      assert.equal(value.Index, store.applied)
+    })
+  }
 
   test('stops at the next tick when aborted, and releases its snapshot', async () => {
     const { store, snapshots } = fill()

@@ -10,6 +10,7 @@ import { DenialTracker } from '../../core/acl/denial-tracker.ts'
 import type { FoundOf, Read } from '../../core/methods/table.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { firstSlice } from '../../core/store/engine/slices.ts'
+import { hasChangedRow, TracingTxn } from '../../core/store/engine/watch.ts'
 import type { Store, WatchSet } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { isAuthenticated } from '../../model/acl.ts'
@@ -128,19 +129,23 @@ export function makeReads(
     args: Args<M>,
     authorizer: Authorizer,
     signal: CancelSignal | undefined,
+    onTraced?: (watchSet: WatchSet, snapshot: ReadTxn) => void,
   ): Promise<FoundOf<M>> {
     const activity = currentActivity()
     await nextTick(signal)
     const { rows } = store.snapshot()
     try {
       const tracker = authorizer.all ? undefined : new DenialTracker(authorizer)
-      const iterator = slices!(rows, args, tracker ?? authorizer)
+      const tracing = onTraced && new TracingTxn(rows)
+      const iterator = slices!(tracing ?? rows, args, tracker ?? authorizer)
       for (;;) {
         startActivity(activity)
         const until = host.now() + SLICE_MS
         do {
           const step = iterator.next()
-          if (step.done === true) return markFiltered(step.value, tracker, args)
+          if (step.done !== true) continue
+          if (tracing !== undefined) onTraced?.(tracing.watchSet, rows)
+          return markFiltered(step.value, tracker, args)
         } while (host.now() < until)
         await nextTick(signal)
       }
@@ -205,7 +210,6 @@ export function makeReads(
       try {
         const { value, watchSet } = shares ? this.#share() : this.#trace()
         if (value !== undefined && (this.#last || this.#wait.exceedsMinIndex(value))) return this.#end(value)
-        // The watch set is complete after the first slice, so no change during the remaining slices is missed.
         if (!this.#last) this.#unwatch = store.watch(watchSet, () => this.#onChange())
         this.#block()
         if (value === undefined) this.#runSliced()
@@ -274,7 +278,7 @@ export function makeReads(
 
     #runSliced(): void {
       this.#slicing = true
-      inSlices(this.#definition, this.#args, this.#authorizer, this.#wait.signal).then(
+      inSlices(this.#definition, this.#args, this.#authorizer, this.#wait.signal, this.#rewatch).then(
         (found) => {
           this.#slicing = false
           if (this.#finished) return
@@ -286,6 +290,14 @@ export function makeReads(
         },
         (error: unknown) => this.#fail(error),
       )
+    }
+
+    /** Later slices may have read rows that the first did not. */
+    readonly #rewatch = (watchSet: WatchSet, snapshot: ReadTxn): void => {
+      if (this.#finished || this.#changed || this.#unwatch === undefined) return
+      this.#unwatch()
+      this.#changed = store.read((txn) => hasChangedRow(watchSet, snapshot, txn))
+      this.#unwatch = this.#changed ? undefined : store.watch(watchSet, () => this.#onChange())
     }
 
     readonly #abort = (): void => this.#fail(new ConsulError('shutting-down'))

@@ -41,7 +41,6 @@ export const internalMethods = {
       Index = Math.max(Index, found.Index)
       for (const node of found.Dump ?? []) imported.push(node)
     }
-    // The filter may yield, so it runs when all tables are in the watch set.
     const Dump = filter && local.Dump ? yield* filter.select(local.Dump) : local.Dump
     const ImportedDump = filter ? yield* filter.select(imported) : imported
     return { Index, Dump, ...(ImportedDump.length > 0 && { ImportedDump }) }

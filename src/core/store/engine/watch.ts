@@ -35,7 +35,7 @@ export class TracingTxn implements ReadTxn {
   }
 
   get<T extends TableName>(table: T, key: string): Tables[T] | undefined {
-    if (table === 'kvs' || table === 'read-indexes' || this.isWatchedByRow(table))
+    if (table === 'kvs' ? !this.isUnderPrefix(key) : table === 'read-indexes' || this.isWatchedByRow(table))
       this.watchSet.keys.add(`${table}\0${key}`)
     return this.txn.get(table, key)
   }
@@ -84,6 +84,12 @@ export class TracingTxn implements ReadTxn {
     return this.txn.history()
   }
 
+  /** A read that gets each key of a tree would otherwise watch them all. */
+  private isUnderPrefix(key: string): boolean {
+    for (const prefix of this.watchSet.prefixes) if (`kvs\0${key}`.startsWith(prefix)) return true
+    return false
+  }
+
   private isWatchedByRow(table: string): boolean {
     return this.watchesEntries && table === 'config-entries'
   }
@@ -104,6 +110,19 @@ export function watchOnlyEntriesRead(txn: ReadTxn): void {
  */
 export function watchNearestPrefix(txn: ReadTxn, prefix: string): void {
   if (txn instanceof TracingTxn) txn.watchNearestPrefix(prefix)
+}
+
+/**
+ * Whether a watched row differs between two states. It completes the watch on the first slice of a read, which has
+ * covered all prefixes and KV entries (slices.ts).
+ */
+export function hasChangedRow({ keys }: WatchSet, before: ReadTxn, after: ReadTxn): boolean {
+  for (const part of keys) {
+    const separator = part.indexOf('\0')
+    const [table, key] = [part.slice(0, separator) as TableName, part.slice(separator + 1)]
+    if (table !== 'kvs' && before.get(table, key) !== after.get(table, key)) return true
+  }
+  return false
 }
 
 class Watcher {

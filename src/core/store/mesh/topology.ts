@@ -61,7 +61,6 @@ export function* serviceTopology(
   kind: ServiceKind,
   defaultAllow: boolean,
 ): Slices<{ Index: Index; ServiceTopology: ServiceTopology }> {
-  topologyIndex(txn)
   const links = yield* meshLinks(txn)
   const outbound = matchingIntentions(txn, { Type: 'source', Entries: [{ Namespace: 'default', Name: service }] })
   const inbound = matchingIntentions(txn, { Type: 'destination', Entries: [{ Namespace: 'default', Name: service }] })
@@ -179,10 +178,7 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
       index = Math.max(index, Index)
       for (const instance of Nodes ?? []) {
         found.set(`${instance.Node.Node}/${instance.Service.ID}`, instance)
-        if (!slice.full(INSTANCE_BYTES)) continue
-        // The instances read after this yield are not in the watch set, so watch all nodes and checks.
-        for (const indexKey of ['nodes', 'checks']) txn.tableIndex(indexKey)
-        yield
+        if (slice.full(INSTANCE_BYTES)) yield
       }
     }
   }
