@@ -56,7 +56,11 @@ export class SubscriberGroup {
     if (existing === undefined) this.#changes = { index, updates: new Map(updates) }
     else {
       existing.index = index
-      for (const [instance, update] of updates) existing.updates.set(instance, update)
+      for (const [instance, update] of updates) {
+        // Moves it to the end.
+        existing.updates.delete(instance)
+        existing.updates.set(instance, update)
+      }
     }
     return existing === undefined && !this.#publishing
   }

@@ -155,6 +155,36 @@ suite('health updates', () => {
     )
   })
 
+  test('remove a terminating gateway with a wildcard when its node goes, together with the service', () => {
+    const cluster = makeCluster()
+    const { views } = subscribe(cluster)
+    const Entry = completeEntry({ Kind: 'terminating-gateway', Name: 'gw', Services: [{ Name: '*' }] })
+    cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
+    for (const fields of [{ Service: 'web' }, { Service: 'gw', Kind: 'terminating-gateway' as const, Port: 1 }]) {
+      cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService(fields) }))
+    }
+    const view = views.get(healthSubject({ topic: SERVICE_HEALTH_CONNECT, service: 'web' }))!
+    assert.deepEqual([...view.keys()], ['a/gw'])
+    cluster.call('Catalog.Deregister', { Node: 'a' })
+    assert.deepEqual([...view.keys()], [])
+  })
+
+  test('deregister a renamed instance first, for tokens that may read only its old name', () => {
+    const cluster = makeCluster()
+    const { published } = subscribe(cluster)
+    for (const Service of ['web', 'Web']) {
+      cluster.call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ ID: '1', Service }) }))
+    }
+    const updates = published.at(-1)!.get(healthSubject({ topic: SERVICE_HEALTH, service: 'web' }))!
+    assert.deepEqual(
+      Array.from(updates.values(), ({ Op, CheckServiceNode }) => [Op === DEREGISTER, CheckServiceNode.Service.Service]),
+      [
+        [true, 'web'],
+        [false, 'Web'],
+      ],
+    )
+  })
+
   test('cover only the instances that changed', () => {
     const cluster = makeCluster()
     const register = (Node: string, Service: string) =>

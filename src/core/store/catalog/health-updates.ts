@@ -18,7 +18,7 @@ import {
   type ServiceHealthUpdate,
 } from '../../../model/subscribe.ts'
 import type { ReadTxn, TableName } from '../engine/rows.ts'
-import { fold, nodeKey, serviceKey, serviceNamePrefix } from '../engine/tables.ts'
+import { destinationOf, fold, nodeKey, serviceKey, serviceNamePrefix } from '../engine/tables.ts'
 import { connectRows } from '../mesh/connect-reads.ts'
 import { gatewayMappings } from '../mesh/gateway-services.ts'
 import { catalogOf } from '../peering/imported.ts'
@@ -59,7 +59,10 @@ function* instancesOf(txn: ReadTxn, rows: Iterable<ServiceRow>): Generator<Check
   for (const row of rows) yield instanceOf(txn, row)
 }
 
-/** Keyed by subscribed service and then by instance, so that a later commit's update replaces an earlier one. */
+/**
+ * Keyed by subscribed service and then by instance and its name, so that a later commit's update replaces an earlier
+ * one. The order matters: a renamed instance is deregistered first.
+ */
 export type HealthUpdates = Map<string, Map<string, ServiceHealthUpdate>>
 
 /** Maximum number of a changed node's instances that are processed synchronously. */
@@ -135,6 +138,8 @@ class Updates {
   /** Previous rows of changed nodes: null if new, undefined if only a check changed. */
   readonly #nodes = new Map<string, Node | null | undefined>()
   readonly #mappings = new Map<string, { was: GatewayService | undefined; is: GatewayService | undefined }>()
+  /** The services that the commit has unlinked from terminating gateways, by the gateway's name in lower case. */
+  readonly #unlinked = new Map<string, GatewayService[]>()
   readonly #instances = new Map<string, CheckServiceNode>()
   readonly #found: HealthUpdates
   readonly #peer: string
@@ -194,6 +199,12 @@ class Updates {
         this.touch(serviceKey(row.Node, row.Service.ID))
       }
     }
+    for (const { was, is } of this.#mappings.values()) {
+      if (was === undefined || !isTerminating(was) || isTerminating(is)) continue
+      const gateway = fold(was.Gateway.Name)
+      if (!this.#unlinked.has(gateway)) this.#unlinked.set(gateway, [])
+      this.#unlinked.get(gateway)!.push(was)
+    }
     for (const [key, changed] of this.#services) this.compare(key, changed)
     for (const { was: previous, is: current } of this.#mappings.values()) this.#remap(previous, current)
   }
@@ -206,12 +217,13 @@ class Updates {
     if (previous) {
       const node = this.#nodeBefore(previous)
       // An instance whose service ID or node name changed only in case must be deregistered too: subscribers compare
-      // names case-sensitively, unlike the catalog.
+      // names case-sensitively, unlike the catalog. So must a renamed one, which some tokens may no longer read.
       const same =
         current !== undefined &&
         current.Service.ID === previous.Service.ID &&
+        current.Service.Service === previous.Service.Service &&
         node === nodeOfService(this.#txn, current).Node
-      for (const subject of this.#subjectsOf(previous.Service)) {
+      for (const subject of this.#subjectsOf(previous.Service, this.#unlinked)) {
         if (!same || !subjects.includes(subject)) this.#deregister(subject, node, previous)
       }
     }
@@ -223,13 +235,13 @@ class Updates {
    * gateway.
    */
   #remap(previous: GatewayService | undefined, current: GatewayService | undefined): void {
-    const mapping = current ?? previous
-    if (mapping?.GatewayKind !== 'terminating-gateway') return
+    const mapping = [current, previous].find(isTerminating)
+    if (mapping === undefined) return
     const subject = this.#subject(SERVICE_HEALTH_CONNECT, mapping.Service.Name)
     if (!this.#subscribed.has(subject)) return
     for (const row of this.#txn.by('services-by-name', serviceNamePrefix(mapping.Gateway.Name))) {
-      if (current === undefined) this.#deregister(subject, this.#nodeBefore(row), row)
-      else this.#register(subject, row)
+      if (mapping === current || this.#isOwnEndpoint(row.Service, subject)) this.#register(subject, row)
+      else this.#deregister(subject, this.#nodeBefore(row), row)
     }
   }
 
@@ -237,19 +249,26 @@ class Updates {
     return healthSubject({ topic, service, peer: this.#peer })
   }
 
-  /** Returns the instance's subjects that have subscribers. */
-  #subjectsOf(service: NodeService): string[] {
+  /**
+   * Returns the instance's subjects that have subscribers. As in `connectRows`, any instance with the name of a
+   * terminating gateway counts as one.
+   * @param unlinked further mappings, by gateway
+   */
+  #subjectsOf(service: NodeService, unlinked?: ReadonlyMap<string, GatewayService[]>): string[] {
     const subjects = [this.#subject(SERVICE_HEALTH, service.Service)]
-    for (const name of this.#meshDestinations(service)) subjects.push(this.#subject(SERVICE_HEALTH_CONNECT, name))
+    const destination = destinationOf(service)
+    if (destination !== undefined) subjects.push(this.#subject(SERVICE_HEALTH_CONNECT, destination))
+    const mappings = [...gatewayMappings(this.#txn, service.Service), ...(unlinked?.get(fold(service.Service)) ?? [])]
+    for (const mapping of mappings) {
+      if (isTerminating(mapping)) subjects.push(this.#subject(SERVICE_HEALTH_CONNECT, mapping.Service.Name))
+    }
     return subjects.filter((subject) => this.#subscribed.has(subject))
   }
 
-  /** Returns the services for which the instance accepts mesh connections. */
-  #meshDestinations(service: NodeService): string[] {
-    if (service.Kind === 'connect-proxy') return [service.Proxy.DestinationServiceName]
-    if (service.Connect.Native) return [service.Service]
-    if (service.Kind !== 'terminating-gateway') return []
-    return [...gatewayMappings(this.#txn, service.Service)].map((mapping) => mapping.Service.Name)
+  /** Whether the instance belongs to the subject as a proxy or native instance, regardless of gateways. */
+  #isOwnEndpoint(service: NodeService, subject: string): boolean {
+    const destination = destinationOf(service)
+    return destination !== undefined && this.#subject(SERVICE_HEALTH_CONNECT, destination) === subject
   }
 
   /** Returns the node's name before the commit, which is the name that subscribers know. */
@@ -277,8 +296,12 @@ class Updates {
   #add(subject: string, update: ServiceHealthUpdate): void {
     const { Node, Service } = update.CheckServiceNode
     const updates = this.#found.get(subject) ?? new Map<string, ServiceHealthUpdate>()
-    this.#found.set(subject, updates.set(`${Node.Node}\0${Service.ID}`, update))
+    this.#found.set(subject, updates.set(`${Node.Node}\0${Service.ID}\0${Service.Service}`, update))
   }
+}
+
+function isTerminating(mapping: GatewayService | undefined): boolean {
+  return mapping?.GatewayKind === 'terminating-gateway'
 }
 
 const NO_NODE: Node = {
