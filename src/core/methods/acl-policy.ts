@@ -9,7 +9,7 @@ import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
 import { POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { parseRulesInSlices, repeatedKeyWarning, validateNewRules } from '../acl/rules.ts'
 import { withNormalizedTemplates } from '../acl/templated.ts'
-import { policyByName, roleByName, roleWithCurrentLinks } from '../store/acl/acl-reads.ts'
+import { linksIndex, policyByName, roleByName, roleWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './acl-grants.ts'
@@ -99,6 +99,11 @@ export const aclPolicyMethods = {
   'ACL.PolicyResolve': { kind: 'handler' },
 } satisfies Partial<MethodTable>
 
+function withCurrentLinks(txn: ReadTxn, roles: readonly AclRole[]): { Index: number; Roles: AclRole[] } {
+  const Index = Math.max(txn.tableIndex('acl-roles'), linksIndex(txn, roles))
+  return { Index, Roles: roles.map((each) => roleWithCurrentLinks(txn, each)) }
+}
+
 export const aclRoleMethods = {
   'ACL.RoleRead': {
     kind: 'read',
@@ -106,7 +111,8 @@ export const aclRoleMethods = {
       requirePermission(authorizer, 'acl', 'read', '')
       if (RoleID !== '') vetId('role', RoleID)
       const row = RoleID === '' ? roleByName(txn, RoleName) : role(txn, RoleID)
-      return { Index: txn.tableIndex('acl-roles'), Role: row === undefined ? null : roleWithCurrentLinks(txn, row) }
+      const { Index, Roles } = withCurrentLinks(txn, row === undefined ? [] : [row])
+      return { Index, Role: Roles[0] ?? null }
     },
   },
 
@@ -156,7 +162,7 @@ export const aclRoleMethods = {
       const has = ({ Policies }: AclRole) => Policies?.some(({ ID }) => fold(ID) === fold(Policy)) === true
       if (Policy !== '') vetId('role', Policy)
       const found = Policy === '' ? [...txn.by('acl-roles-by-name', '')] : [...txn.prefix('acl-roles', '')].filter(has)
-      return { Index: txn.tableIndex('acl-roles'), Roles: found.map((each) => roleWithCurrentLinks(txn, each)) }
+      return withCurrentLinks(txn, found)
     },
   },
 
@@ -164,7 +170,7 @@ export const aclRoleMethods = {
     kind: 'read',
     run(txn, { RoleIDs }, authorizer) {
       const found = authorizer.allowed('acl', 'read', '') ? (RoleIDs ?? []).flatMap((id) => role(txn, id) ?? []) : []
-      return { Index: txn.tableIndex('acl-roles'), Roles: found.map((each) => roleWithCurrentLinks(txn, each)) }
+      return withCurrentLinks(txn, found)
     },
   },
 

@@ -19,7 +19,7 @@ import { untracked } from '../acl/denial-tracker.ts'
 import { policiesOf } from '../acl/grants.ts'
 import { withNormalizedTemplates } from '../acl/templated.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
-import { roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
+import { linksIndex, roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter } from '../store/engine/slices.ts'
 import { fold } from '../store/engine/tables.ts'
@@ -95,8 +95,8 @@ export const aclTokenMethods = {
   'ACL.TokenBatchRead': {
     kind: 'read',
     run(txn, { AccessorIDs }, authorizer) {
-      const Index = txn.tableIndex('acl-tokens')
       const found = (AccessorIDs ?? []).flatMap((id) => tokenByAccessor(txn, id) ?? [])
+      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, found))
       if (!authorizer.allowed('acl', 'read', ''))
         return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
       const Tokens = found.map((token) => visibleToken(tokenWithCurrentLinks(txn, token), authorizer))
@@ -126,12 +126,14 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
     const showSecrets = untracked(authorizer).allowed('acl', 'write', '')
     const matches = filterOf(args)
     const date = now()
-    const Index = txn.tableIndex('acl-tokens')
+    let Index = txn.tableIndex('acl-tokens')
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
     for (const token of txn.prefix('acl-tokens', '')) {
-      if (matches(token) && !isExpired(token, date))
+      if (matches(token) && !isExpired(token, date)) {
         Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
+        Index = Math.max(Index, linksIndex(txn, [token]))
+      }
       if (slice.full()) yield
     }
     return { Index, Tokens }
@@ -155,7 +157,9 @@ function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
       const Token = byAccessor ? visibleToken(shown, authorizer) : shown
       const Redacted = Token.SecretID === HIDDEN
       const expansion = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
-      return { Index: txn.tableIndex('acl-tokens'), Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
+      const expandedAt = Expanded === true ? Math.max(txn.tableIndex('acl-policies'), txn.tableIndex('acl-roles')) : 0
+      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, [found]), expandedAt)
+      return { Index, Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
     },
   }
 }

@@ -1,114 +1,27 @@
 /**
- * Property test of the reads that configure proxies: whenever a write changes a result, it fires the read's watch and
- * raises its index. Otherwise a blocking query would miss the change.
+ * Changes that Consul's index table does not record must end a blocking query, and unrelated ones must not.
+ * test/sim/watchers.test.ts searches for more of the first kind.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
-import { isDeepStrictEqual } from 'node:util'
-import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
-import { seededRandom } from '../../base/random.ts'
-import { NO_PROXY } from '../../model/catalog.ts'
-import type { Command } from '../../model/command.ts'
+import { suite, test } from 'node:test'
+import {
+  aCheck,
+  anEntry,
+  aRegistration,
+  aService,
+  makeCluster,
+  type TestCluster,
+} from '../../../test/support/cluster.ts'
+import { ALL_KEYS, TEXT } from '../../../test/support/kv-history.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
+import type { RegisterRequest } from '../../model/catalog.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
-import type { CaConfiguration } from '../../model/connect-ca.ts'
+import type { CaRequest } from '../../model/connect-ca.ts'
+import type { KVOp } from '../../model/kv.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
 import { CONFIG_ENTRIES, GATEWAY_VIRTUAL_IPS, INTENTION_FORMAT, VIRTUAL_IPS } from '../../model/system-metadata.ts'
-import { samplePeeringRows } from '../store/testing/peering-samples.ts'
-
-const SEED = Number(process.env.SEED ?? 1)
-const ROUNDS = Number(process.env.ROUNDS ?? 12)
-const WRITES = 60
-
-const SERVICES = ['web', 'api']
-const READS: [Method, object][] = [
-  ...SERVICES.flatMap((ServiceName): [Method, object][] => [
-    ['Health.ServiceNodes', { ServiceName }],
-    ['Health.ServiceNodes', { ServiceName, Connect: true }],
-    ['Health.ServiceNodes', { ServiceName, Connect: true, PeerName: 'West' }],
-    ['Health.ServiceNodes', { ServiceName, Ingress: true }],
-    ['Catalog.ServiceNodes', { ServiceName }],
-    ['Catalog.ServiceNodes', { ServiceName, Connect: true }],
-    ['DiscoveryChain.Get', { Name: ServiceName }],
-    ['ConfigEntry.ResolveServiceConfig', { Name: ServiceName, Mode: 'transparent' }],
-    ['Intention.Match', { Match: { Type: 'destination', Entries: [{ Namespace: 'default', Name: ServiceName }] } }],
-    ['Internal.IntentionUpstreams', { ServiceName }],
-    ['Internal.IntentionUpstreamsDestination', { ServiceName }],
-    ['Internal.ServiceGateways', { ServiceName, ServiceKind: 'terminating-gateway' }],
-    ['Peering.TrustBundleListByService', { ServiceName, Kind: '' }],
-  ]),
-  ['Catalog.GatewayServices', { ServiceName: 'egress' }],
-  ['Catalog.GatewayServices', { ServiceName: 'ingress' }],
-  ['Catalog.NodeServiceList', { Node: 'n1', MergeCentralConfig: true }],
-  ['Catalog.ServiceList', {}],
-  ['Catalog.ServiceList', { PeerName: 'West' }],
-  ['Internal.ServiceDump', {}],
-  ['Internal.ServiceDump', { UseServiceKind: true, ServiceKind: 'mesh-gateway' }],
-  ['Internal.PeeredUpstreams', {}],
-  ['Internal.ExportedPeeredServices', {}],
-  ['Internal.ExportedServicesForPeer', { PeerName: 'west' }],
-  ['Peering.TrustBundleRead', { Name: 'West' }],
-]
-
-type Pick = <T>(choices: readonly T[]) => T
-
-function randomInstance(pick: Pick) {
-  const proxy = { ...NO_PROXY, DestinationServiceName: pick(SERVICES) }
-  return aService({
-    ...{ ID: pick(['a', 'b', 'c']), Port: pick([1, 2]) },
-    ...pick<object>([
-      { Service: pick(SERVICES) },
-      { Service: pick(SERVICES), Connect: { Native: true } },
-      { Service: pick(['proxy', 'other-proxy']), Kind: 'connect-proxy', Proxy: proxy },
-      { Service: pick(['proxy', 'other-proxy']), Kind: 'connect-proxy', Proxy: proxy },
-      { Service: 'egress', Kind: 'terminating-gateway' },
-      { Service: 'ingress', Kind: 'ingress-gateway' },
-      { Service: 'mesh', Kind: 'mesh-gateway' },
-    ]),
-  })
-}
-
-function randomEntry(pick: Pick) {
-  const [Name, other, any] = [pick(SERVICES), pick(SERVICES), pick([...SERVICES, '*'])]
-  const Protocol = pick(['tcp', 'http', 'http'])
-  const Destination = pick([null, { Addresses: ['example.com'], Port: 443 }])
-  return completeEntry(
-    pick<Parameters<typeof completeEntry>[0]>([
-      { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: Protocol } },
-      { Kind: 'service-defaults', Name, Protocol, Destination },
-      { Kind: 'service-resolver', Name, Redirect: { Service: other } },
-      { Kind: 'service-intentions', Name: any, Sources: [{ Name: other, Action: pick(['allow', 'deny']) }] },
-      { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: any }] },
-      { Kind: 'ingress-gateway', Name: 'ingress', Listeners: [{ Port: 1, Protocol, Services: [{ Name: any }] }] },
-      { Kind: 'exported-services', Name: 'default', Services: [{ Name: any, Consumers: [{ Peer: 'West' }] }] },
-    ]),
-  )
-}
-
-function randomCommand(pick: Pick): Command {
-  const place = { Node: pick(['n1', 'n2']), ...pick([{}, {}, {}, {}, { PeerName: 'West' }]) }
-  const node = aRegistration({ ...place, Address: pick(['10.0.0.1', '10.0.0.1', '10.0.0.2']) })
-  const [ServiceID, CheckID] = [pick(['a', 'b', 'c', '']), pick(['x', 'y'])]
-  const Check = aCheck({ Node: place.Node, CheckID, ServiceID, Status: pick(['passing', 'critical']) })
-  const { peerings, 'peering-trust-bundles': bundles } = samplePeeringRows()
-  const Config = { ClusterID: pick(['one', 'two']), ModifyIndex: 0 } as CaConfiguration
-  const register = (): Command => ({ type: 'Register', body: { ...node, Service: randomInstance(pick) } })
-  const rare = [
-    { type: 'ConnectCA', body: { Op: 'set-config', Config } },
-    { type: 'PeeringWrite', body: { Peering: { ...peerings[0], DeletedAt: null, State: 0 }, SecretsRequest: null } },
-    { type: 'PeeringTrustBundleWrite', body: { PeeringTrustBundle: bundles[0] } },
-    { type: 'PeeringTrustBundleDelete', body: { Name: 'West' } },
-  ] as Command[]
-  return pick<Command>([
-    ...[register(), register(), register()],
-    { type: 'Register', body: { ...node, Check } },
-    { type: 'Register', body: { ...node, Check } },
-    { type: 'Deregister', body: { ...place, ...pick([{ ServiceID }, { CheckID }]) } },
-    { type: 'ConfigEntry', body: { Op: 'upsert', Entry: randomEntry(pick) } },
-    { type: 'ConfigEntry', body: { Op: pick(['upsert', 'delete'] as const), Entry: randomEntry(pick) } },
-    pick(rare),
-  ])
-}
+import { type Authorizer, allowAll } from '../acl/authorizer.ts'
 
 function meshCluster() {
   const cluster = makeCluster()
@@ -121,50 +34,182 @@ function meshCluster() {
 }
 
 /** Runs a read, and watches what it read. */
-function watch(cluster: ReturnType<typeof makeCluster>, [method, args]: [Method, object]) {
-  const seen = { index: 0, result: {} as unknown, fired: false, cancel: () => {} }
+function watch(cluster: TestCluster, [method, args]: [Method, object], authorizer = allowAll) {
+  const seen = { index: 0, result: {} as unknown, fired: false }
   cluster.traced = (watchSet) => {
-    seen.cancel = cluster.store.watch(watchSet, () => {
+    cluster.store.watch(watchSet, () => {
       seen.fired = true
     })
   }
-  try {
-    const { Index, ...result } = cluster.call(method, args as never) as QueryMeta
-    Object.assign(seen, { index: Index, result })
-  } catch {
-    // A chain that does not compile: the client retries.
-    seen.result = undefined
-  }
-  return seen
+  const { Index, ...result } = cluster.call(method, args as never, authorizer) as QueryMeta
+  cluster.traced = undefined
+  return Object.assign(seen, { index: Index, result })
 }
 
-test('a write that changes the result of a read fires its watch and raises its index', () => {
-  const unchanged = new Set(READS)
-  for (let seed = SEED; seed < SEED + ROUNDS; seed++) {
-    const random = seededRandom(seed)
-    const pick: Pick = (choices) => choices[Math.floor(random.float() * choices.length)]!
+/** Asserts that the change alters the read's result, fires its watch and raises its index. */
+function assertFollows(
+  cluster: TestCluster,
+  read: [Method, object],
+  change: () => void,
+  authorizer?: Authorizer,
+): void {
+  const before = watch(cluster, read, authorizer)
+  change()
+  const after = watch(cluster, read, authorizer)
+  assert.notDeepEqual(after.result, before.result)
+  assert.deepEqual({ fired: before.fired, index: after.index }, { fired: true, index: cluster.store.applied })
+}
+
+const ONLY_N1: Authorizer = { all: false, allowed: (resource, _, name) => resource !== 'node' || name === 'n1' }
+
+suite('a blocking query of the catalog follows', () => {
+  const ID = '11111111-0000-4000-8000-000000000000'
+  const RACK = { NodeMetaFilters: { rack: '1' } }
+
+  function setup() {
     const cluster = meshCluster()
-    const watches = READS.map((read) => watch(cluster, read))
-    for (let write = 0; write < WRITES; write++) {
-      const command = randomCommand(pick)
-      const { index, changes } = cluster.apply(command)
-      if (changes.length === 0) continue
-      for (const [i, read] of READS.entries()) {
-        const before = watches[i]!
-        before.cancel()
-        const after = watch(cluster, read)
-        watches[i] = after
-        if (!before.result || !after.result || isDeepStrictEqual(before.result, after.result)) continue
-        unchanged.delete(read)
-        if (before.fired && after.index === index) continue
-        const outcome = `fired ${before.fired}, index from ${before.index} to ${after.index} at ${index}`
-        assert.fail(
-          `SEED=${seed}: ${JSON.stringify(read)}: ${outcome}, by ${JSON.stringify(command, (_, v) => (typeof v === 'bigint' ? 0 : v || undefined))}`,
-        )
-      }
-    }
+    const register = (fields: Partial<RegisterRequest>) => () =>
+      cluster.call('Catalog.Register', aRegistration({ Node: 'n1', ID, NodeMeta: { rack: '1' }, ...fields }))
+    const Check = aCheck({ CheckID: 'disk', Status: 'critical' })
+    register({ Service: aService({ Service: 'Web' }), Check })()
+    return { cluster, register }
   }
-  assert.deepEqual([...unchanged], [], 'every result has changed at least once')
+
+  test("node metadata in the services that a narrow token lists, and in a filter's", () => {
+    const { cluster, register } = setup()
+    assertFollows(cluster, ['Catalog.ListServices', RACK], register({ NodeMeta: { rack: '2' } }), ONLY_N1)
+    assertFollows(cluster, ['Catalog.ListServices', { Filter: 'NodeMeta.rack == "1"' }], register({}))
+  })
+
+  test('node metadata in the checks of a state', () => {
+    const { cluster, register } = setup()
+    assertFollows(cluster, ['Health.ChecksInState', { State: 'any', ...RACK }], register({ NodeMeta: {} }))
+  })
+
+  test("a node's check that names a service on another node", () => {
+    const { cluster, register } = setup()
+    const Check = aCheck({ CheckID: 'stray', ServiceName: 'Web' })
+    assertFollows(
+      cluster,
+      ['Health.ServiceChecks', { ServiceName: 'Web', ...RACK }],
+      register({ Node: 'n2', ID: '', Check }),
+    )
+  })
+
+  test('a new spelling of a node that hides its checks from the token', () => {
+    const { cluster, register } = setup()
+    assertFollows(
+      cluster,
+      ['Health.NodeChecks', { Node: 'n1' }],
+      register({ Node: 'N1', Address: '10.0.0.2' }),
+      ONLY_N1,
+    )
+  })
+
+  test('a node ID that is given up, or a prefix that becomes ambiguous', () => {
+    const { cluster, register } = setup()
+    assertFollows(
+      cluster,
+      ['Catalog.NodeServices', { Node: '11' }],
+      register({ Node: 'n2', ID: ID.replace(/0$/, '1') }),
+    )
+    assertFollows(cluster, ['Catalog.NodeServices', { Node: ID }], register({ ID: ID.replaceAll('1', '2') }))
+  })
+
+  test('the removal of a node with a name of one character', () => {
+    const { cluster, register } = setup()
+    register({ Node: 'x', ID: '' })()
+    assertFollows(cluster, ['Catalog.NodeServices', { Node: 'x' }], () =>
+      cluster.call('Catalog.Deregister', { Node: 'x' }),
+    )
+  })
+
+  test('the number of nodes', () => {
+    const { cluster, register } = setup()
+    assertFollows(cluster, ['Operator.Usage', {}], register({ Node: 'n2', ID: '' }))
+  })
+
+  test('the spelling of an upstream, which further instances do not change', () => {
+    const { cluster, register } = setup()
+    const read: [Method, object] = ['Internal.IntentionUpstreams', { ServiceName: 'api' }]
+    assertFollows(cluster, read, register({ Service: aService({ ID: 'x', Service: 'web' }) }))
+    const { result } = watch(cluster, read)
+    register({ Service: aService({ ID: 'y', Service: 'Web' }) })()
+    assert.deepEqual(watch(cluster, read).result, result)
+  })
+})
+
+suite('a blocking query of keys follows', () => {
+  const write = (cluster: TestCluster, Op: KVOp, Key: string, value = '') =>
+    cluster.call('KVS.Apply', { Op, DirEnt: anEntry({ Key, Value: TEXT(value) }) })
+
+  for (const tree of ['app/', '']) {
+    test(`the deletion of the tree "${tree}" around a prefix that has a tombstone`, () => {
+      const cluster = makeCluster()
+      for (const read of [
+        ['KVS.List', { Key: 'app/web/' }],
+        ['KVS.ListKeys', { Prefix: 'app/web/', Seperator: '/' }],
+      ] as [Method, object][]) {
+        for (const key of ['app/web/a', 'app/web/b']) write(cluster, 'set', key)
+        write(cluster, 'delete', 'app/web/a')
+        assertFollows(cluster, read, () => write(cluster, 'delete-tree', tree))
+      }
+    })
+  }
+
+  for (const method of ['KVS.History', 'KVS.Deleted'] as const) {
+    test(`versions that other keys push out of the history, in ${method}`, () => {
+      const cluster = makeCluster()
+      cluster.call('KVS.RetentionApply', { Op: 'set', Rule: { ...ALL_KEYS, Bytes: 1 << 20 } })
+      write(cluster, 'set', 'a', 'first')
+      write(cluster, 'delete', 'a')
+      write(cluster, 'set', 'b', 'x'.repeat(1 << 20))
+      assertFollows(cluster, [method, { Key: 'a', Before: 0, Limit: 0 }], () => write(cluster, 'set', 'b'))
+    })
+  }
+})
+
+test('a blocking query of tokens or roles follows a linked policy, and no other', () => {
+  const cluster = makeCluster()
+  const setPolicy = (Name: string, ID = '') =>
+    cluster.call('ACL.PolicySet', { Policy: { ID, Name, Description: '', Rules: '', Datacenters: null } as AclPolicy })
+  const { ID } = setPolicy('first')
+  const linked = { Description: '', Policies: [{ ID, Name: '' }], ServiceIdentities: null, NodeIdentities: null }
+  const blank = {
+    AccessorID: '',
+    SecretID: '',
+    Type: '',
+    Rules: '',
+    AuthMethod: '',
+    Roles: null,
+    ExpirationTime: null,
+    ExpirationTTL: 0,
+  }
+  const token = cluster.call('ACL.TokenSet', { Create: true, ACLToken: { ...blank, ...linked } as AclToken })
+  const role = cluster.call('ACL.RoleSet', { Role: { ID: '', Name: 'role', ...linked } as AclRole })
+  const reads: [Method, object][] = [
+    ['ACL.TokenRead', { TokenID: token.SecretID, TokenIDType: 'secret' }],
+    ['ACL.TokenList', { IncludeGlobal: true }],
+    ['ACL.TokenBatchRead', { AccessorIDs: [token.AccessorID] }],
+    ['ACL.RoleRead', { RoleID: role.ID }],
+    ['ACL.RoleList', {}],
+    ['ACL.RoleBatchRead', { RoleIDs: [role.ID] }],
+  ]
+  for (const [at, read] of reads.entries()) {
+    const unrelated = watch(cluster, read)
+    setPolicy(`other-${at}`)
+    assert.equal(unrelated.fired, false)
+    assertFollows(cluster, read, () => setPolicy(`renamed-${at}`, ID))
+  }
+})
+
+test('a blocking query of the CA roots follows the trust domain', () => {
+  const cluster = makeCluster()
+  const apply = (body: object) => cluster.apply({ type: 'ConnectCA', body: body as CaRequest })
+  const configure = (ClusterID: string) => apply({ Op: 'set-config', Config: { ClusterID, ModifyIndex: 0 } })
+  configure('one')
+  apply({ Op: 'set-roots', Index: 0, Roots: [{ ID: 'root', Active: true }] })
+  assertFollows(cluster, ['ConnectCA.Roots', {}], () => configure('two'))
 })
 
 test("another instance of a known service wakes neither a transparent proxy's query nor another service's", () => {

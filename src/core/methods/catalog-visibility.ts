@@ -6,6 +6,7 @@
  * the request names, whether or not the rest of the request would have selected it.
  */
 
+import type { Index } from '../../base/units.ts'
 import type { ServiceRow } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -15,6 +16,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectRows } from '../store/mesh/connect-reads.ts'
+import { readIndex } from '../store/read-indexes.ts'
 import { storedNodeName } from './catalog-acl.ts'
 
 /**
@@ -54,6 +56,11 @@ export function instanceRows(txn: ReadTxn, name: string, connect: boolean | unde
 export function nodeReader(txn: ReadTxn, authorizer: Authorizer): (name: string) => boolean {
   if (readsAll(authorizer, 'node')) return () => true
   return (name) => authorizer.allowed('node', 'read', storedNodeName(txn, name))
+}
+
+/** The index of the last change that `nodeReader` may answer differently after. */
+export function nodeReaderIndex(txn: ReadTxn, authorizer: Authorizer): Index {
+  return readsAll(authorizer, 'node') ? 0 : readIndex(txn, 'node spelling', '')
 }
 
 export function serviceRowReader(txn: ReadTxn, authorizer: Authorizer): (row: ServiceRow) => boolean {

@@ -9,6 +9,7 @@ import { SliceCounter } from '../store/engine/slices.ts'
 import { fold, serviceNamePrefix, statusPrefix } from '../store/engine/tables.ts'
 import { catalogOf } from '../store/peering/imported.ts'
 import { peeringNames } from '../store/peering/peering.ts'
+import { readIndex } from '../store/read-indexes.ts'
 import { checkReader } from './catalog-visibility.ts'
 import { importedAuthorizer } from './imported.ts'
 import { type MethodTable, sliced } from './table.ts'
@@ -33,7 +34,10 @@ export function healthHistoryMethods(
 
       txn.tableIndex(STATUS_CHANGES_KEY)
       // A new instance brings its node's checks with it.
-      const Index = Math.max(record.index, args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0)
+      const instances = args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0
+      // ACL rules apply to a node's current spelling, and recorded changes outlive their node.
+      const nodes = Complete ? 0 : Math.max(readIndex(txn, 'node spelling', ''), readIndex(txn, 'node count', ''))
+      const Index = Math.max(record.index, instances, nodes)
       const RecordedSince = record.recordedSince
       const Changes: HealthChange[] = []
       for (const change of record.changes()) {

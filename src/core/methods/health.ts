@@ -16,7 +16,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { drain, type Slices } from '../store/engine/slices.ts'
 import { configKey, serviceNamePrefix } from '../store/engine/tables.ts'
 import { connectInstances, ingressInstances } from '../store/mesh/connect-reads.ts'
-import { checkReader, flagHidden, hasMeta } from './catalog-visibility.ts'
+import { checkReader, flagHidden, hasMeta, nodeReaderIndex } from './catalog-visibility.ts'
 import { refused, requirePermission } from './errors.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
@@ -137,9 +137,11 @@ function* visible(
   authorizer: Authorizer,
   filter: Filter | undefined,
 ): Slices<Found<IndexedHealthChecks>> {
-  if ((authorizer.all && filter === undefined) || found.HealthChecks === null) return found
+  if (authorizer.all && filter === undefined) return found
+  const Index = Math.max(found.Index, nodeReaderIndex(txn, authorizer))
+  if (found.HealthChecks === null) return { Index, HealthChecks: null }
   const readable = found.HealthChecks.filter(checkReader(txn, authorizer))
-  return { Index: found.Index, HealthChecks: filter === undefined ? readable : yield* filter.select(readable) }
+  return { Index, HealthChecks: filter === undefined ? readable : yield* filter.select(readable) }
 }
 
 function sortChecks(

@@ -24,6 +24,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { kvKey } from '../store/engine/tables.ts'
 import { bytesEqual } from '../store/kv/kv.ts'
+import { droppedIndex, droppedOfDeletedIndex, droppedOfKeyIndex } from '../store/kv-history/dropped.ts'
 import {
   changedSince,
   deletedKeys,
@@ -43,7 +44,7 @@ export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.
   return {
     'KVS.Deleted': sliced<'KVS.Deleted'>(function* (txn, { Key, Limit }, authorizer) {
       if (listPolicy) requirePermission(authorizer, 'key', 'list', Key)
-      const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn))
+      const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn), droppedOfDeletedIndex(txn))
       const limit = Limit > 0 ? Math.min(Limit, DELETED_KEYS_MAX) : DELETED_KEYS_MAX
       const deletions = yield* deletedKeys(txn, Key, limit, readable(authorizer))
       return { Index, Versions: deletions.length === 0 ? null : deletions }
@@ -53,7 +54,7 @@ export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.
       const { Key, Recurse } = args
       if (!Recurse) requirePermission(authorizer, 'key', 'read', Key)
       else if (listPolicy) requirePermission(authorizer, 'key', 'list', Key)
-      const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn))
+      const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn), droppedIndex(txn))
       const { entries, gone } = yield* entriesAt(txn, Key, Recurse, pointOf(args), readable(authorizer))
       if (entries.length === 0) return { Index, Entries: null, Keys: null, Gone: gone }
       if (!args.KeysOnly) return { Index, Entries: entries, Keys: null, Gone: null }
@@ -67,7 +68,7 @@ export const kvHistoryMethods = {
 
   'KVS.History': sliced<'KVS.History'>(function* (txn, { Key, Before, Limit }, authorizer) {
     requirePermission(authorizer, 'key', 'read', Key)
-    const changed = historyIndex(txn)
+    const changed = Math.max(historyIndex(txn), droppedOfKeyIndex(txn, kvKey(Key)))
     const newest = (yield* keyVersions(txn, Key, ALL, 1))[0]?.ModifyIndex ?? txn.tableIndex('kvs')
     const versions = yield* keyVersions(txn, Key, Before > 0 ? Before : ALL, Limit > 0 ? Limit : ALL)
     return { Index: Math.max(newest, changed), Versions: versions.length === 0 ? null : versions }
@@ -93,7 +94,12 @@ export const kvHistoryMethods = {
       const history = txn.history()
       // The usage changes with any key.
       txn.prefix('kvs', '')
-      const Index = Math.max(historyIndex(txn), history.retention?.rulesIndex ?? 0, txn.tableIndex('kvs'))
+      const Index = Math.max(
+        historyIndex(txn),
+        history.retention?.rulesIndex ?? 0,
+        txn.tableIndex('kvs'),
+        droppedIndex(txn),
+      )
       return { Index, Rules: retentionStatus(history) }
     },
   },

@@ -6,24 +6,42 @@ import assert from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import { Replay } from '../../../test/support/catalog-replay.ts'
-import { difference, READS, type Step, script, type View } from '../../../test/support/catalog-transcript.ts'
+import { READS, type Step, script, type View } from '../../../test/support/catalog-transcript.ts'
 import fc from '../../../test/support/fast-check.ts'
 
 const TRANSCRIPTS = process.env.CATALOG_TRANSCRIPTS ?? join(import.meta.dirname, 'testdata')
+
+/** Consul's views, except that a change which has not raised Consul's index raises ours. */
+class FollowedViews {
+  readonly #views: Record<string, View>
+  readonly #missedAt = new Map<string, number>()
+
+  constructor(initial: Record<string, View>) {
+    this.#views = JSON.parse(JSON.stringify(initial))
+  }
+
+  after(at: number, { views }: Step): Record<string, View> {
+    for (const [read, { index, rows }] of Object.entries(views)) {
+      const before = this.#views[read]!
+      if (index <= before.index && !isDeepStrictEqual(rows, before.rows)) this.#missedAt.set(read, at)
+      this.#views[read] = { index: Math.max(index, this.#missedAt.get(read) ?? index), rows }
+    }
+    return this.#views
+  }
+}
 
 for (const file of readdirSync(TRANSCRIPTS).filter((name) => /^catalog-.*\.json$/.test(name))) {
   test(`${file}: matches Consul`, () => {
     const steps = JSON.parse(readFileSync(join(TRANSCRIPTS, file), 'utf8')) as Step[]
     const replay = new Replay()
-    let before = replay.views()
+    const expected = new FollowedViews(replay.views())
     for (const [at, step] of steps.entries()) {
       const outcome = replay.perform(at, step.operation)
-      const after = replay.views()
       const where = `step ${at}, ${JSON.stringify(step.operation)}`
       assert.equal(outcomeKind(outcome), outcomeKind(step.outcome), where)
-      assert.deepEqual(JSON.parse(JSON.stringify(difference(before, after))), step.views, where)
-      before = after
+      assert.deepEqual(JSON.parse(JSON.stringify(replay.views())), expected.after(at, step), where)
     }
   })
 }

@@ -7,7 +7,8 @@
  * makes a query return once without a change.
  */
 import type { Index } from '../../base/units.ts'
-import type { ServiceRow } from '../../model/catalog.ts'
+import type { AclLink } from '../../model/acl.ts'
+import type { Node, ServiceRow } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import { hashKey } from './engine/key-hash.ts'
 import type { Change, ReadTxn, TableName, Tables, WriteTxn } from './engine/rows.ts'
@@ -33,10 +34,27 @@ export type ReadSubject =
   | 'service names'
   /** The cluster ID has changed. Its name is "". */
   | 'trust domain'
+  /** A check with that service name has changed, which is not a check of one of the service's instances. */
+  | 'stray checks'
+  /** The name, an ID or its first two digits, has come to mean another node, or none. */
+  | 'node ID'
+  /** Some node has changed in that respect. Its name is "". */
+  | `node ${'count' | 'spelling' | 'fields'}`
+  /** A node with checks has got or lost the pair `key:value`. */
+  | 'node metadata'
+  /** The policy or role with that ID was created, renamed or deleted. */
+  | 'ACL link'
+  /** The whole KV store was deleted, which leaves no tombstone. Its name is "". */
+  | 'all keys'
 
 /** Returns the index of the subject's last change, or 0, and adds it to the watch set. */
 export function readIndex(txn: ReadTxn, subject: ReadSubject, name: string): Index {
   return txn.get('read-indexes', keyOf(subject, name))?.Value ?? 0
+}
+
+/** For a change that the changed rows of its commit do not show. */
+export function raiseReadIndex(txn: WriteTxn, index: Index, subject: ReadSubject, name: string): void {
+  txn.put('read-indexes', { Key: keyOf(subject, name), Value: index })
 }
 
 /** The index of the set of service names. Unlike that of all services, most registrations leave it unchanged. */
@@ -58,6 +76,8 @@ export function raiseReadIndexes(txn: WriteTxn, index: Index, changes: readonly 
 type Subjects<Row> = (before: Row | undefined, after: Row | undefined, txn: ReadTxn, index: Index) => string[]
 
 const SUBJECTS: { [T in TableName]?: Subjects<Tables[T]> } = {
+  nodes: ofNode,
+  'imported-nodes': ofNode,
   services: ofInstance,
   'imported-services': ofInstance,
   checks: ofCheck,
@@ -70,6 +90,29 @@ const SUBJECTS: { [T in TableName]?: Subjects<Tables[T]> } = {
       ? []
       : [keyOf('legacy intentions', before.DestinationName)],
   'ca-config': (before, after) => (before?.ClusterID === after?.ClusterID ? [] : [keyOf('trust domain', '')]),
+  'acl-policies': ofLinkTarget,
+  'acl-roles': ofLinkTarget,
+}
+
+function ofLinkTarget(before: AclLink | undefined, after: AclLink | undefined): string[] {
+  return before?.Name === after?.Name ? [] : [keyOf('ACL link', (after ?? before)!.ID)]
+}
+
+function ofNode(before: Node | undefined, after: Node | undefined, txn: ReadTxn): string[] {
+  const keys: string[] = []
+  if (before?.ID !== after?.ID) {
+    for (const id of [before?.ID, after?.ID]) if (id) keys.push(keyOf('node ID', id), keyOf('node ID', id.slice(0, 2)))
+  }
+  if (before === undefined || after === undefined) return [...keys, keyOf('node count', '')]
+  if (before.Node !== after.Node) keys.push(keyOf('node spelling', ''))
+  const [check] = catalogOf(txn, after.PeerName).prefix('checks', nodePrefix(after.Node))
+  if (check !== undefined) keys.push(...ofPairsOnlyIn(before, after), ...ofPairsOnlyIn(after, before))
+  return [...keys, keyOf('node fields', '')]
+}
+
+function ofPairsOnlyIn(node: Node, other: Node): string[] {
+  const pairs = Object.entries(node.Meta ?? {}).filter(([key, value]) => other.Meta?.[key] !== value)
+  return pairs.map(([key, value]) => keyOf('node metadata', `${key}:${value}`))
 }
 
 function ofInstance(
@@ -100,8 +143,18 @@ function hasOlderSibling(txn: ReadTxn, { Service: own }: ServiceRow, index: Inde
   return false
 }
 
+function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined, txn: ReadTxn): string[] {
+  const keys = ofFormerOwners(before, after, txn)
+  // A node's check can have any service name, and the check of a renamed instance has the old one until it is written.
+  if (before?.ServiceName && (before.ServiceID === '' || (after && after.ServiceName !== before.ServiceName))) {
+    keys.push(keyOf('stray checks', before.ServiceName))
+  }
+  if (after?.ServiceName && after.ServiceID === '') keys.push(keyOf('stray checks', after.ServiceName))
+  return keys
+}
+
 /** Consul records nothing for the previous owner of a moved check, and a deletion under the check's outdated name. */
-function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined, all: ReadTxn): string[] {
+function ofFormerOwners(before: HealthCheck | undefined, after: HealthCheck | undefined, all: ReadTxn): string[] {
   if (before === undefined || before.ServiceID === after?.ServiceID) return []
   if (after === undefined && before.ServiceID === '') return []
   const txn = catalogOf(all, before.PeerName)

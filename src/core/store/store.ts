@@ -22,6 +22,7 @@ import {
   recordInSlices,
   type SlicedCommand,
 } from './kv-history/apply.ts'
+import { raiseDroppedIndexes } from './kv-history/dropped.ts'
 import type { History } from './kv-history/history.ts'
 import { raiseReadIndexes } from './read-indexes.ts'
 
@@ -169,6 +170,11 @@ class RowsStore implements Store {
   }
 
   private publish(index: Index, changes: Change[], result: Result): Commit {
+    if (this.rows.history.droppedKeys.length > 0) {
+      const raised: Change[] = []
+      this.rows.write((txn) => raiseDroppedIndexes(txn, index), raised)
+      changes.push(...raised)
+    }
     this.rows.history.applied = index
     const commit: Commit = { index, changes, result }
     if (this.listeners.size > 0) for (const listener of this.listeners) listener(commit)

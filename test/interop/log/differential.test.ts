@@ -20,7 +20,7 @@ const SEED = Number(process.env.PROCONSUL_LOG_SEED ?? Date.now() % 1e9)
 const LENGTH = 60
 /** Reads whose index in Consul misses some changes, so that ours may be higher (core/store/read-indexes.ts). */
 const MISSED_CHANGES =
-  /^\/v1\/((catalog|health)\/(service|connect|ingress)|discovery-chain|internal\/ui\/gateway-services-nodes)\//
+  /^\/v1\/((catalog|health)\/(service|connect|ingress)|kv\/a|discovery-chain|internal\/ui\/gateway-services-nodes)\//
 
 /** An intention without metadata has this field only in Proconsul (docs/reference/compatibility.md). */
 const EMPTY_META = '"Meta":{},'

@@ -1,7 +1,9 @@
 /** Reads tokens, policies and roles for responses: links get their current names, and dangling links are dropped. */
+import type { Index } from '../../../base/units.ts'
 import type { AclLink, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { aclNamePrefix, exactKey, fold } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 
 function currentLinks(txn: ReadTxn, table: 'acl-policies' | 'acl-roles', links: AclLink[] | null): AclLink[] | null {
   if (links === null) return null
@@ -21,6 +23,19 @@ export function tokenWithCurrentLinks(txn: ReadTxn, token: AclToken): AclToken {
 export function roleWithCurrentLinks(txn: ReadTxn, role: AclRole): AclRole {
   const Policies = currentLinks(txn, 'acl-policies', role.Policies)
   return Policies === role.Policies ? role : { ...role, Policies }
+}
+
+/** The index of the last change to the links of these tokens or roles, which their own table's index misses. */
+export function linksIndex(
+  txn: ReadTxn,
+  owners: Iterable<Pick<AclToken, 'Policies'> & Partial<Pick<AclToken, 'Roles'>>>,
+): Index {
+  let index = 0
+  for (const { Policies, Roles } of owners) {
+    for (const { ID } of [...(Policies ?? []), ...(Roles ?? [])])
+      index = Math.max(index, readIndex(txn, 'ACL link', ID))
+  }
+  return index
 }
 
 export function tokenBySecret(txn: ReadTxn, secret: string): AclToken | undefined {

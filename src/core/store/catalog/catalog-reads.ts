@@ -21,6 +21,7 @@ import { SERVICE_NODE_COLUMNS } from '../../../model/service.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-indexes.ts'
 
 export type MetaFilters = Record<string, string> | null | undefined
@@ -48,6 +49,8 @@ export function* services(
     const rows = wanted.length === 0 ? txn.by('services-by-name', '') : servicesOnNodes(txn, wanted)
     // The selection sees node fields, so nodes with services count. If one disappears, its services raise the index.
     let Index = wanted.length === 0 ? index : Math.max(index, txn.tableIndex('nodes'))
+    // Only for the watch set.
+    readIndex(txn, 'node fields', '')
     const slice = new SliceCounter()
     const instances: ServiceNode[] = []
     for (const row of rows) {
@@ -161,22 +164,20 @@ function reachableAt(service: NodeService, address: string): boolean {
 
 /** Returns a node's services by ID. The node is given by name, UUID or unique UUID prefix. */
 export function nodeServices(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServices> {
-  const node = findNode(txn, nameOrId)
-  if (node === undefined) return { Index: missingNodeIndex(txn, nameOrId), NodeServices: null }
+  const { Index, node } = findNode(txn, nameOrId)
+  if (node === undefined) return { Index, NodeServices: null }
   const found: Record<string, NodeService> = Object.create(null)
   for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) found[Service.ID] = Service
-  return { Index: nodeIndex(txn, node), NodeServices: { Node: node, Services: found } }
+  return { Index, NodeServices: { Node: node, Services: found } }
 }
 
 /** Like `nodeServices`, but returns a list. */
 export function nodeServiceList(txn: ReadTxn, nameOrId: string): Found<IndexedNodeServiceList> {
-  const node = findNode(txn, nameOrId)
-  if (node === undefined) {
-    return { Index: missingNodeIndex(txn, nameOrId), NodeServices: { Node: null, Services: null } }
-  }
+  const { Index, node } = findNode(txn, nameOrId)
+  if (node === undefined) return { Index, NodeServices: { Node: null, Services: null } }
   const found: NodeService[] = []
   for (const { Service } of txn.prefix('services', nodePrefix(node.Node))) found.push(Service)
-  return { Index: nodeIndex(txn, node), NodeServices: { Node: node, Services: orNull(found) } }
+  return { Index, NodeServices: { Node: node, Services: orNull(found) } }
 }
 
 const ID_PREFIX_MIN = 2
@@ -189,23 +190,23 @@ function nodeIndex(txn: ReadTxn, { Node }: Node): Index {
   return txn.tableIndex(nodeIndexKey(Node)) || Math.max(txn.tableIndex('nodes'), txn.tableIndex('services'))
 }
 
-function missingNodeIndex(txn: ReadTxn, nameOrId: string): Index {
+function missingNodeIndex(txn: ReadTxn): Index {
   // Adds the table index to the watch set, so that the query wakes when the node is registered.
   txn.tableIndex('nodes')
-  return nameOrId.length < ID_PREFIX_MIN ? 0 : txn.tableIndex(LAST_NODE_EXTINCTION)
+  return txn.tableIndex(LAST_NODE_EXTINCTION)
 }
 
-function findNode(txn: ReadTxn, nameOrId: string): Node | undefined {
+/** Returns the node, with the index of it and its services. */
+function findNode(txn: ReadTxn, nameOrId: string): { Index: Index; node: Node | undefined } {
   const named = txn.get('nodes', nodeKey(nameOrId))
-  if (named !== undefined || nameOrId.length < ID_PREFIX_MIN) return named
-  const digits = idDigits(nameOrId)
-  if (digits === undefined) return undefined
-  let found: Node | undefined
-  for (const node of txn.by('nodes-by-id', withHyphens(digits))) {
-    if (found !== undefined) return undefined
-    found = node
-  }
-  return found
+  if (named !== undefined) return { Index: nodeIndex(txn, named), node: named }
+  const digits = nameOrId.length < ID_PREFIX_MIN ? undefined : idDigits(nameOrId)
+  if (digits === undefined) return { Index: missingNodeIndex(txn), node: undefined }
+  const id = withHyphens(digits)
+  const [first, second] = txn.by('nodes-by-id', id)
+  const node = second === undefined ? first : undefined
+  const reassignedAt = readIndex(txn, 'node ID', id.length === UUID_CHARS ? id : id.slice(0, ID_PREFIX_MIN))
+  return { Index: Math.max(reassignedAt, node === undefined ? missingNodeIndex(txn) : nodeIndex(txn, node)), node }
 }
 
 /** Returns the hex digits of a UUID prefix. Like Consul, drops the last character of an odd-length prefix. */

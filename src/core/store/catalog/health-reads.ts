@@ -2,6 +2,7 @@
  * Health queries as pure reads: checks by node, service or state, and a service's instances with their node and service
  * checks. Rows are returned as stored; indexes follow docs/internals/fsm-and-snapshots.md.
  */
+import type { Index } from '../../../base/units.ts'
 import type { Node, ServiceRow } from '../../../model/catalog.ts'
 import type { HealthCheck } from '../../../model/health.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../../model/health-methods.ts'
@@ -12,10 +13,12 @@ import {
   nodeKey,
   nodePrefix,
   nodeServicePrefix,
+  serviceKey,
   serviceNamePrefix,
   statusPrefix,
   tableIndexKey,
 } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 import {
   foldTag,
   hasTags,
@@ -35,15 +38,32 @@ export function nodeChecks(txn: ReadTxn, nodeName: string): Found<IndexedHealthC
 /** Lists the checks of a service's instances, without node-level checks. */
 export function* serviceChecks(txn: ReadTxn, name: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = txn.by('checks-by-service', serviceNamePrefix(name))
-  const index = metaPairs(filters).length === 0 ? txn.tableIndex('checks') : serviceIndex(txn, name, true, true)
-  return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, filters))) }
+  const isSelected = onNodes(txn, filters)
+  if (isSelected === undefined)
+    return { Index: txn.tableIndex('checks'), HealthChecks: orNull(yield* collectRows(rows)) }
+  const index = Math.max(serviceIndex(txn, name, true, true), readIndex(txn, 'stray checks', name))
+  let hasStray = false
+  const found = yield* collectRows(rows, (check) => {
+    // The service's index covers only the nodes of its instances.
+    const owner = txn.get('services', serviceKey(check.Node, check.ServiceID))
+    hasStray ||= owner?.Service.Service !== check.ServiceName
+    return isSelected(check)
+  })
+  return { Index: hasStray ? Math.max(index, metaIndex(txn, filters)) : index, HealthChecks: orNull(found) }
 }
 
 /** @param state a status, or "any" */
 export function* checksInState(txn: ReadTxn, state: string, filters?: MetaFilters): Slices<Found<IndexedHealthChecks>> {
   const rows = state === 'any' ? txn.prefix('checks', '') : txn.by('checks-by-status', statusPrefix(state))
-  const index = txn.tableIndex('checks')
+  const index = Math.max(txn.tableIndex('checks'), metaIndex(txn, filters))
   return { Index: index, HealthChecks: orNull(yield* collectRows(rows, onNodes(txn, filters))) }
+}
+
+function metaIndex(txn: ReadTxn, filters: MetaFilters): Index {
+  let index = 0
+  for (const [key, value] of metaPairs(filters))
+    index = Math.max(index, readIndex(txn, 'node metadata', `${key}:${value}`))
+  return index
 }
 
 function onNodes(txn: ReadTxn, filters: MetaFilters): ((check: HealthCheck) => boolean) | undefined {

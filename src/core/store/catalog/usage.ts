@@ -5,6 +5,7 @@
 import type { ServiceUsage } from '../../../model/operator.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
+import { readIndex } from '../read-indexes.ts'
 
 /** The service that Consul's servers register themselves under. */
 const CONSUL = 'consul'
@@ -19,9 +20,9 @@ export const INSTANCE_KINDS = [
   NATIVE,
 ]
 
-/** @returns the counts, and the index of the last service change */
+/** @returns the counts, and the index of the last change of a service or of the number of nodes */
 export function* serviceUsage(txn: ReadTxn): Slices<{ index: number; usage: ServiceUsage }> {
-  const index = txn.tableIndex('services')
+  const index = Math.max(txn.tableIndex('services'), readIndex(txn, 'node count', ''))
   const slice = new SliceCounter()
   const kinds: Record<string, number> = Object.fromEntries(INSTANCE_KINDS.map((kind) => [kind, 0]))
   const usage = { Services: 0, ServiceInstances: 0, BillableServiceInstances: 0, Nodes: 0 }

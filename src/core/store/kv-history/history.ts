@@ -26,6 +26,8 @@ export interface HistoryView {
 export const RECORD_BYTES = 80
 /** Each change drops at least its own size, and up to this many records more. */
 const DROPS_PER_CHANGE = 8
+/** A commit that drops more versions counts as dropping some of every key. */
+export const DROPPED_KEYS_MAX = 256
 const RECLAIMS_PER_WRITE = 128
 const NO_RETENTION: Retention = { rules: [], rulesIndex: 0, time: 1, former: [], gaps: [] }
 
@@ -34,6 +36,8 @@ export class History implements HistoryView {
   loadedIndex: Index = 0
   retention: Retention | undefined = undefined
   versions = new VersionLog()
+  /** The keys of which the current command has dropped versions for their age or size (dropped.ts). */
+  readonly droppedKeys: string[] = []
   /** While a snapshot is loaded: the index at which it was taken. */
   private savedAt: Index | undefined = undefined
 
@@ -182,6 +186,7 @@ export class History implements HistoryView {
   private dropOldest(rule: Rule): number {
     const oldest = this.versions.oldestOfList(rule.list)
     rule.horizon = later(rule.horizon, this.currentOrigin(oldest))
+    if (this.droppedKeys.length <= DROPPED_KEYS_MAX) this.droppedKeys.push(this.versions.key(oldest))
     return this.drop(rule, oldest)
   }
 

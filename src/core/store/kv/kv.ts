@@ -13,6 +13,7 @@ import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { kvKey, sessionKey } from '../engine/tables.ts'
 import { watchNearestPrefix } from '../engine/watch.ts'
+import { raiseReadIndex, readIndex } from '../read-indexes.ts'
 
 const DONE: Result = { kind: 'done' }
 const TRUE: Result = { kind: 'bool', value: true }
@@ -80,12 +81,13 @@ export function kvDeleteCas(txn: WriteTxn, index: Index, entry: DirEntry): boole
   return true
 }
 
-/** Leaves one tombstone for the whole prefix. The empty prefix needs none, since its reads return the table index. */
+/** Leaves one tombstone for the whole prefix. As in Consul, the empty prefix leaves none. */
 export function kvDeleteTree(txn: WriteTxn, index: Index, prefix: string): void {
   const keyPrefix = kvKey(prefix)
   if (txn.prefix('kvs', keyPrefix)[Symbol.iterator]().next().done === true) return
   txn.deleteUnder('kvs', keyPrefix)
-  if (prefix !== '') addTombstone(txn, index, prefix)
+  if (prefix === '') raiseReadIndex(txn, index, 'all keys', '')
+  else addTombstone(txn, index, prefix)
   setTableIndex(txn, 'kvs', index)
 }
 
@@ -277,9 +279,24 @@ function* withTombstones(txn: ReadTxn, prefix: string, known: Index): Slices<Ind
 function* listIndex(txn: ReadTxn, prefix: string, highest: Index): Slices<Index> {
   if (prefix === '') return kvTableIndex(txn)
   const highestIndex = yield* withTombstones(txn, prefix, highest)
-  if (highestIndex > 0) return highestIndex
+  // A remaining entry is newer than any deletion of a tree around it.
+  if (highest > 0) return highestIndex
+  if (highestIndex > 0) return Math.max(highestIndex, enclosingDeletionIndex(txn, kvKey(prefix)))
   watchNearestPrefix(txn, kvKey(prefix))
   return kvTableIndex(txn)
+}
+
+/** Up to this length of a prefix, each shorter prefix is looked up. */
+const ENCLOSED_PREFIX_MAX = 1024
+
+/** The last deletion of a tree that contains the prefix. Its only tombstone is outside the prefix. */
+function enclosingDeletionIndex(txn: ReadTxn, keyPrefix: string): Index {
+  if (keyPrefix.length > ENCLOSED_PREFIX_MAX) return kvTableIndex(txn)
+  let index = readIndex(txn, 'all keys', '')
+  for (let length = 1; length < keyPrefix.length; length++) {
+    index = Math.max(index, txn.get('tombstones', keyPrefix.slice(0, length))?.Index ?? 0)
+  }
+  return index
 }
 
 const HEX_PAIRS = /^(?:[0-9a-fA-F]{2})*$/

@@ -6,8 +6,9 @@ import type { CaConfiguration, CaLeafRequest, CaProviderState, CaRequest, CaRoot
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 
-const ROOTS_INDEX_KEY = 'connect-ca-roots'
+export const ROOTS_INDEX_KEY = 'connect-ca-roots'
 const PROVIDER_INDEX_KEY = 'connect-ca-builtin'
 /** Holds the last certificate serial number, not a Raft index. */
 const SERIAL_KEY = 'connect-ca-builtin-serial'
@@ -15,7 +16,7 @@ const SERIAL_KEY = 'connect-ca-builtin-serial'
 /** Returns the CA roots and configuration, with the higher of their two indexes. */
 export function rootsAndConfig(txn: ReadTxn): { Index: Index; roots: CaRoot[]; config: CaConfiguration | undefined } {
   const config = txn.get('ca-config', CA_CONFIG_KEY)
-  const Index = Math.max(txn.tableIndex(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0)
+  const Index = Math.max(txn.tableIndex(ROOTS_INDEX_KEY), config?.ModifyIndex ?? 0, readIndex(txn, 'trust domain', ''))
   return { Index, roots: [...txn.prefix('ca-roots', '')], config }
 }
 

@@ -15,7 +15,10 @@ export interface MeshLinks {
    * Services that can call any other because they use a transparent proxy or are Connect-native, by lower-case name.
    */
   unrestricted: ReadonlyMap<string, string>
-  /** Services that are neither proxies nor gateways, by lower-case name. */
+  /**
+   * Services that are neither proxies nor gateways, by lower-case name. Of several spellings it has the last in sort
+   * order, so that it changes only with the set of names.
+   */
   typical: ReadonlyMap<string, string>
 }
 
@@ -36,8 +39,9 @@ export function* meshLinks(txn: ReadTxn): Slices<MeshLinks> {
   const slice = new SliceCounter()
   for (const { Service } of txn.prefix('services', '')) {
     if (slice.full()) yield
-    if (Service.Kind === '') typical.set(fold(Service.Service), Service.Service)
-    if (Service.Connect.Native) unrestricted.set(fold(Service.Service), Service.Service)
+    const key = fold(Service.Service)
+    if (Service.Kind === '' && Service.Service >= (typical.get(key) ?? '')) typical.set(key, Service.Service)
+    if (Service.Connect.Native) unrestricted.set(key, Service.Service)
     if (Service.Kind !== 'connect-proxy') continue
     const caller = Service.Proxy.DestinationServiceName
     if (Service.Proxy.Mode === 'transparent') unrestricted.set(fold(caller), caller)
