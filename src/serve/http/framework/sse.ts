@@ -8,6 +8,7 @@
  * `failure` event and ends the stream. Non-blocking endpoints respond as usual. A browser's `EventSource` never
  * reconnects after a status other than 200, so transient errors (no leader yet) are sent as events too.
  */
+import { crc32 } from 'node:zlib'
 import type { HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
 import type { Backend } from '../../backend.ts'
@@ -73,8 +74,9 @@ export async function eventStream(exchange: Exchange, handler: Handler): Promise
   const cursor = cursorOf(first)
   if (cursor === undefined) return handler(exchange)
   const stream = openStream(exchange, QUEUED_EVENTS_MAX)
-  const chars = cursor === lastEventId ? 0 : await push(source, stream, first, cursor)
-  void follow(source, stream, cursor, exchange.backend, chars ?? 0)
+  const event = await eventOf(source, first, cursor)
+  const isSent = cursor !== lastEventId && stream.push(event)
+  void follow(source, stream, exchange.backend, { cursor, checksum: crc32(event) }, isSent ? event.length : 0)
   return { status: 200, headers: EVENT_HEADERS.slice(), body: stream.body, live: true }
 }
 
@@ -101,34 +103,40 @@ export const EVENT_HEADERS = [
   ...['X-Accel-Buffering', 'no'],
 ]
 
+/** Identifies the client's latest event. A change of the token's permissions alters a result but not its cursor. */
+interface Position {
+  cursor: string
+  checksum: number
+}
+
 /** @param sentChars length of the event just sent, or 0 */
 async function follow(
   source: Source,
   stream: Stream,
-  start: string,
   backend: Backend,
+  start: Position,
   sentChars: number,
 ): Promise<void> {
-  let cursor = start
+  let last = start
   try {
     if (sentChars > 0) await throttle(source, stream, backend, sentChars)
     while (!stream.signal.aborted && !backend.stopping.aborted) {
       const startedAt = backend.now()
-      const response = await source.poll(cursor)
+      const response = await source.poll(last.cursor)
       if (stream.signal.aborted) return
-      const next = cursorOf(response)
-      if (next === undefined) throw new Error(await textOf(response))
-      if (next === cursor) {
-        stream.push(':\n\n')
-        // Avoid a busy loop on an endpoint that returns an index but does not block.
-        if (backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.signal)
-      } else {
-        // An index that decreases (a snapshot restore) also counts as a change.
-        cursor = next
-        const chars = await push(source, stream, response, next)
-        if (chars === undefined) break
-        await throttle(source, stream, backend, chars)
-      }
+      const cursor = cursorOf(response)
+      if (cursor === undefined) throw new Error(await textOf(response))
+      const event = await eventOf(source, response, cursor)
+      const checksum = crc32(event)
+      // An index that decreases (a snapshot restore) also counts as a change.
+      const hasMoved = cursor !== last.cursor
+      if (hasMoved || checksum !== last.checksum) {
+        last = { cursor, checksum }
+        if (!stream.push(event)) break
+        await throttle(source, stream, backend, event.length)
+      } else stream.push(':\n\n')
+      // Avoid a busy loop on an endpoint that returns an index but does not block.
+      if (!hasMoved && backend.now() - startedAt < PAUSE_MS) await backend.self.nextChange(PAUSE_MS, stream.signal)
     }
   } catch (error) {
     stream.push(failureEvent(error))
@@ -145,19 +153,12 @@ async function throttle(source: Source, { signal }: Stream, backend: Backend, ch
   }
 }
 
-/** @returns the event's length, or undefined if it was dropped */
-async function push(
-  source: Source,
-  stream: Stream,
-  response: HttpResponse,
-  cursor: string,
-): Promise<number | undefined> {
+async function eventOf(source: Source, response: HttpResponse, cursor: string): Promise<string> {
   const type = response.status === 404 ? 'event: not-found\n' : ''
   const text = await textOf(response)
   const data = source.wantsJson && response.status === 200 ? jsonOf(response, text) : text
   const filtered = source.wantsJson && isFiltered(response) ? 'filtered: true\n' : ''
-  const event = `${type}${filtered}id: ${cursor}\n${dataLines(data)}\n\n`
-  return stream.push(event) ? event.length : undefined
+  return `${type}${filtered}id: ${cursor}\n${dataLines(data)}\n\n`
 }
 
 function dataLines(text: string): string {
