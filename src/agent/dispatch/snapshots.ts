@@ -26,6 +26,7 @@ import { requestSnapshot } from '../rpc/snapshot-stream.ts'
 import { stateAge, statusOf } from './freshness.ts'
 import type { LocalTokens } from './local-tokens.ts'
 import { releasing } from './releasing.ts'
+import { lastLostIndex } from './restore-index.ts'
 import type { Router } from './router.ts'
 
 export interface SnapshotsDeps {
@@ -147,7 +148,7 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
     }
     const { pending, unknown } = summary
     const snapshot = userSnapshot(deps, { replacement, pending, stored, size: contents.size })
-    return { index: contents.index, snapshot, unknown }
+    return { index: lastLostIndex(contents, replica.stateMeta(), host.date()), snapshot, unknown }
   }
 
   /** Forwards to the preferred server of another datacenter. After a failure, the next request uses another server. */

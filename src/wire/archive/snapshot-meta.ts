@@ -16,6 +16,12 @@ export function snapshotId(meta: SnapshotMeta, now: WallMs): string {
   return `${meta.term}-${meta.index}-${Math.floor(now)}`
 }
 
+/** When the snapshot was taken; undefined for an ID of another form. */
+export function timeOfSnapshotId(id: string): WallMs | undefined {
+  const [, time] = /^\d+-\d+-(\d{1,15})$/.exec(id) ?? []
+  return time === undefined ? undefined : Number(time)
+}
+
 /** @param size size of `state.bin`, or 0 if not yet known */
 export function encodeMeta(meta: SnapshotMeta, id: string, size = 0): Uint8Array {
   const line = JSON.stringify({
