@@ -1,0 +1,28 @@
+/** Tests failover together with reused connections. */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer, type RequestListener } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { test } from 'node:test'
+import { connect, TransportError } from './index.ts'
+
+test('a write that an agent received before it crashed is not repeated on the next', async (t) => {
+  const listen = async (listener: RequestListener) => {
+    const server = createServer(listener).listen(0, '127.0.0.1')
+    t.after(() => server.close().closeAllConnections())
+    await once(server, 'listening')
+    return server
+  }
+  const crashing = await listen(({ url }, response) => {
+    if (url === '/v1/kv/first') response.end('true')
+    else crashing.close().closeAllConnections()
+  })
+  const repeated: unknown[] = []
+  const next = await listen(({ url }, response) => void response.end(String(repeated.push(url) > 0)))
+  const addresses = [crashing, next].map((server) => `127.0.0.1:${(server.address() as AddressInfo).port}`)
+  const { kv } = connect({ addresses, keepAlive: true, env: {} })
+  await kv.put('first', '')
+  await assert.rejects(kv.put('second', ''), TransportError)
+  await kv.put('third', '')
+  assert.deepEqual(repeated, ['/v1/kv/third'])
+})
