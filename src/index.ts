@@ -9,17 +9,18 @@
  * await agent.stop()
  * ```
  */
-import { type Agent, startAgentOn } from './agent/agent.ts'
+import { startAgentOn } from './agent/agent.ts'
 import { type ConfigSources, loadConfig } from './agent/config/build.ts'
 import { type Level, makeLog, type Sink } from './base/log.ts'
+import type { Agent } from './embedded.ts'
 import { nodeHost } from './host/node.ts'
 
-export type { Agent } from './agent/agent.ts'
 export { ConfigError } from './agent/config/error.ts'
 export { CONSUL_API_VERSION, PROCONSUL_VERSION } from './agent/version.ts'
 export type { LogRecord, Sink } from './base/log.ts'
+export type { Agent, Caller, Methods, Reply } from './embedded.ts'
 export { ConsulError } from './model/errors.ts'
-export type { Args, Caller, Method, Methods, Reply } from './model/rpc.ts'
+export type { Args, Method } from './model/rpc.ts'
 
 export interface AgentOptions {
   /** Dev mode: a single server with all state in memory. The default unless `config.data_dir` is set. */
@@ -55,10 +56,11 @@ export async function startAgent(options: AgentOptions = {}): Promise<Agent> {
   const { config, warnings } = loadConfig(sources)
   level = config.logLevel
   for (const warning of warnings) log.warn(warning)
-  return startAgentOn(config, host, {
+  const agent = await startAgentOn(config, host, {
     reread: (given) => loadConfig({ ...sources, ...(given && { given }) }).config,
     reloaded(fresh) {
       level = fresh.logLevel
     },
   })
+  return agent as Agent
 }
