@@ -108,34 +108,39 @@ Control characters are printed as escapes, and binary values as their size and c
     pointFlag('to', 'The point to compare to, instead of now. Requires -at.'),
   ],
   run: (io, flags, args) =>
-    withHistory(io, flags, async ({ kv }) => {
-      const { recurse = false, stale } = flags
-      const key = keyArgument(args, recurse)
-      const [at, to] = [parsePoint(flags.at), parsePoint(flags.to)]
-      async function read(at: string | undefined): Promise<KVPair[]> {
-        if (recurse) return (await kv.list(key, { at, stale })).value
-        const { value } = await kv.get(key, { at, stale })
-        return value === null ? [] : [value]
-      }
-      async function lastChange(): Promise<[KVPair[], KVPair[]]> {
-        if (recurse || to !== undefined) throw new Error(`-${recurse ? 'recurse' : 'to'} requires -at`)
-        const [latest, previous] = (await kv.history(key, { stale, limit: 2 })).value
-        if (latest === undefined) throw new Error(`No versions exist at: ${showKey(key)}`)
-        if (previous === undefined && latest.CreateIndex !== latest.ModifyIndex) {
-          throw new Error(`The previous version of ${showKey(key)} is not retained: see "consul kv retention"`)
+    withHistory(
+      io,
+      flags,
+      async ({ kv }) => {
+        const { recurse = false, stale } = flags
+        const key = keyArgument(args, recurse)
+        const [at, to] = [parsePoint(flags.at), parsePoint(flags.to)]
+        async function read(at: string | undefined): Promise<KVPair[]> {
+          if (recurse) return (await kv.list(key, { at, stale })).value
+          const { value } = await kv.get(key, { at, stale })
+          return value === null ? [] : [value]
         }
-        const existing = (version?: KVVersion) => (version === undefined || version.Deleted ? [] : [version])
-        return [existing(previous), existing(latest)]
-      }
-      const [before, after] = at === undefined ? await lastChange() : [await read(at), await read(to)]
-      let differs = false
-      for (const [from, current] of paired(before, after)) {
-        const lines = diffLines((from ?? current)!.Key, from, current)
-        if (lines.length > 0) io.out(lines.join('\n'))
-        differs ||= lines.length > 0
-      }
-      if (!differs) io.err('No differences in values or flags.')
-    }),
+        async function lastChange(): Promise<[KVPair[], KVPair[]]> {
+          if (recurse || to !== undefined) throw new Error(`-${recurse ? 'recurse' : 'to'} requires -at`)
+          const [latest, previous] = (await kv.history(key, { stale, limit: 2 })).value
+          if (latest === undefined) throw new Error(`No versions exist at: ${showKey(key)}`)
+          if (previous === undefined && latest.CreateIndex !== latest.ModifyIndex) {
+            throw new Error(`The previous version of ${showKey(key)} is not retained: see "consul kv retention"`)
+          }
+          const existing = (version?: KVVersion) => (version === undefined || version.Deleted ? [] : [version])
+          return [existing(previous), existing(latest)]
+        }
+        const [before, after] = at === undefined ? await lastChange() : [await read(at), await read(to)]
+        let differs = false
+        for (const [from, current] of paired(before, after)) {
+          const lines = diffLines((from ?? current)!.Key, from, current)
+          if (lines.length > 0) io.out(lines.join('\n'))
+          differs ||= lines.length > 0
+        }
+        if (!differs) io.err('No differences in values or flags.')
+      },
+      flags.recurse ? args[0] : undefined,
+    ),
 })
 
 /** Merges two lists that are sorted by key. */

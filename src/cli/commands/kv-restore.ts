@@ -8,6 +8,7 @@ import { command } from '../command.ts'
 import { boolFlag, intFlag, namedFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { counted, showBytes, showKey } from '../kv/display.ts'
+import { exclusionWarnings, readableRules } from '../kv/exclusions.ts'
 import { keyArgument, suggest, withHistory } from '../kv/history-command.ts'
 import { parseAge, parsePoint, pointFlag } from '../kv/point.ts'
 
@@ -32,32 +33,37 @@ Use -recurse to restore all keys with a prefix in one atomic step. Keys that wer
     boolFlag('recurse', 'Restore all keys with the given prefix.'),
   ],
   run: (io, flags, args) =>
-    withHistory(io, flags, async ({ kv }) => {
-      const { recurse = false, 'dry-run': dryRun = false } = flags
-      const key = keyArgument(args, recurse)
-      const at = parsePoint(flags.at)
-      if (at === undefined) throw new Error('Missing -at. "consul kv history" lists the indexes of a key.')
-      const result = await kv.restore(key, { at, recurse, dryRun })
-      const total = result.Created + result.Updated + result.Deleted
-      const point = /^\d+$/.test(at) ? `index ${at}` : at
-      if (total === 0) {
-        io.out(`Nothing to restore: ${showKey(key)} is as it was at ${point}.`)
-        if (!recurse && key.endsWith('/')) io.err('Use -recurse to restore the keys under it.')
-        return
-      }
-      const shown = dryRun ? result.Changes : result.Changes.slice(0, RESTORED_KEYS_SHOWN)
-      for (const { Action, Key } of shown) io.out(`${Action}  ${showKey(Key)}`)
-      if (total > shown.length) io.out(`... and ${total - shown.length} more`)
-      const again = (to: string) => suggest(flags, ['restore', `-at=${to}`, ...(recurse ? ['-recurse'] : [])], key)
-      if (dryRun) {
-        io.out(`Dry run: nothing was written. A restore to ${point} would leave ${tally(result)}.`)
-        // A duration would name a later point by the time that the operator repeats it.
-        io.err(`To restore: ${again(at)}`)
-      } else {
-        io.out(`Success! Restored ${showKey(key)} to ${point}: ${tally(result)}.`)
-        io.err(`To undo this: ${again(String(result.Index - 1))}`)
-      }
-    }),
+    withHistory(
+      io,
+      flags,
+      async ({ kv }) => {
+        const { recurse = false, 'dry-run': dryRun = false } = flags
+        const key = keyArgument(args, recurse)
+        const at = parsePoint(flags.at)
+        if (at === undefined) throw new Error('Missing -at. "consul kv history" lists the indexes of a key.')
+        const result = await kv.restore(key, { at, recurse, dryRun })
+        const total = result.Created + result.Updated + result.Deleted
+        const point = /^\d+$/.test(at) ? `index ${at}` : at
+        if (total === 0) {
+          io.out(`Nothing to restore: ${showKey(key)} is as it was at ${point}.`)
+          if (!recurse && key.endsWith('/')) io.err('Use -recurse to restore the keys under it.')
+          return
+        }
+        const shown = dryRun ? result.Changes : result.Changes.slice(0, RESTORED_KEYS_SHOWN)
+        for (const { Action, Key } of shown) io.out(`${Action}  ${showKey(Key)}`)
+        if (total > shown.length) io.out(`... and ${total - shown.length} more`)
+        const again = (to: string) => suggest(flags, ['restore', `-at=${to}`, ...(recurse ? ['-recurse'] : [])], key)
+        if (dryRun) {
+          io.out(`Dry run: nothing was written. A restore to ${point} would leave ${tally(result)}.`)
+          // A duration would name a later point by the time that the operator repeats it.
+          io.err(`To restore: ${again(at)}`)
+        } else {
+          io.out(`Success! Restored ${showKey(key)} to ${point}: ${tally(result)}.`)
+          io.err(`To undo this: ${again(String(result.Index - 1))}`)
+        }
+      },
+      flags.recurse ? args[0] : undefined,
+    ),
 })
 
 function tally({ Created, Updated, Deleted }: KVRestore): string {
@@ -97,10 +103,11 @@ Set the rule for a prefix, or with / for the whole store. It replaces all limits
 
     $ consul kv retention -versions=20 -age=30d -bytes=1GiB app/
 
-Keep no history under one prefix, or remove a rule:
+Remove a rule:
 
-    $ consul kv retention -versions=1 app/secrets/
-    $ consul kv retention -delete app/`,
+    $ consul kv retention -delete app/
+
+-versions=1 excludes a prefix from a wider rule. A tree that contains such a prefix cannot be restored as a whole, so keep secrets beside the trees that you may need to restore, not inside them. -versions also limits how far back a tree can be restored: as far as its busiest key.`,
   flags: [
     ...ALL_HTTP_FLAGS,
     namedFlag('age', 'duration', 'How long a version is kept after it was replaced, such as 12h or 30d.'),
@@ -119,7 +126,14 @@ Keep no history under one prefix, or remove a rule:
       const name = prefix === '' ? 'all keys' : `prefix: ${showKey(prefix)}`
       if (sets) {
         await kv.retention.set(prefix, limits)
-        return io.out(`Success! Set the retention for ${name}`)
+        io.out(`Success! Set the retention for ${name}`)
+        const rules = await readableRules(kv)
+        for (const line of exclusionWarnings(
+          rules,
+          rules.find(({ Prefix }) => Prefix === prefix),
+        ))
+          io.err(line)
+        return
       }
       if (flags.delete) {
         if (!(await kv.retention.delete(prefix))) throw new Error(`No retention rule exists for ${name}`)
@@ -128,6 +142,7 @@ Keep no history under one prefix, or remove a rule:
       const rules = rulesFor(prefix, (await kv.retention.list({ stale: flags.stale })).value)
       if (rules.length > 0) io.out(ruleTable(rules))
       else io.err(`No history is kept. To keep some: ${suggest(flags, ['retention', '-versions=20'], prefix)}`)
+      for (const line of exclusionWarnings(rules)) io.err(line)
     }),
 })
 

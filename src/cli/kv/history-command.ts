@@ -4,9 +4,18 @@ import { withAgent } from '../client.ts'
 import type { Io } from '../command.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { escapeText, shellWord } from './display.ts'
+import { excludedIn, readableRules } from './exclusions.ts'
 
-/** Runs `action` with a client. An error that it throws is printed, and gives exit code 1. */
-export function withHistory(io: Io, flags: HttpFlagValues, action: (consul: Consul) => Promise<void>): Promise<number> {
+/**
+ * Runs `action` with a client. An error that it throws is printed, and gives exit code 1.
+ * @param tree the argument of a recursive command
+ */
+export function withHistory(
+  io: Io,
+  flags: HttpFlagValues,
+  action: (consul: Consul) => Promise<void>,
+  tree?: string,
+): Promise<number> {
   return withAgent(io, flags, '', async (consul) => {
     try {
       await action(consul)
@@ -15,6 +24,11 @@ export function withHistory(io: Io, flags: HttpFlagValues, action: (consul: Cons
       if (!(error instanceof Error) || error instanceof TypeError) throw error
       // The agent's messages may quote keys.
       io.err(`Error! ${escapeText(error instanceof ApiError ? reasonOf(error) : error.message)}`)
+      if (error instanceof HistoryGoneError && tree !== undefined) {
+        const excluded = excludedIn(tree.replace(/^\//, ''), await readableRules(consul.kv))
+        if (excluded !== '')
+          io.err(`Hint: no history is kept for ${excluded}. Name the other keys and prefixes of the tree one by one.`)
+      }
       return 1
     }
   })

@@ -31,6 +31,25 @@ suite('the commands for the KV history', { timeout: 300_000 }, () => {
     )
   })
 
+  test('a prefix without history is named when its rule is set, listed, and in the way of a restore', async () => {
+    const warning = /^Warning: no history is kept for shop\/secrets\/, so shop\/ cannot be restored/
+    assert.equal((await cli('retention -versions=20 shop/')).err, '')
+    assert.match((await cli('retention -versions=1 shop/secrets/')).err, warning)
+    assert.match((await cli('retention -versions=30 shop/')).err, warning)
+    assert.match((await cli('retention')).err, warning)
+    assert.equal((await cli('retention -versions=5 shop/cart/')).err, '')
+    await cluster.consul.kv.put('shop/cart/size', '1')
+    const at = await indexOf('shop/cart/size')
+    await cluster.consul.kv.delete('shop/', { recurse: true })
+    for (const command of ['restore', 'diff']) {
+      assert.match(
+        (await cli(`${command} -at=${at} -recurse shop/`)).err,
+        /\nHint: no history is kept for shop\/secrets/,
+      )
+    }
+    assert.match((await cli(`restore -at=${at} -recurse shop/cart/`)).out, /1 key created/)
+  })
+
   test('history names the author, and its suggestion undoes an overwrite', async () => {
     const { kv } = cluster.consul
     const { token, accessor } = await cluster.token('key_prefix "app/" { policy = "write" }', 'deploy job')

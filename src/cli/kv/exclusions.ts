@@ -1,0 +1,34 @@
+/** A retention rule of one version keeps no history, so no tree that contains its prefix can be read or restored. */
+import type { KV, KVRetentionRule } from '../../api/index.ts'
+import { showKey } from './display.ts'
+
+const excludes = ({ Versions }: KVRetentionRule) => Versions === 1
+const isBelow = (prefix: string, tree: string) => prefix !== tree && prefix.startsWith(tree)
+const treeName = (prefix: string) => (prefix === '' ? 'the whole store' : showKey(prefix))
+
+/** The rules; none if the token may not read them. */
+export async function readableRules(kv: KV): Promise<KVRetentionRule[]> {
+  return kv.retention.list().then(
+    ({ value }) => value,
+    () => [],
+  )
+}
+
+/** @returns the prefixes without history inside a tree, as a list; "" if there are none */
+export function excludedIn(tree: string, rules: readonly KVRetentionRule[]): string {
+  const found = rules.filter((rule) => excludes(rule) && isBelow(rule.Prefix, tree))
+  return found.map(({ Prefix }) => showKey(Prefix)).join(', ')
+}
+
+/** @param changed limits the warnings to the trees that the rule for this prefix affects */
+export function exclusionWarnings(rules: readonly KVRetentionRule[], changed?: KVRetentionRule): string[] {
+  const isAffected = (tree: KVRetentionRule) =>
+    changed === undefined || changed === tree || (excludes(changed) && isBelow(changed.Prefix, tree.Prefix))
+  return rules
+    .filter((rule) => !excludes(rule) && isAffected(rule))
+    .flatMap(({ Prefix }) => {
+      const excluded = excludedIn(Prefix, rules)
+      if (excluded === '') return []
+      return `Warning: no history is kept for ${excluded}, so ${treeName(Prefix)} cannot be restored, compared or read at an earlier point as a whole, only its other keys and prefixes one by one. To avoid that, move the keys without history out of it, and delete their rule.`
+    })
+}
