@@ -30,15 +30,7 @@ export function command<const Flags extends readonly Flag[]>(spec: {
         const { flagUsage } = await import('./help.ts')
         for (const error of parsed.errors) io.err(error)
         io.err(flagUsage(spec.flags))
-        const unknown = /^flag provided but not defined: -(.+)$/.exec(parsed.errors[0] ?? '')?.[1]
-        if (unknown !== undefined) {
-          const { nearestName } = await import('../base/nearest.ts')
-          const suggestion = nearestName(
-            unknown,
-            spec.flags.map(({ name }) => name),
-          )
-          if (suggestion !== undefined) io.err(`Did you mean -${suggestion}?`)
-        }
+        await suggestFlag(io, spec.flags, parsed.errors[0])
         if (spec.parseErrorPrefix !== undefined)
           for (const error of parsed.errors) io.err(`${spec.parseErrorPrefix}: ${error}`)
         return 1
@@ -46,6 +38,18 @@ export function command<const Flags extends readonly Flag[]>(spec: {
       return spec.run(io, parsed.values, parsed.rest, help)
     },
   }
+}
+
+/** Names the nearest flag after the parse error of an unknown one. */
+export async function suggestFlag(io: Io, flags: readonly Flag[], error = ''): Promise<void> {
+  const unknown = /^flag provided but not defined: -(.+)$/.exec(error)?.[1]
+  if (unknown === undefined) return
+  const { nearestName } = await import('../base/nearest.ts')
+  const suggestion = nearestName(
+    unknown,
+    flags.map(({ name }) => name),
+  )
+  if (suggestion !== undefined) io.err(`Did you mean -${suggestion}?`)
 }
 
 /** Defines a command that only groups subcommands: it prints its help to stderr and fails. */

@@ -1,4 +1,5 @@
 /** Parses JSON that the user gives to a command. Syntax errors have the texts of Go's decoder, as in Consul. */
+import { lookalikeRemedy } from '../base/lookalikes.ts'
 import { bytesFromText } from '../base/text.ts'
 import { JsonError, parseWholeJson } from '../wire/json/parse.ts'
 
@@ -12,7 +13,12 @@ export function parseJsonInput(text: string, reviver?: Reviver): unknown {
   try {
     return parse(text, reviver)
   } catch (error) {
-    parseWholeJson(bytesFromText(text))
+    try {
+      parseWholeJson(bytesFromText(text))
+    } catch (goError) {
+      if (!(goError instanceof JsonError) || goError.at === undefined) throw goError
+      throw new JsonError(goError.message + lookalikeRemedy(text[goError.at]), goError.at)
+    }
     throw error
   }
 }

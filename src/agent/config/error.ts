@@ -9,8 +9,11 @@ export type ConfigErrorCode = 'help' | 'flags' | 'refused'
 export class ConfigError extends Error {
   override name = 'ConfigError'
   readonly code: ConfigErrorCode
-  constructor(message: string, code: ConfigErrorCode = 'refused') {
+  /** The refused key, if the command has a remedy for it. */
+  readonly key: string | undefined
+  constructor(message: string, code: ConfigErrorCode = 'refused', key?: string) {
     super(message)
+    this.key = key
     this.code = code
   }
 }

@@ -7,6 +7,7 @@ import { readdirSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { getSystemErrorMap } from 'node:util'
 import { textOfFile } from '../../base/file-text.ts'
 import { HclBlocks, HclError, parseHcl, positionOf } from '../../base/hcl/hcl.ts'
+import { lookalikeRemedy } from '../../base/lookalikes.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { trimTrailing } from '../../base/trim.ts'
 import { JsonError, parseWholeJson } from '../../wire/json/parse.ts'
@@ -96,8 +97,9 @@ function parseConfigJson(text: string): unknown {
       parseWholeJson(bytesFromText(text))
     } catch (goError) {
       // Prefer Go's error message, which is what users search for.
-      if (goError instanceof JsonError) throw new JsonError(`At ${positionIn(text, goError.at)}: ${goError.message}`)
-      throw goError
+      if (!(goError instanceof JsonError)) throw goError
+      const { at = text.length, message } = goError
+      throw new JsonError(`At ${positionIn(text, at)}: ${message}${lookalikeRemedy(text[at])}`)
     }
     throw new JsonError(reasonOf(error))
   }

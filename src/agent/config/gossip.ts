@@ -70,7 +70,8 @@ function withTuning(read: GossipReader, key: string, base: MemberlistConfig): Me
 function readKey(text: string): Uint8Array | undefined {
   if (text === '') return undefined
   const key = new Uint8Array(Buffer.from(text, 'base64'))
-  if (!isKeySize(key.length)) throw new ConfigError('encrypt has invalid key: key size must be 16, 24 or 32 bytes')
+  if (!isKeySize(key.length))
+    throw new ConfigError('encrypt has invalid key: key size must be 16, 24 or 32 bytes', 'refused', 'encrypt')
   return key
 }
 

@@ -77,14 +77,18 @@ function checkNames({ config, warnings, disk }: Validation): void {
 }
 
 function checkDataDir(dataDir: string, disk: ConfigDisk): void {
-  if (dataDir === '') throw new ConfigError('data_dir cannot be empty')
+  if (dataDir === '') throw new ConfigError('data_dir cannot be empty', 'refused', 'data_dir')
   let kind: ReturnType<ConfigDisk['kind']>
   try {
     kind = disk.kind(dataDir)
   } catch (problem) {
-    throw new ConfigError(`Error getting info on data_dir: stat ${dataDir}: ${reasonOf(problem)}`)
+    throw new ConfigError(
+      `Error getting info on data_dir: stat ${dataDir}: ${reasonOf(problem)}`,
+      'refused',
+      'data_dir',
+    )
   }
-  if (kind === 'file') throw new ConfigError(`data_dir ${quoteGo(dataDir)} is not a directory`)
+  if (kind === 'file') throw new ConfigError(`data_dir ${quoteGo(dataDir)} is not a directory`, 'refused', 'data_dir')
 }
 
 function checkMode(config: RuntimeConfig): void {
@@ -180,7 +184,7 @@ function checkSegments(settings: Settings): void {
 function checkKeys({ settings }: Validation): void {
   const encrypt = settingAt(settings, 'encrypt')
   if (typeof encrypt === 'string' && !BASE64.test(encrypt)) {
-    throw new ConfigError('encrypt has invalid key: illegal base64 data')
+    throw new ConfigError('encrypt has invalid key: illegal base64 data', 'refused', 'encrypt')
   }
 }
 

@@ -7,6 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
+import { joinRemedy } from '../../model/join-remedy.ts'
 import { isDiscovery } from '../config/auto-join.ts'
 import type { JoinConfig } from '../config/runtime.ts'
 import { redactAddress } from '../config/secrets.ts'
@@ -54,7 +55,8 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
       return joined
     } catch (error) {
       const reason = messageOf(error)
-      host.log.warn(`(${area}) couldn't join`, { number_of_nodes: 0, error: reason })
+      const remedy = joinRemedy(reason)
+      host.log.warn(`(${area}) couldn't join`, { number_of_nodes: 0, error: reason, ...(remedy && { remedy }) })
       throw new ConsulError('refused', reason)
     }
   }

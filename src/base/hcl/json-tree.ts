@@ -3,6 +3,7 @@
  * parser: commas may be missing or extra, strings may contain tabs, and keys may repeat. Input after the first object
  * is ignored.
  */
+import { lookalikeRemedy } from '../lookalikes.ts'
 import type { Pace, Slices } from '../slices.ts'
 import { HCL_DEPTH_MAX, ITEM_UNITS, type Item, type Literal, type Node } from './parse.ts'
 import { HclError, type Position, type TokenType } from './tokens.ts'
@@ -49,7 +50,7 @@ class Reader {
     this.#end = start + this.#token.length
     if (this.#token === '' && start < this.#text.length) {
       const found = this.#text[start] === '"' ? 'unterminated string' : this.#text.slice(start, start + 1)
-      throw new HclError(this.#position, `unexpected ${found}`)
+      throw new HclError(this.#position, `unexpected ${found}${lookalikeRemedy(this.#text[start])}`)
     }
   }
 

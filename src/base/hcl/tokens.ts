@@ -3,6 +3,7 @@
  * error is reported, as in hashicorp/hcl v1.0.0 (hcl/scanner). See parse.ts for the grammar and literals.ts for
  * decoding.
  */
+import { lookalikeRemedy } from '../lookalikes.ts'
 import { trimTrailing } from '../trim.ts'
 
 export type TokenType =
@@ -58,6 +59,7 @@ const HEREDOC = /<<-?[\p{L}\p{Nd}_]*/uy
 const ESCAPE = /\\(?:[abfnrtv\\"]|[0-7]{3}|x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8})/y
 /** Characters that HCL forbids. A lone surrogate stands for an invalid UTF-8 byte. */
 const FORBIDDEN = /[\0\uE123]|\p{Surrogate}/u
+const CURLY_QUOTE = /[\u201c\u201d]/
 const PUNCTUATION: Record<string, TokenType> = {
   '[': 'LBRACK',
   ']': 'RBRACK',
@@ -138,7 +140,7 @@ export class Tokens {
     this.#at += text.codePointAt(start)! > 0xffff ? 2 : 1
     const type = PUNCTUATION[char]
     if (type !== undefined) return type
-    this.#reportError(start, 'illegal char')
+    this.#reportError(start, `illegal char${lookalikeRemedy(char)}`)
     return 'ILLEGAL'
   }
 
@@ -155,12 +157,14 @@ export class Tokens {
   /** A string ends at the first quote outside `${...}`. Line breaks are allowed only inside `${...}`. */
   #string(): TokenType {
     const text = this.#text
+    const start = this.#at
     let braces = 0
     this.#at += 1
     for (;;) {
       const char = text[this.#at]
       if (char === undefined || (char === '\n' && braces === 0)) {
-        this.#reportError(this.#at, 'literal not terminated')
+        const quote = CURLY_QUOTE.exec(text.slice(start, this.#at))?.[0]
+        this.#reportError(this.#at, `literal not terminated${lookalikeRemedy(quote)}`)
         if (char !== undefined) this.#at += 1
         return 'STRING'
       }

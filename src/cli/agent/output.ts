@@ -2,6 +2,7 @@
  * Output of `consul agent`: the startup banner, and the log in Consul's text or JSON format. Log lines are buffered
  * until the banner has been printed. Sources of the formats: hashicorp/go-hclog (intlogger.go), Consul's command/agent.
  */
+import { joinHostPort, socketPath } from '../../base/host-port.ts'
 import type { Level, Sink } from '../../base/log.ts'
 import { jsonLine, textLine } from '../../base/log-lines.ts'
 
@@ -21,6 +22,7 @@ export interface BannerInfo {
   /** The advertised address. */
   clusterAddr: string
   ports: { http: number; https: number; grpc: number; grpcTls: number; dns: number; serfLan: number; serfWan: number }
+  uiUrl?: string
   gossipEncrypted: boolean
   autoEncrypt: boolean
   acl: { enabled: boolean; defaultPolicy: string }
@@ -85,6 +87,24 @@ export function makeAgentOutput(options: {
   }
 }
 
+type Scheme = 'http' | 'https'
+
+/** The address of the web UI for a browser on this machine. Undefined if it is off, or has no fixed TCP port. */
+export function uiUrlOf(config: {
+  ui: { enabled: boolean; contentPath: string }
+  ports: Record<Scheme, number>
+  addresses: Record<Scheme, readonly string[]>
+}): string | undefined {
+  if (!config.ui.enabled) return undefined
+  for (const scheme of ['http', 'https'] as const) {
+    const bound = config.addresses[scheme].find((address) => socketPath(address) === undefined)
+    if (bound === undefined || config.ports[scheme] <= 0) continue
+    const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[bound] ?? bound
+    return `${scheme}://${joinHostPort(host, config.ports[scheme])}${config.ui.contentPath}`
+  }
+  return undefined
+}
+
 const LABEL_WIDTH = 18
 
 export function bannerLines(info: BannerInfo): string[] {
@@ -114,6 +134,7 @@ export function bannerLines(info: BannerInfo): string[] {
       'Internal RPC TLS',
       `${incoming(rpc)}, ${outgoing(rpc)} (Verify Hostname: ${rpc.VerifyServerHostname}), ${version(rpc)}`,
     ],
+    ...(info.uiUrl === undefined ? [] : [['Web UI', info.uiUrl] as const]),
   ]
   return rows.map(([label, value]) => `${label.padStart(LABEL_WIDTH)}: ${value}`)
 }

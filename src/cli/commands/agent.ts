@@ -21,10 +21,11 @@ import { isWindows } from '../../host/process/platform/os.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
 import { type RunningAgent, runLifecycle } from '../agent/lifecycle.ts'
 import { type LogFile, openLogFile } from '../agent/log-file.ts'
-import { type AgentOutput, type BannerInfo, makeAgentOutput } from '../agent/output.ts'
+import { type AgentOutput, type BannerInfo, makeAgentOutput, uiUrlOf } from '../agent/output.ts'
+import { KEY_REMEDIES, startRemedy } from '../agent/start-remedies.ts'
 import { openSyslog } from '../agent/syslog.ts'
 import { makeWatchManager } from '../agent/watch-manager.ts'
-import type { Command, Io } from '../command.ts'
+import { type Command, type Io, suggestFlag } from '../command.ts'
 import { logLosses } from '../output-queue.ts'
 
 const agent: Command = {
@@ -98,6 +99,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
   onSignals(['SIGUSR1'], () => void showMetrics(io, latestMetrics))
   onSignals(['SIGHUP'], logWriters.reopen)
   if (process.pid === 1) (await import('../../host/process/reap.ts')).reapIfPid1()
+  let remedy: string | undefined
   return runLifecycle({
     log: host.log,
     leaveOn: { SIGINT: !config.skipLeaveOnInterrupt, SIGTERM: config.leaveOnTerminate },
@@ -150,6 +152,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
       } catch (error) {
         // The log is buffered until the banner is printed, so print the error directly.
         if (!bannerShown) io.err(`==> ${messageOf(error)}`)
+        remedy = startRemedy(error, config.ports)
         throw error
       }
     },
@@ -160,7 +163,11 @@ async function run(io: Io, argv: string[]): Promise<number> {
     },
     onSignal: (handler) => void onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], handler),
     after: (ms, callback) => host.wake(host.now() + ms, callback),
-  }).finally(skipLookupsAtExit)
+  }).finally(() => {
+    // Last, where the log does not hide it.
+    printHint(io, remedy)
+    skipLookupsAtExit()
+  })
 }
 
 /**
@@ -198,7 +205,13 @@ async function reportConfigError(io: Io, error: unknown): Promise<number> {
     io.err(flagUsage(AGENT_FLAGS))
   }
   if (code !== 'help') io.err(`==> ${code === 'flags' ? 'error parsing flags: ' : ''}${messageOf(error)}`)
+  if (code === 'flags') await suggestFlag(io, AGENT_FLAGS, messageOf(error))
+  if (error instanceof ConfigError) printHint(io, KEY_REMEDIES[error.key ?? ''])
   return 1
+}
+
+function printHint(io: Io, remedy: string | undefined): void {
+  if (remedy !== undefined) io.err(`Hint: ${remedy}.`)
 }
 
 const wallClock = makeWallClock()
@@ -256,6 +269,7 @@ function showBanner(
     clientAddrs: config.clientAddrs,
     clusterAddr: config.advertiseAddr,
     ports: config.ports,
+    uiUrl: uiUrlOf(config),
     gossipEncrypted: config.gossip.key !== undefined,
     autoEncrypt: debugConfig.AutoEncryptTLS === true || debugConfig.AutoEncryptAllowTLS === true,
     acl: {

@@ -1,5 +1,6 @@
 /** `consul join`: joins the agent to a cluster. */
 import { messageOf } from '../../base/message-of.ts'
+import { joinRemedy } from '../../model/join-remedy.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
@@ -28,6 +29,8 @@ const join: Command = command({
           joined += 1
         } catch (error) {
           io.err(`Error joining address '${address}': ${messageOf(error)}`)
+          const remedy = joinRemedy(messageOf(error))
+          if (remedy !== undefined) io.err(`Hint: ${remedy}.`)
         }
       }
       if (joined === 0) {

@@ -4,7 +4,16 @@ import { systemErrorMessage } from '../../base/errno.ts'
 import { joinHostPort, socketPath } from '../../base/host-port.ts'
 import type { Address } from '../host.ts'
 
-/** @throws an error that names the network, the address and the reason */
+export class ListenError extends Error {
+  /** Undefined for a Unix socket. */
+  readonly port: number | undefined
+  constructor(message: string, port: number | undefined, cause: unknown) {
+    super(message, { cause })
+    this.port = port
+  }
+}
+
+/** @throws ListenError that names the network, the address and the reason */
 export async function withListenError<T>(
   network: 'udp' | 'tcp' | 'unix',
   at: Address,
@@ -14,6 +23,7 @@ export async function withListenError<T>(
     return await listening
   } catch (error) {
     const where = socketPath(at.host) ?? joinHostPort(at.host, at.port)
-    throw new Error(`listen ${network} ${where}: bind: ${systemErrorMessage(error)}`, { cause: error })
+    const message = `listen ${network} ${where}: bind: ${systemErrorMessage(error)}`
+    throw new ListenError(message, network === 'unix' ? undefined : at.port, error)
   }
 }

@@ -193,7 +193,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     const route = router.find(path)
     if (route !== undefined) return respond(request, route, path, query)
     if (router.wantsSlash(path)) return redirect(request, `${path}/`, query)
-    return uiResponse(request, path) ?? withHeaders(withoutRoute(path))
+    return uiResponse(request, path) ?? withHeaders(withoutRoute(path, options.ui !== undefined))
   }
 
   function uiResponse(request: HttpRequest, path: string): HttpResponse | Promise<HttpResponse> | undefined {
@@ -413,9 +413,12 @@ function logRequest(log: Log, request: HttpRequest, latency: string): void {
   })
 }
 
-function withoutRoute(path: string): HttpResponse {
+const UI_DISABLED = 'the web UI is disabled on this agent: start it with -ui, or set ui_config { enabled = true }'
+
+function withoutRoute(path: string, hasUi: boolean): HttpResponse {
   if (path === '/') return { status: 200, headers: ['Content-Type', 'text/plain; charset=utf-8'], body: 'Consul Agent' }
-  const reason = path.includes('/v1/') ? 'not a recognized HTTP API endpoint' : "the HTTP API is below '/v1/'"
+  const elsewhere = !hasUi && /^\/ui(\/|$)/.test(path) ? UI_DISABLED : "the HTTP API is below '/v1/'"
+  const reason = path.includes('/v1/') ? 'not a recognized HTTP API endpoint' : elsewhere
   const headers = ['Content-Type', 'text/plain; charset=utf-8']
   return { status: 404, headers, body: `Invalid URL path: ${reason}\n` }
 }

@@ -180,6 +180,7 @@ describe('consul agent -dev', () => {
       '             HTTPS TLS: Verify Incoming: false, Verify Outgoing: false, Min Version: TLSv1_2',
       '              gRPC TLS: Verify Incoming: false, Min Version: TLSv1_2',
       '      Internal RPC TLS: Verify Incoming: false, Verify Outgoing: false (Verify Hostname: false), Min Version: TLSv1_2',
+      '                Web UI: http://127.0.0.1:<http>/ui/',
       '',
       '==> Log data will now stream in as it occurs:',
       '',
@@ -211,6 +212,7 @@ describe('consul agent -dev', () => {
       const banner = (lines: string[]) =>
         lines
           .slice(0, lines.findIndex((line) => line.includes('Log data')) + 2)
+          .filter((line) => !line.includes('Web UI: '))
           .map((line) => line.replace(/(?<=Build Date: |gRPC: |gRPC-TLS: )[^,]*/g, '<own>'))
       assert.deepEqual(banner(ours), banner(theirs))
       // Consul logs from several goroutines, so the order and the last line vary.
@@ -499,6 +501,7 @@ describe('agent shutdown', () => {
             `listen tcp 127\\.0\\.0\\.1:${agent.ports.server}: bind: address already in use"`,
         ),
       )
+      assert.match(second.output(), /^Hint: another process.* with -server-port or ports\.server\.$/m)
     } finally {
       await agent.kill()
     }
