@@ -20,6 +20,8 @@ const NEVER_SAMPLED = /^(retention |unreadable |load |PUT \/v1\/agent\/(service|
 const ALWAYS = [
   /^PUT \/v1\/catalog\/register \| body\.Service\.Proxy\.Config\.k \| nested .* narrow$/,
   /^retention GET \/v1\/health\/service\/ \| path .* anonymous$/,
+  /^unreadable PUT \/v1\/txn .* anonymous$/,
+  /^load (tiny chunks|unfinished HTTP\/2 bodies|unread HTTP\/1.1 responses)$/,
 ]
 
 const OPTIONS: SuiteOptions = {

@@ -71,3 +71,8 @@ test('cleanPath removes empty and dot segments', () => {
     }),
   )
 })
+
+test('a query in a message is sorted, and cut off if it is long', () => {
+  assert.equal(parseQuery('b=%C3%A9&a=1+2')!.encode(), 'a=1+2&b=%C3%A9')
+  assert.equal(parseQuery(`b=1&a=${'x'.repeat(100_000)}`)!.encode(), `a=${'x'.repeat(16_382)}`)
+})

@@ -14,6 +14,7 @@ const PLUS = 0x2b
 const SEPARATOR = /[&;]/
 /** The limit of current Go releases. */
 export const PARAMETERS_MAX = 10_000
+const ENCODED_CHARS_MAX = 16 << 10
 
 export class Params {
   readonly #names: string[]
@@ -45,13 +46,17 @@ export class Params {
     return value === '' ? new Params(names, values) : new Params([...names, name], [...values, value])
   }
 
-  /** Encodes as a query string, sorted by name. */
+  /** Encodes as a query string for a message: sorted by name, and cut off at `ENCODED_CHARS_MAX`. */
   encode(): string {
-    return this.#names
+    const sorted = this.#names
       .map((name, at) => ({ name, value: this.#values[at]! }))
       .sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)))
-      .map(({ name, value }) => `${escapeQuery(name)}=${escapeQuery(value)}`)
-      .join('&')
+    let query = ''
+    for (const { name, value } of sorted) {
+      if (query.length > ENCODED_CHARS_MAX) break
+      query += `&${[name, value].map((text) => escapeQuery(text.slice(0, ENCODED_CHARS_MAX))).join('=')}`
+    }
+    return query.slice(1, 1 + ENCODED_CHARS_MAX)
   }
 }
 
