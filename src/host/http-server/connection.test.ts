@@ -1,4 +1,4 @@
-/** Request timeouts: a size-limited body has a total timeout, a streamed body only an idle timeout. */
+/** HTTP/1 connections on a fake socket. A size-limited body has a total timeout, a streamed body only an idle timeout. */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -11,7 +11,7 @@ import type { ListenerState } from './listener-state.ts'
 const TIMEOUT_SWEEPS = 10
 
 /** A connection with a fake socket and manually triggered timeout sweeps. */
-function connection(bytesMax: number, handle: HttpHandler) {
+function connection(bytesMax: number, handle: HttpHandler, now = () => 0) {
   const listener: ListenerState = {
     handle,
     bodyBytesMax: () => bytesMax,
@@ -20,6 +20,7 @@ function connection(bytesMax: number, handle: HttpHandler) {
     headBytesMax: 1000,
     reportLimit() {},
     contain: (_, error) => assert.ifError(error),
+    now,
     sweeps: 1,
     closing: false,
   }
@@ -87,4 +88,16 @@ suite('request timeouts', () => {
     }
     assert.match(client.written(), /^HTTP\/1\.1 408 /)
   })
+})
+
+test('slow pipelined requests yield to the event loop after a few', async () => {
+  let now = 0
+  const beforeNextTick = Promise.withResolvers<number>()
+  const handle = () => {
+    if (now === 0) setImmediate(() => beforeNextTick.resolve(now / 2))
+    now += 2
+    return { status: 200, headers: [] }
+  }
+  await connection(0, handle, () => now).send('GET / HTTP/1.1\r\nHost: x\r\n\r\n'.repeat(20))
+  assert.equal(await beforeNextTick.promise, 4)
 })

@@ -48,6 +48,7 @@ export async function openConnections(
     connections: new Set(),
     transfers,
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
+    now: () => performance.now(),
     sweeps: 1,
     closing: false,
   }

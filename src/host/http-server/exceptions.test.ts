@@ -46,6 +46,7 @@ function listen(protocol: 'HTTP/1' | 'HTTP/2') {
     reportLimit: IGNORE_LIMITS,
     contain: (scope, error) => void contained.push(`${scope}: ${error}`),
     headBytesMax: 1000,
+    now: () => 0,
     sweeps: 1,
     closing: false,
   }

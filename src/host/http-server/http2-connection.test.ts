@@ -43,6 +43,7 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
   const reported: string[] = []
   const { transfers, tick: tickBudgets } = manualTransfers('HTTP', limits, reported)
   const requests: HttpRequest[] = []
+  const clock = { now: 0 }
   const listener: ListenerState = {
     handle(request) {
       requests.push(request)
@@ -54,6 +55,7 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),
     contain: (_, error) => assert.ifError(error),
+    now: () => clock.now,
     sweeps: 1,
     closing: false,
   }
@@ -86,6 +88,7 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
   return {
     connection,
     listener,
+    clock,
     tickBudgets,
     socket,
     reported,
@@ -235,6 +238,18 @@ suite('limits', () => {
     assert.deepEqual(
       writes.map(({ length }) => length),
       [100, 100, 50],
+    )
+  })
+
+  test('fewer slow requests share a tick', async (t) => {
+    const { exchange, clock } = await connect(t, () => {
+      clock.now += 2
+      return ok()
+    })
+    const writes = await exchange(...times(7, (i) => get(2 * i + 1)))
+    assert.deepEqual(
+      writes.map(({ length }) => length),
+      [3, 3, 1],
     )
   })
 

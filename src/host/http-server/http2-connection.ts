@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import { guarded } from '../../base/containment.ts'
 import type { Transfer } from '../../base/transfer-budget.ts'
-import type { Millis } from '../../base/units.ts'
+import type { Instant, Millis } from '../../base/units.ts'
 import { type ConnectionError, ERROR } from '../../wire/http2/errors.ts'
 import type { RequestHead } from '../../wire/http2/messages.ts'
 import { ServerSession, type SessionHandler } from '../../wire/http2/session.ts'
@@ -17,7 +17,7 @@ import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
 import { Exchange, type ExchangeOwner, WINDOW_BYTES } from './http2-exchange.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import type { ListenerState, ServerConnection } from './listener-state.ts'
+import { type ListenerState, type ServerConnection, TURN_MS } from './listener-state.ts'
 
 /** Maximum concurrent streams per connection, as in Go's server. */
 const STREAMS_MAX = 250
@@ -71,6 +71,7 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   /** The socket is paused, and the session may have unread frames. */
   #paused = false
   #framesThisTick = 0
+  #turnEndsAt: Instant = 0
   /** The stream whose header block was incomplete at the last sweep, and the sweep that first saw it. */
   #pendingHeaders = { id: 0, since: 0 }
   /** The value of `listener.sweeps` when we closed our side; 0 before. */
@@ -220,9 +221,11 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   }
 
   #readFrames(): void {
-    const { session } = this
+    const { session, listener } = this
     this.scheduleFlush()
+    if (this.#framesThisTick === 0) this.#turnEndsAt = listener.now() + TURN_MS
     while (this.#framesThisTick < FRAMES_PER_TICK_MAX && session.queuedFrameBytes < QUEUED_FRAME_BYTES_MAX) {
+      if (this.#framesThisTick > 0 && listener.now() >= this.#turnEndsAt) break
       if (!session.readFrame()) return this.#setPaused(false)
       this.#framesThisTick += 1
     }

@@ -2,7 +2,11 @@
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Transfers } from '../../base/transfers.ts'
+import type { Instant, Millis } from '../../base/units.ts'
 import type { HttpHandler } from '../host.ts'
+
+/** A connection that has started requests for this long leaves its further ones to the next event loop tick. */
+export const TURN_MS: Millis = 5
 
 /** A connection, as seen by its listener. */
 export interface ServerConnection {
@@ -27,6 +31,7 @@ export interface ListenerState {
   readonly transfers: Transfers
   readonly reportLimit: ReportLimit
   readonly contain: Contain
+  readonly now: () => Instant
   /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
   /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */

@@ -71,6 +71,7 @@ function listen(handle: HttpHandler) {
     connections: new Set(),
     headBytesMax: MB,
     contain: (_, error) => assert.ifError(error),
+    now: () => 0,
     sweeps: 1,
     closing: false,
   }
