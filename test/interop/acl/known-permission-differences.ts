@@ -54,14 +54,6 @@ export const OWN_EXPLANATIONS: readonly KnownDifference[] = [
     },
   },
   {
-    request: /^GET \/v1\/operator\/usage/,
-    reason: 'the indexes differ, and the body includes the index',
-    applies: (ours, theirs) => {
-      const usage = ({ status, body }: RawResponse) => `${status} ${body.toString().split('"Index"')[0]}`
-      return usage(ours) === usage(theirs)
-    },
-  },
-  {
     request: /^GET \/v1\/internal\/ui\/gateway-intentions/,
     reason: 'Consul returns only the first of the intentions without IDs, which are those in config entries',
     applies: (ours, theirs) => ours.status === 200 && theirs.status === 200 && ours.body.length > theirs.body.length,
