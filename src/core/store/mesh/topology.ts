@@ -47,11 +47,27 @@ type Links = Map<string, TopologySource>
 
 /** The inputs for authorizing connections in one direction. */
 interface IntentionRules {
-  /** The service's intentions in that direction, highest precedence first. */
-  intentions: readonly Intention[]
-  /** The intention field that names the other service. */
-  end: 'SourceName' | 'DestinationName'
+  /** The intention that decides, by the name of the other service. `WILDCARD` stands for all that are not listed. */
+  deciding: ReadonlyMap<string, Intention>
   defaultAllow: boolean
+}
+
+/**
+ * @param intentions the service's intentions in one direction, highest precedence first
+ * @param end the field that names the other service
+ */
+function rulesOf(
+  intentions: readonly Intention[] | null | undefined,
+  end: 'SourceName' | 'DestinationName',
+  defaultAllow: boolean,
+): IntentionRules {
+  const deciding = new Map<string, Intention>()
+  for (const row of intentions ?? []) {
+    if (row.SourcePeer !== '' || deciding.has(row[end])) continue
+    deciding.set(row[end], row)
+    if (row[end] === WILDCARD) break
+  }
+  return { deciding, defaultAllow }
 }
 
 /** @param defaultAllow the decision when no intention matches */
@@ -64,8 +80,8 @@ export function* serviceTopology(
   const links = yield* meshLinks(txn)
   const outbound = matchingIntentions(txn, { Type: 'source', Entries: [{ Namespace: 'default', Name: service }] })
   const inbound = matchingIntentions(txn, { Type: 'destination', Entries: [{ Namespace: 'default', Name: service }] })
-  const upstreamRules: IntentionRules = { intentions: outbound.Matches[0] ?? [], end: 'DestinationName', defaultAllow }
-  const downstreamRules: IntentionRules = { intentions: inbound.Matches[0] ?? [], end: 'SourceName', defaultAllow }
+  const upstreamRules = rulesOf(outbound.Matches[0], 'DestinationName', defaultAllow)
+  const downstreamRules = rulesOf(inbound.Matches[0], 'SourceName', defaultAllow)
   const proxies = kind === '' ? connectRows(txn, service).rows.map((row) => row.Service) : []
   const isUnrestricted = proxies.some((proxy) => proxy.Connect.Native || proxy.Proxy.Mode === 'transparent')
 
@@ -156,8 +172,8 @@ function decisionsOn(links: Links, rules: IntentionRules): Record<string, Intent
   return Object.fromEntries(Array.from(links.keys(), (name) => [name, decisionOn(name, rules)]))
 }
 
-function decisionOn(name: string, { intentions, end, defaultAllow }: IntentionRules): IntentionDecision {
-  const found = intentions.find((row) => row.SourcePeer === '' && [WILDCARD, name].includes(row[end]))
+function decisionOn(name: string, { deciding, defaultAllow }: IntentionRules): IntentionDecision {
+  const found = deciding.get(name) ?? deciding.get(WILDCARD)
   const HasPermissions = (found?.Permissions ?? []).length > 0
   return {
     Allowed: found === undefined ? defaultAllow : !HasPermissions && found.Action === 'allow',
@@ -181,6 +197,8 @@ function* instancesOfAll(txn: ReadTxn, names: Iterable<string>): Slices<{ index:
         if (slice.full(INSTANCE_BYTES)) yield
       }
     }
+    // Looking up a service costs as much as an instance, even if it has none.
+    if (slice.full(INSTANCE_BYTES)) yield
   }
   return { index, found: [...found.values()] }
 }
