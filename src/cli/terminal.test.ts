@@ -62,6 +62,10 @@ const objects = await cannedAgent({
   'GET /v1/acl/auth-method/m': { body: METHOD },
   'GET /v1/acl/binding-rules': { body: [RULE] },
   [`GET /v1/acl/binding-rule/${ID}`]: { body: RULE },
+  'GET /v1/config/service-defaults': { body: [{ Name: NAME }] },
+  'GET /v1/connect/intentions/match?by=destination&name=db': {
+    body: { db: [{ SourceName: NAME, DestinationName: 'db', Action: 'allow' }] },
+  },
   'GET /v1/peerings': { body: [PEERING] },
   'GET /v1/peering/p': { body: PEERING },
   'GET /v1/agent/self': { body: { Config: { NodeName: 'n' } } },
@@ -88,6 +92,8 @@ for (const command of [
   'maint',
   'operator autopilot state',
   'keyring -list',
+  'config list -kind service-defaults',
+  'intention match db',
 ]) {
   test(`${command}: names and descriptions are escaped on a terminal, and nothing else changes`, async () => {
     const piped = await run(command.split(' '), { env: objects.env })

@@ -9,6 +9,7 @@ import { command, group, type Io } from '../command.ts'
 import { boolFlag, stringFlag, uint64Flag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
+import { listed } from '../terminal.ts'
 
 const KIND = stringFlag('kind', 'Kind of the config entry, such as service-defaults.')
 const NAME = stringFlag('name', 'Name of the config entry.')
@@ -163,7 +164,7 @@ const list = command({
       `Error listing config entries for kind ${quoteGo(kind)}`,
       async (consul) => {
         const { value } = await consul.config.list(kind, { stale: flags.stale, filter })
-        for (const { Name } of value) io.out(Name)
+        for (const { Name } of value) io.out(listed(io, Name))
         return 0
       },
       CONNECT_ERROR,

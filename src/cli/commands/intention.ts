@@ -9,7 +9,7 @@ import { boolFlag, pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextFile } from '../input.ts'
 import { parseJsonObject } from '../json-input.ts'
-import { printColumns } from '../terminal.ts'
+import { listed, printColumns } from '../terminal.ts'
 
 const HTTP = ALL_HTTP_FLAGS
 const DEFAULT_NAMESPACE = 'default'
@@ -304,7 +304,8 @@ const match = command({
     }
     return withAgent(io, flags, 'Error matching the connection', async (consul) => {
       const by = flags.source ? 'source' : 'destination'
-      for (const row of await consul.intention.match(by, name, { stale: flags.stale })) io.out(describe(row))
+      for (const row of await consul.intention.match(by, name, { stale: flags.stale }))
+        io.out(listed(io, describe(row)))
       return 0
     })
   },

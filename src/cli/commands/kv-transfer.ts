@@ -13,6 +13,7 @@ import { type ImportEntry, ImportError, parseExport } from '../kv/import-file.ts
 import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 import { withProgress } from '../progress.ts'
+import { listed } from '../terminal.ts'
 import { oneKey } from './kv.ts'
 
 const exportTree = command({
@@ -74,7 +75,7 @@ function writeEntries(io: Io, { kv }: Consul, entries: readonly ImportEntry[]): 
       const { key, value, flags, namespace, expiresAt } = entries[done]!
       const leftMs = expiresAt === undefined ? undefined : expiresAt - Date.now()
       if (leftMs !== undefined && leftMs <= 0) {
-        io.out(`Skipped, expired: ${key}`)
+        io.out(`Skipped, expired: ${listed(io, key)}`)
         continue
       }
       try {
@@ -84,7 +85,7 @@ function writeEntries(io: Io, { kv }: Consul, entries: readonly ImportEntry[]): 
         if (done > 0) io.err(`Hint: the import stopped after ${done} of ${entries.length} keys. It is safe to repeat.`)
         return 1
       }
-      io.out(`Imported: ${key}`)
+      io.out(`Imported: ${listed(io, key)}`)
     }
     return 0
   })
