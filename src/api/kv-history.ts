@@ -49,6 +49,8 @@ export interface RestoreOptions extends RequestOptions {
   recurse?: boolean
   /** Report the changes without making them. */
   dryRun?: boolean
+  /** Leave alone the prefixes inside the tree whose rule keeps no history, instead of throwing `HistoryGoneError`. */
+  skipExcluded?: boolean
 }
 
 export interface KVRestore {
@@ -59,6 +61,8 @@ export interface KVRestore {
   Deleted: number
   /** The first 1,000 changes. */
   Changes: { Key: string; Action: 'create' | 'update' | 'delete' }[]
+  /** The prefixes that `skipExcluded` left alone, if any. */
+  Skipped?: string[]
 }
 
 /** At least one limit is required. */
@@ -162,7 +166,12 @@ export function makeKVHistory(caller: Caller): KVHistory {
       return versions(prefix, options, { deleted: true })
     },
     async restore(key, options) {
-      const parameters = { at: pointText(options.at), recurse: options.recurse, 'dry-run': options.dryRun }
+      const parameters = {
+        at: pointText(options.at),
+        recurse: options.recurse,
+        'dry-run': options.dryRun,
+        'skip-excluded': options.skipExcluded,
+      }
       const result = decodeJson<KVRestore>(await send('PUT', `/v1/kv-restore/${escapePath(key)}`, options, parameters))
       return { ...result, Changes: result.Changes ?? [] }
     },

@@ -130,6 +130,8 @@ export interface KeyRestoreRequest extends WriteRequest, ToDatacenter, PointRequ
   Key: string
   Recurse: boolean
   DryRun: boolean
+  /** Leaves alone the prefixes inside the tree that keep no history, instead of failing. */
+  SkipExcluded?: boolean
 }
 
 export interface RestoredKey {
@@ -145,6 +147,8 @@ export interface KeyRestoreReply {
   Deleted: number
   /** The first `RESTORED_KEYS_LISTED` changes, by key. */
   Changes: RestoredKey[] | null
+  /** The prefixes that `SkipExcluded` left alone. */
+  Skipped?: string[] | null
   Gone: HistoryGone | null
   /** Why nothing was restored: a key is locked or keeps changing, or the restore is too large. */
   Conflict: string

@@ -21,7 +21,7 @@ const restore = command({
 
     $ consul kv restore -at=1234 app/config
 
-Use -recurse to restore all keys with a prefix in one atomic step. Keys that were created since are deleted. See first what would change:
+Use -recurse to restore all keys with a prefix in one atomic step. Keys that were created since are deleted. A prefix whose rule keeps no history is left as it is, with a warning. See first what would change:
 
     $ consul kv restore -at=10m -recurse -dry-run app/
 
@@ -33,37 +33,36 @@ Use -recurse to restore all keys with a prefix in one atomic step. Keys that wer
     boolFlag('recurse', 'Restore all keys with the given prefix.'),
   ],
   run: (io, flags, args) =>
-    withHistory(
-      io,
-      flags,
-      async ({ kv }) => {
-        const { recurse = false, 'dry-run': dryRun = false } = flags
-        const key = keyArgument(args, recurse)
-        const at = parsePoint(flags.at)
-        if (at === undefined) throw new Error('Missing -at. "consul kv history" lists the indexes of a key.')
-        const result = await kv.restore(key, { at, recurse, dryRun })
-        const total = result.Created + result.Updated + result.Deleted
-        const point = /^\d+$/.test(at) ? `index ${at}` : at
-        if (total === 0) {
-          io.out(`Nothing to restore: ${showKey(key)} is as it was at ${point}.`)
-          if (!recurse && key.endsWith('/')) io.err('Use -recurse to restore the keys under it.')
-          return
-        }
-        const shown = dryRun ? result.Changes : result.Changes.slice(0, RESTORED_KEYS_SHOWN)
-        for (const { Action, Key } of shown) io.out(`${Action}  ${showKey(Key)}`)
-        if (total > shown.length) io.out(`... and ${total - shown.length} more`)
-        const again = (to: string) => suggest(flags, ['restore', `-at=${to}`, ...(recurse ? ['-recurse'] : [])], key)
-        if (dryRun) {
-          io.out(`Dry run: nothing was written. A restore to ${point} would leave ${tally(result)}.`)
-          // A duration would name a later point by the time that the operator repeats it.
-          io.err(`To restore: ${again(at)}`)
-        } else {
-          io.out(`Success! Restored ${showKey(key)} to ${point}: ${tally(result)}.`)
-          io.err(`To undo this: ${again(String(result.Index - 1))}`)
-        }
-      },
-      flags.recurse ? args[0] : undefined,
-    ),
+    withHistory(io, flags, async ({ kv }) => {
+      const { recurse = false, 'dry-run': dryRun = false } = flags
+      const key = keyArgument(args, recurse)
+      const at = parsePoint(flags.at)
+      if (at === undefined) throw new Error('Missing -at. "consul kv history" lists the indexes of a key.')
+      const result = await kv.restore(key, { at, recurse, dryRun, skipExcluded: recurse })
+      for (const prefix of result.Skipped ?? []) {
+        io.err(`Warning: ${showKey(prefix)} is not restored, because its retention rule keeps no history.`)
+      }
+      const but = result.Skipped === undefined ? '' : ', except where no history is kept'
+      const total = result.Created + result.Updated + result.Deleted
+      const point = /^\d+$/.test(at) ? `index ${at}` : at
+      if (total === 0) {
+        io.out(`Nothing to restore: ${showKey(key)} is as it was at ${point}${but}.`)
+        if (!recurse && key.endsWith('/')) io.err('Use -recurse to restore the keys under it.')
+        return
+      }
+      const shown = dryRun ? result.Changes : result.Changes.slice(0, RESTORED_KEYS_SHOWN)
+      for (const { Action, Key } of shown) io.out(`${Action}  ${showKey(Key)}`)
+      if (total > shown.length) io.out(`... and ${total - shown.length} more`)
+      const again = (to: string) => suggest(flags, ['restore', `-at=${to}`, ...(recurse ? ['-recurse'] : [])], key)
+      if (dryRun) {
+        io.out(`Dry run: nothing was written. A restore to ${point} would leave ${tally(result)}.`)
+        // A duration would name a later point by the time that the operator repeats it.
+        io.err(`To restore: ${again(at)}`)
+      } else {
+        io.out(`Success! Restored ${showKey(key)} to ${point}${but}: ${tally(result)}.`)
+        io.err(`To undo this: ${again(String(result.Index - 1))}`)
+      }
+    }),
 })
 
 function tally({ Created, Updated, Deleted }: KVRestore): string {
@@ -103,11 +102,12 @@ Set the rule for a prefix, or with / for the whole store. It replaces all limits
 
     $ consul kv retention -versions=20 -age=30d -bytes=1GiB app/
 
-Remove a rule:
+Keep no history under one prefix, or remove a rule:
 
+    $ consul kv retention -versions=1 app/secrets/
     $ consul kv retention -delete app/
 
--versions=1 excludes a prefix from a wider rule. A tree that contains such a prefix cannot be restored as a whole, so keep secrets beside the trees that you may need to restore, not inside them. -versions also limits how far back a tree can be restored: as far as its busiest key.`,
+A restore of app/ then leaves app/secrets/ as it is. With -versions, a tree can be restored only as far back as its busiest key.`,
   flags: [
     ...ALL_HTTP_FLAGS,
     namedFlag('age', 'duration', 'How long a version is kept after it was replaced, such as 12h or 30d.'),

@@ -1,4 +1,4 @@
-/** A retention rule of one version keeps no history, so no tree that contains its prefix can be read or restored. */
+/** A retention rule of one version keeps no history, so no tree that contains its prefix can be read in the past. */
 import type { KV, KVRetentionRule } from '../../api/index.ts'
 import { showKey } from './display.ts'
 
@@ -29,6 +29,6 @@ export function exclusionWarnings(rules: readonly KVRetentionRule[], changed?: K
     .flatMap(({ Prefix }) => {
       const excluded = excludedIn(Prefix, rules)
       if (excluded === '') return []
-      return `Warning: no history is kept for ${excluded}, so ${treeName(Prefix)} cannot be restored, compared or read at an earlier point as a whole, only its other keys and prefixes one by one. To avoid that, move the keys without history out of it, and delete their rule.`
+      return `Warning: no history is kept for ${excluded}, so a restore of ${treeName(Prefix)} will leave that as it is, and -at cannot read or compare the tree as a whole.`
     })
 }

@@ -26,6 +26,7 @@ import { kvKey } from '../store/engine/tables.ts'
 import { bytesEqual } from '../store/kv/kv.ts'
 import { droppedIndex, droppedOfDeletedIndex, droppedOfKeyIndex } from '../store/kv-history/dropped.ts'
 import {
+  type ChangedKey,
   changedSince,
   deletedKeys,
   entriesAt,
@@ -33,6 +34,7 @@ import {
   keyVersions,
   retentionStatus,
 } from '../store/kv-history/reads.ts'
+import { exclusionsIn } from '../store/kv-history/retention.ts'
 import { refused, requirePermission } from './errors.ts'
 import { readable } from './kv.ts'
 import { type Env, type MethodTable, sliced } from './table.ts'
@@ -168,7 +170,7 @@ export function* planRestore(
     isHidden ||= !isReadable
     return isReadable
   }
-  const Gone = yield* changedSince(txn, args.Key, args.Recurse, pointOf(args), visible, ({ Key, past }) => {
+  const visit = ({ Key, past }: ChangedKey) => {
     const current = txn.get('kvs', kvKey(Key))
     if (isSame(past, current)) return
     requirePermission(authorizer, 'key', 'write', Key)
@@ -181,10 +183,14 @@ export function* planRestore(
     const { Value = null, Flags = 0n } = past ?? {}
     const { LockIndex = 0, ModifyIndex = 0 } = current ?? {}
     write({ Verb: past === undefined ? 'delete-cas' : 'cas', DirEnt: { Key, Value, Flags, LockIndex, ModifyIndex } })
-  })
+  }
+  const rules = args.Recurse && args.SkipExcluded ? (txn.history().retention?.rules ?? []) : []
+  const skipped = exclusionsIn(rules, kvKey(args.Key))
+  const Gone = yield* changedSince(txn, args.Key, args.Recurse, pointOf(args), visible, visit, skipped)
   if (isHidden) requirePermission(authorizer, 'key', 'write-prefix', args.Key)
   if (Gone !== null || Conflict !== '') return { ...NOT_RESTORED, Gone, Conflict: Gone === null ? Conflict : '' }
-  return { ...NOT_RESTORED, Created: counts.create, Updated: counts.update, Deleted: counts.delete, Changes }
+  const reply = { ...NOT_RESTORED, Created: counts.create, Updated: counts.update, Deleted: counts.delete, Changes }
+  return skipped.length === 0 ? reply : { ...reply, Skipped: skipped.map(({ limits }) => limits.Prefix) }
 }
 
 export const NOT_RESTORED: KeyRestoreReply = {

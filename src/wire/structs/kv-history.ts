@@ -11,7 +11,20 @@ import type {
   RetentionRule,
   RetentionStatus,
 } from '../../model/kv-history.ts'
-import { bool, bytes, int, list, pointer, RAFT_INDEX, struct, text, textOf, u64, WRITE_REQUEST } from '../schema.ts'
+import {
+  bool,
+  bytes,
+  int,
+  list,
+  pointer,
+  RAFT_INDEX,
+  sparse,
+  struct,
+  text,
+  textOf,
+  u64,
+  WRITE_REQUEST,
+} from '../schema.ts'
 
 const RULE = { Prefix: text, Versions: int, AgeMs: int, Bytes: int }
 export const POINT = { At: int, ByTime: bool }
@@ -40,11 +53,13 @@ export const keyRestoreRequest = struct<KeyRestoreRequest>({
   ...WRITE_REQUEST,
   ...POINT,
   ...{ Key: text, Recurse: bool, DryRun: bool },
+  SkipExcluded: sparse(bool),
 })
 
 export const keyRestoreReply = struct<KeyRestoreReply>({
   ...{ Index: int, Created: int, Updated: int, Deleted: int, Gone: historyGone, Conflict: text },
   Changes: list(struct<RestoredKey>({ Key: text, Action: textOf<RestoredKey['Action']>() })),
+  Skipped: sparse(list(text)),
 })
 
 export const keyPurgeRequest = struct<KeyPurgeRequest>({ ...WRITE_REQUEST, Key: text, Recurse: bool })

@@ -31,23 +31,31 @@ suite('the commands for the KV history', { timeout: 300_000 }, () => {
     )
   })
 
-  test('a prefix without history is named when its rule is set, listed, and in the way of a restore', async () => {
-    const warning = /^Warning: no history is kept for shop\/secrets\/, so shop\/ cannot be restored/
+  test('a prefix without history is named when its rule is set, listed, and left out of a restore', async () => {
+    const warning = /^Warning: no history is kept for shop\/secrets\/, so a restore of shop\/ will leave/
     assert.equal((await cli('retention -versions=20 shop/')).err, '')
     assert.match((await cli('retention -versions=1 shop/secrets/')).err, warning)
     assert.match((await cli('retention -versions=30 shop/')).err, warning)
     assert.match((await cli('retention')).err, warning)
     assert.equal((await cli('retention -versions=5 shop/cart/')).err, '')
-    await cluster.consul.kv.put('shop/cart/size', '1')
+    const { kv } = cluster.consul
+    await cluster.fill(['shop/cart/size', 'shop/name', 'shop/secrets/key'], 'old')
     const at = await indexOf('shop/cart/size')
-    await cluster.consul.kv.delete('shop/', { recurse: true })
-    for (const command of ['restore', 'diff']) {
-      assert.match(
-        (await cli(`${command} -at=${at} -recurse shop/`)).err,
-        /\nHint: no history is kept for shop\/secrets/,
-      )
-    }
-    assert.match((await cli(`restore -at=${at} -recurse shop/cart/`)).out, /1 key created/)
+    await kv.delete('shop/', { recurse: true })
+    await cluster.fill(['shop/added', 'shop/secrets/added', 'shop/secrets/key'], 'new')
+    assert.match((await cli(`diff -at=${at} -recurse shop/`)).err, /\nHint: no history is kept for shop\/secrets/)
+    await assert.rejects(kv.restore('shop/', { at, recurse: true }), HistoryGoneError)
+    assert.equal((await cli(`restore -at=${at} -recurse shop/secrets/`)).code, 1)
+    const { token } = await cluster.token(
+      'key_prefix "shop/" { policy = "write" } key_prefix "shop/secrets/" { policy = "deny" }',
+    )
+    const restored = await cli(`restore -at=${at} -recurse shop/`, token)
+    assert.match(restored.err, /^Warning: shop\/secrets\/ is not restored/)
+    assert.match(restored.out, /except where no history is kept: 2 keys created, 0 updated, 1 deleted/)
+    const secrets = 'shop/secrets/added:new\nshop/secrets/key:new\n'
+    assert.equal((await cli('get -recurse shop/')).out, `shop/cart/size:old\nshop/name:old\n${secrets}`)
+    await follow(restored)
+    assert.equal((await cli('get -recurse shop/')).out, `shop/added:new\n${secrets}`)
   })
 
   test('history names the author, and its suggestion undoes an overwrite', async () => {

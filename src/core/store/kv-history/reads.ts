@@ -13,7 +13,7 @@ import { kvKey } from '../engine/tables.ts'
 import { HISTORY_INDEX_KEY } from './apply.ts'
 import { type HistoryView, unrecorded } from './history.ts'
 import { NONE, type Origin, type PastValue } from './packed-records.ts'
-import { type Gap, gapAt, type Horizon, horizonOf, isReached, later } from './retention.ts'
+import { type Gap, gapAt, type Horizon, horizonOf, isReached, later, type Rule, ruleFor } from './retention.ts'
 import type { VersionView } from './version-log.ts'
 
 export type Visible = ((key: string) => boolean) | undefined
@@ -101,6 +101,7 @@ export interface ChangedKey {
  * Calls `visit` for each key that has changed since the point, in order. It may be called even if the point turns out
  * to be gone.
  * @param visible keys that it rejects are not visited, and do not limit how far back the others can be read
+ * @param skipped rules whose keys count as outside the tree
  * @throws ConsulError future-index for an index that this server has not applied
  */
 export function* changedSince(
@@ -110,6 +111,7 @@ export function* changedSince(
   point: HistoryPoint,
   visible: Visible,
   visit: (changed: ChangedKey) => void,
+  skipped: readonly Rule[] = [],
 ): Slices<HistoryGone | null> {
   const history = txn.history()
   const { versions, applied, retention } = history
@@ -117,13 +119,16 @@ export function* changedSince(
   if (point.Index !== undefined && point.Index > applied) {
     throw new ConsulError('future-index', `Invalid at: ${ERRORS['future-index'].text}, the latest is ${applied}`)
   }
-  const horizon = retention && horizonOf(retention, key, isTree)
+  const rules = retention?.rules ?? []
+  const horizon =
+    retention && horizonOf({ ...retention, rules: rules.filter((rule) => !skipped.includes(rule)) }, key, isTree)
   let oldest = horizon
   let isExact = horizon !== undefined && isReached(horizon, point)
   const slice = new SliceCounter()
   for (const [each, newest] of isTree ? versions.under(key) : [[key, versions.newest(key)] as const]) {
     if (slice.full()) yield
     if (isTree && newest === NONE) continue
+    if (skipped.length > 0 && skipped.includes(ruleFor(rules, each)!)) continue
     // Walk back to the oldest change after the point, and on to the change that made the version at the point.
     let undone = NONE
     let made: Origin | undefined

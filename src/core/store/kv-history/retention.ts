@@ -81,6 +81,11 @@ export function horizonOf({ rules, former }: Retention, key: string, isTree: boo
   return [...applying, ...inherited].map(({ horizon }) => horizon).reduce(later)
 }
 
+/** The rules inside a tree that keep no history. */
+export function exclusionsIn(rules: readonly Rule[], tree: string): Rule[] {
+  return rules.filter(({ prefix, limits }) => limits.Versions === 1 && prefix !== tree && prefix.startsWith(tree))
+}
+
 export function later(a: Horizon, b: Horizon): Horizon {
   return { index: Math.max(a.index, b.index), time: Math.max(a.time, b.time) }
 }

@@ -82,12 +82,14 @@ export async function restoreKeys(exchange: Exchange): Promise<HttpResponse> {
   const Recurse = isSet(params, 'recurse')
   requireKey(Key, Recurse)
   const args = { Datacenter, Token, ...pointIn(params), Key, Recurse, DryRun: isSet(params, 'dry-run') }
-  const { Gone, Conflict, Index, Created, Updated, Deleted, Changes } = await exchange.backend.call('KVS.Restore', args)
+  const reply = await exchange.backend.call('KVS.Restore', { ...args, SkipExcluded: isSet(params, 'skip-excluded') })
+  const { Gone, Conflict, Index, Created, Updated, Deleted, Changes, Skipped } = reply
   if (Gone !== null) return goneResponse(Gone)
   if (Conflict !== '') return confirm(plain(409, Conflict))
   const changes = (Changes ?? []).map(({ Key, Action }) => `{"Key":${jsonText(Key)},"Action":${jsonText(Action)}}`)
   const counts = `"Created":${Created},"Updated":${Updated},"Deleted":${Deleted}`
-  return confirm(jsonCompact(exchange, `{"Index":${Index},${counts},"Changes":[${changes.join(',')}]}`))
+  const skipped = Skipped?.length ? `,"Skipped":[${Skipped.map((prefix) => jsonText(prefix)).join(',')}]` : ''
+  return confirm(jsonCompact(exchange, `{"Index":${Index},${counts},"Changes":[${changes.join(',')}]${skipped}}`))
 }
 
 export async function purgeHistory(exchange: Exchange): Promise<HttpResponse> {

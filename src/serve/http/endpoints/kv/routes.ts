@@ -94,7 +94,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
       PUT: {
         summary: 'Restore a key, or all keys with a prefix, to a point in the history',
         permission: viaRpc('KVS.Restore'),
-        parameters: ['dc', 'at', 'recurse', 'dry-run'],
+        parameters: ['dc', 'at', 'recurse', 'dry-run', 'skip-excluded'],
         response: 'KVRestore',
         headers: ['Feature'],
         statuses: {

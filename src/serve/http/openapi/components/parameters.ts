@@ -87,6 +87,7 @@ export const PARAMETERS = {
   before: parameter('With history: list only the versions below this index', integer),
   at: parameter('A point in the history: a Raft index, or an RFC 3339 time'),
   'dry-run': present('Report the changes without making them'),
+  'skip-excluded': present('Leave the prefixes that keep no history as they are, instead of failing'),
   versions: parameter('Versions to retain per key, including the current one; 0 for no limit', integer),
   age: parameter('How long to retain a version after it was replaced; 0 for no limit', goDuration),
   bytes: parameter('Total size of the earlier versions to retain; defaults to 256 MiB', integer),

@@ -51,10 +51,14 @@ const QUERY: readonly (keyof PreparedQuery)[] = ['Service']
 export const STATE_SCHEMAS = {
   KVPair: row(dirEntry, { optional: ['Session'], hidden: ['Deadline'], as: { ExpiresAt: time } }),
   KVVersion: row(keyVersion, { optional: ['Session'], as: { Time: orNull(time) } }),
-  KVRestore: object({
-    ...{ Index: integer, Created: integer, Updated: integer, Deleted: integer },
-    Changes: list(object({ Key: string, Action: choice('create', 'update', 'delete') })),
-  }),
+  KVRestore: object(
+    {
+      ...{ Index: integer, Created: integer, Updated: integer, Deleted: integer },
+      Changes: list(object({ Key: string, Action: choice('create', 'update', 'delete') })),
+      Skipped: list(string),
+    },
+    ['Skipped'],
+  ),
   KVPurge: object({ Purged: integer }),
   KVRetention: object({
     ...{ Prefix: string, Versions: integer, Age: goDuration, Bytes: integer },
