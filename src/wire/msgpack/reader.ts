@@ -381,6 +381,9 @@ export class Reader {
 
   /** Reads the value of an unknown field: like `any` if possible, and otherwise as its raw encoding. */
   other(): unknown {
+    // Small integers, short strings, nil and booleans always have a representation, so they need no copy.
+    const code = this.#bytes[this.at] ?? 0
+    if (code < 0x80 || (code >= 0xa0 && code <= 0xc3)) return this.any()
     const bytes = this.encoded()
     try {
       return this.embedded(bytes).any()
