@@ -81,9 +81,9 @@ const lazyBundles: Plugin = {
       /commands.(lock|watch)\.ts$/.test(importer) ? { path: './child.cjs', external: true } : undefined,
     )
     // No command uses the client's helpers, so they are in no bundle.
-    context.onResolve({ filter: /^\.\/helpers\.ts$/ }, ({ path, importer }) =>
-      /api.consul\.ts$/.test(importer) ? { path, external: true } : undefined,
-    )
+    context.onLoad({ filter: /src.api.helpers\.ts$/ }, () => ({
+      contents: "throw new Error('the command is built without the helpers of the client: see scripts/command.ts')",
+    }))
     context.onResolve({ filter: /^\.\/regexps\.cjs$/ }, ({ path }) => ({ path, external: true }))
     context.onLoad({ filter: /base.go-regexp\.ts$/ }, ({ path }) => ({
       contents: readFileSync(path, 'utf8').replace(
