@@ -19,8 +19,9 @@ export interface KVOp {
     | 'delete-cas'
   Key: string
   Value?: string | Uint8Array
-  /** Use a bigint for values above 2^53. */
-  Flags?: number | bigint
+  /** A number, or a bigint for values above 2^53. */
+  // biome-ignore lint/suspicious/noExplicitAny: released programs read it as a number and assign it a bigint
+  Flags?: any
   Index?: number
   Session?: string
   /** For set, cas, lock and unlock: delete the key after this time, such as "30s". */

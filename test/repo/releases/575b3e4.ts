@@ -48,6 +48,8 @@ export function addressOf(options: ClientOptions | ConnectOptions): string {
   return options.address ?? '127.0.0.1:8500'
 }
 
+export const flagsOf = (op: KVOp): number => op.Flags ?? 0
+
 export const traced: ClientOptions = { transport: (request) => fetchTransport({ ...request, headers: {} }) }
 export const session: HeldSession = { id: 'fake', lost: AbortSignal.abort(), release: async () => {} }
 
