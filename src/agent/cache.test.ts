@@ -398,3 +398,17 @@ test('entries count against the budget of all caches, which spares those that a 
   await answer({ Index: 3, Services })
   assert.deepEqual([(await again).hit, (await again).reply.Index], [false, 3])
 })
+
+test('a very long query is served, but not refreshed after its last request', async () => {
+  const { cache, calls, answer } = setUp()
+  const args = { ...WEB, ServiceName: 'w'.repeat(20_000) }
+  const first = cache.get('Health.ServiceNodes', args)
+  const blocked = cache.get('Health.ServiceNodes', { ...args, MinQueryIndex: 1 })
+  await answer({ Index: 1, Nodes: [] })
+  assert.equal((await first).reply.Index, 1)
+  await answer({ Index: 2, Nodes: [] })
+  assert.equal((await blocked).reply.Index, 2)
+  // The refresh that began while the request was running.
+  await answer({ Index: 3, Nodes: [] })
+  assert.equal(calls.length, 0)
+})

@@ -52,6 +52,8 @@ const ENTRIES: Limit = {
 const ENTRY_BYTES = 4096
 /** The query is held as the key, as arguments, and by the pending RPC. */
 const QUERY_COPIES = 4
+/** A longer query is not kept after its requests: the server would process it again with every change, for days. */
+const KEY_LENGTH_MAX = 16 << 10
 const REFRESH_WAIT_NANOS = 600_000 * NANOS_PER_MS
 /** Number of consecutive failures that are retried quickly, before exponential backoff starts. */
 const QUICK_TRIES = 3
@@ -299,6 +301,8 @@ export function makeCache(
       const remaining = readers.get(key)! - 1
       if (remaining === 0) readers.delete(key)
       else readers.set(key, remaining)
+      const oversized = remaining === 0 && key.length > KEY_LENGTH_MAX ? entries.get(key) : undefined
+      if (oversized !== undefined) drop(key, oversized)
     }
   }
 
