@@ -506,3 +506,18 @@ suite('resolver', () => {
     ])
   })
 })
+
+test('a host name that many instances share is resolved once for their SRV records', () => {
+  const instances = Array.from({ length: 3 }, (_, i) =>
+    instance(node(`n${i}`), { Address: 'db.service.consul', Port: 80 + i }),
+  )
+  const names: unknown[] = []
+  const found = answer('web.service.consul.', TYPE.SRV, {}, (request) => {
+    const { ServiceName } = (request as { args: { ServiceName: string } }).args
+    names.push(ServiceName)
+    return { ...META, Nodes: ServiceName === 'web' ? instances : [instance(node('db'))] }
+  })
+  assert.deepEqual(names, ['web', 'db'])
+  assert.equal(found.answers.length, 3)
+  assert.equal(format(found.additional[0]!), 'db.service.consul. 10.0.0.1')
+})

@@ -22,6 +22,9 @@ export interface InstanceFilter {
   ingress?: boolean
 }
 
+/** More additional records fit no message. Trimming then keeps only the first of each name. */
+const ADDITIONAL_MAX = 4096
+
 /** The instances to answer with. */
 interface Selection {
   /** Returns them one by one, and then undefined. */
@@ -150,6 +153,7 @@ function* srvRecords(task: Task, { order, answersMax, ttl, datacenter }: Selecti
   const { zone, query, answer, domain } = task
   const { name } = query.question
   const seen = new Set<string>()
+  let aliases: Map<string, Resource[]> | undefined
   for (let candidate = order.next(); candidate !== undefined; candidate = order.next()) {
     const { instance, port, srvKey } = candidate
     if (seen.has(srvKey)) continue
@@ -160,7 +164,12 @@ function* srvRecords(task: Task, { order, answersMax, ttl, datacenter }: Selecti
       answer.answers.push(srvRecord(name, ttl, instance, port, target))
       if (endpoint.kind === 'address') {
         answer.additional.push(addressRecord(TYPE.SRV, target, endpoint.address, ttl) as Resource)
-      } else for (const record of yield* aliasRecords(task, target, ttl)) answer.additional.push(record)
+      } else if (!aliases?.has(target) || answer.additional.length <= ADDITIONAL_MAX) {
+        aliases ??= new Map()
+        const records = aliases.get(target) ?? (yield* aliasRecords(task, target, ttl))
+        aliases.set(target, records)
+        for (const record of records) answer.additional.push(record)
+      }
     }
     const { Node: node } = instance
     if (zone.nodeMetaTxt && node.Meta !== null) {
