@@ -10,7 +10,7 @@ import {
   type Filter,
   HEALTH_CHECK_FIELDS,
 } from '../filter/filter.ts'
-import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
+import { foldTags, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../store/catalog/health-reads.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { drain, type Slices } from '../store/engine/slices.ts'
@@ -101,7 +101,7 @@ export interface Selection {
 export function selectionOf(args: ServiceSpecificRequest): Selection {
   const filter = compileStreamFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
   const meta = metaPairs(args.NodeMetaFilters)
-  const tags = args.Connect ? [] : (wantedTags(args) ?? []).map(foldTag)
+  const tags = args.Connect ? [] : foldTags(wantedTags(args) ?? [])
   const candidates = (instances: readonly CheckServiceNode[]) =>
     meta.length === 0 && tags.length === 0
       ? instances.slice()

@@ -18,7 +18,7 @@ import type {
 import type { QueryOptions, QuerySource } from '../../model/query.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { DenialTracker, untracked } from '../acl/denial-tracker.ts'
-import { foldTag, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
+import { foldTags, hasTags, matchesMeta, metaPairs } from '../store/catalog/catalog-reads.ts'
 import { checkServiceNodes } from '../store/catalog/health-reads.ts'
 import { metadataError } from '../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../store/catalog/prepared-query.ts'
@@ -246,9 +246,9 @@ function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode
   const ignored = new Set(serviceQuery.IgnoreCheckIDs ?? [])
   const nodeMeta = metaPairs(serviceQuery.NodeMeta)
   const serviceMeta = metaPairs(serviceQuery.ServiceMeta)
-  const tags = (serviceQuery.Tags ?? []).map(foldTag)
+  const tags = foldTags(serviceQuery.Tags ?? [])
   const requiredTags = tags.filter((tag) => !tag.startsWith('!'))
-  const excludedTags = tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1))
+  const excludedTags = new Set(tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1)))
   return ({ Node, Service, Checks }) =>
     Checks.every(
       ({ CheckID, Status }) =>
@@ -257,7 +257,7 @@ function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode
     matchesMeta(Node.Meta, nodeMeta) &&
     matchesMeta(Service.Meta, serviceMeta) &&
     hasTags(Service, requiredTags) &&
-    excludedTags.every((tag) => !hasTags(Service, [tag]))
+    !(excludedTags.size > 0 && Service.Tags?.some((tag) => excludedTags.has(tag.toLowerCase())))
 }
 
 /** Sorts by distance if the request or the query names a source node. That node itself comes first. */

@@ -130,7 +130,7 @@ export function* serviceNodes(
   const found: ServiceNode[] = []
   const slice = new SliceCounter()
   const wanted = metaPairs(filter.meta)
-  const tags = filter.tags?.map(foldTag)
+  const tags = filter.tags && foldTags(filter.tags)
   let index: Index | undefined
   for (const row of txn.by('services-by-name', serviceNamePrefix(name))) {
     index ??= serviceIndex(txn, name, true, false)
@@ -250,15 +250,23 @@ export function matchesMeta(meta: Record<string, string> | null, wanted: MetaPai
   return true
 }
 
-export function foldTag(tag: string): string {
-  return tag.toLowerCase()
+/** Up to this many wanted tags are searched one by one, which allocates nothing. */
+const SEARCHED_TAGS_MAX = 4
+
+/** The distinct tags in lower case. */
+export function foldTags(tags: readonly string[]): string[] {
+  return [...new Set(tags.map((tag) => tag.toLowerCase()))]
 }
 
-/** @param wanted tags in lower case */
+/** @param wanted a result of `foldTags` */
 export function hasTags(service: NodeService, wanted: readonly string[]): boolean {
-  const tags = service.Tags
+  const tags = service.Tags ?? NO_TAGS
+  if (wanted.length > SEARCHED_TAGS_MAX) {
+    const own = new Set(tags.map((tag) => tag.toLowerCase()))
+    return wanted.every((tag) => own.has(tag))
+  }
   for (const tag of wanted) {
-    if (tags === null || !(tags.includes(tag) || tags.some((own) => own.toLowerCase() === tag))) return false
+    if (!(tags.includes(tag) || tags.some((own) => own.toLowerCase() === tag))) return false
   }
   return true
 }

@@ -20,7 +20,7 @@ import {
 } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
 import {
-  foldTag,
+  foldTags,
   hasTags,
   type InstanceFilter,
   type MetaFilters,
@@ -84,7 +84,7 @@ export function checkServiceNodes(
   const all = instancesOf(txn, name)
   const index = serviceIndex(txn, name, all.length > 0, true)
   const wanted = metaPairs(filter.meta)
-  const tags = filter.tags?.map(foldTag) ?? []
+  const tags = foldTags(filter.tags ?? [])
   if (wanted.length === 0 && tags.length === 0) return { Index: index, Nodes: orNull(all.slice()) }
   const found = all.filter(({ Node, Service }) => hasTags(Service, tags) && matchesMeta(Node.Meta, wanted))
   return { Index: index, Nodes: orNull(found) }
