@@ -9,6 +9,23 @@ export const STORED_NESTING_MAX = 1100
 /** The longest string in a request, except for policy rules, check output that is truncated, and KV values. */
 export const TEXT_BYTES_MAX = 2 << 20
 
+/** The longest name of a node, service or config entry. Every check, intention and target repeats it. */
+export const NAME_LENGTH_MAX = 1024
+
+export function nameLengthError(what: string, name: string): string | undefined {
+  return name.length > NAME_LENGTH_MAX ? `${what} is longer than ${NAME_LENGTH_MAX} characters` : undefined
+}
+
+/** Maximum size of the service tags that one write copies into its checks. */
+export const COPIED_TAG_BYTES_MAX = 16 << 20
+export const COPIED_TAGS_PROBLEM = `its checks would hold more than ${COPIED_TAG_BYTES_MAX} bytes of their services' tags`
+/** What a tag costs besides its text. */
+const TAG_BYTES = 8
+
+export function tagBytes(tags: readonly string[] | null | undefined): number {
+  return tags?.reduce((bytes, tag) => bytes + TAG_BYTES + tag.length, 0) ?? 0
+}
+
 /** A map is cheap up to this many keys. Each further key costs about as much as a small row, in every codec. */
 export const FREE_KEYS = 64
 /** The keys beyond `FREE_KEYS` of all maps in a request. */

@@ -7,7 +7,7 @@
  */
 import { joinHostPort } from '../base/host-port.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
-import { LISTED_PROBLEMS_MAX } from './request-limits.ts'
+import { LISTED_PROBLEMS_MAX, nameLengthError } from './request-limits.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
 const PORT_MAX = 65535
@@ -24,8 +24,13 @@ export function isProxyOrGateway(kind: ServiceKind): boolean {
 
 /** @returns all validation errors in Consul's multierror format, or undefined */
 export function serviceError(given: NodeService): string | undefined {
-  const badPorts = portsError(given)
-  const errors = badPorts === undefined ? [] : [badPorts]
+  const errors = [
+    nameLengthError('Service name', given.Service),
+    nameLengthError('Service ID', given.ID),
+    nameLengthError('Proxy.DestinationServiceName', given.Proxy.DestinationServiceName),
+    nameLengthError('Proxy.MeshGateway.Mode', given.Proxy.MeshGateway.Mode),
+    portsError(given),
+  ].filter((error) => error !== undefined)
   const service = withDefaultPort(given)
   if (service.Kind === 'connect-proxy') validateProxy(service, errors)
   if (GATEWAYS.has(service.Kind)) validateGateway(service, errors)

@@ -26,6 +26,7 @@ import {
 } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'
+import type { ChainBudget } from './chain-budget.ts'
 import { customizationHash } from './customization-hash.ts'
 import { dropUnused, flattenSplitters, type Graph, rejectCycles } from './discovery-graph.ts'
 
@@ -64,9 +65,13 @@ export interface CompileRequest {
 }
 
 /** @throws ConsulError refused, if the entries are inconsistent */
-export function compileChain(request: CompileRequest, entries: ChainEntries): CompiledDiscoveryChain {
+export function compileChain(
+  request: CompileRequest,
+  entries: ChainEntries,
+  budget?: ChainBudget,
+): CompiledDiscoveryChain {
   if (request.service === '') throw graphError('serviceName is required')
-  return new Compiler(request, entries).compile()
+  return new Compiler(request, entries, budget).compile()
 }
 
 /** The target of a redirect or failover. Empty or missing fields keep their current value. */
@@ -93,6 +98,7 @@ function graphError(message: string): ConsulError {
 class Compiler {
   private readonly request: CompileRequest
   private readonly entries: ChainEntries
+  private readonly budget: ChainBudget | undefined
   private readonly resolvers: Map<string, ServiceResolver>
   private readonly splitterNodes = new Map<string, DiscoveryNode>()
   private readonly resolverNodes = new Map<string, DiscoveryNode>()
@@ -107,7 +113,8 @@ class Compiler {
   private protocol = ''
   private customized = { meshGateway: false, protocol: false, connectTimeout: false }
 
-  constructor(request: CompileRequest, entries: ChainEntries) {
+  constructor(request: CompileRequest, entries: ChainEntries, budget: ChainBudget | undefined) {
+    this.budget = budget
     this.request = request
     this.entries = entries
     this.resolvers = new Map(entries.resolvers)
@@ -119,7 +126,14 @@ class Compiler {
     const { request } = this
     const start = this.assemble()
     rejectCycles(this.nodes, start)
-    flattenSplitters(this.nodes)
+    flattenSplitters(this.nodes, this.budget)
+    // In a proxy's configuration, each route has its own copy of the splits, and of the hash policies.
+    if (this.budget !== undefined) {
+      for (const { NextNode } of this.nodes.get(start)!.Routes ?? []) {
+        const { Splits, LoadBalancer } = this.nodes.get(NextNode)!
+        this.budget.spend([Splits, LoadBalancer])
+      }
+    }
     dropUnused(this.nodes, start)
     for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
     if (this.advanced && !ADVANCED_PROTOCOLS.has(this.protocol)) {
@@ -318,6 +332,7 @@ class Compiler {
       const { Redirect: redirect } = entry
       if (redirect !== null) {
         const to = this.rewritten(target, redirect)
+        this.budget?.spend(to.ID)
         if (to.ID !== target.ID) {
           target = to
           continue
@@ -345,6 +360,7 @@ class Compiler {
       Resolver: { Default: isDefault(entry), ConnectTimeout, RequestTimeout: entry.RequestTimeout, Target: target.ID },
     })
     node.LoadBalancer = entry.LoadBalancer
+    this.budget?.spend([entry.LoadBalancer, subset])
     target.Subset = subset ?? { Filter: '', OnlyPassing: false }
     const defaults = this.entries.services.get(target.Service)
     if (defaults !== undefined && defaults.ExternalSNI !== '') {
@@ -394,7 +410,12 @@ class Compiler {
         : failover.Targets !== null && failover.Targets.length > 0
           ? failover.Targets
           : [failover]
-    const targets = overrides.map((override) => this.rewritten(target, override)).filter(({ ID }) => ID !== target.ID)
+    const targets: DiscoveryTarget[] = []
+    for (const override of overrides) {
+      const each = this.rewritten(target, override)
+      this.budget?.spend(each)
+      if (each.ID !== target.ID) targets.push(each)
+    }
     if (targets.length === 0) return
     const Targets: string[] = []
     const Policy = failover.Policy ?? this.entries.globalProxy?.FailoverPolicy ?? null

@@ -7,6 +7,7 @@ import type { HeaderModifiers } from '../../model/config-entries/common.ts'
 import { splitWeight } from '../../model/config-entries/rules-routing.ts'
 import type { DiscoveryNode, DiscoverySplit } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { ChainBudget } from './chain-budget.ts'
 
 /** Nodes by `type:name`. */
 export type Graph = Map<string, DiscoveryNode>
@@ -43,7 +44,7 @@ export function rejectCycles(graph: Graph, start: string): void {
 const SPLITS_MAX = 10_000
 
 /** @throws ConsulError refused */
-export function flattenSplitters(graph: Graph): void {
+export function flattenSplitters(graph: Graph, budget?: ChainBudget): void {
   for (let changed = true; changed; ) {
     changed = false
     for (const node of graph.values()) {
@@ -56,7 +57,11 @@ export function flattenSplitters(graph: Graph): void {
           continue
         }
         changed = true
-        for (const each of inner) flat.push(mergeSplits(split, each))
+        for (const each of inner) {
+          const merged = mergeSplits(split, each)
+          budget?.spend(merged)
+          flat.push(merged)
+        }
         if (flat.length > SPLITS_MAX)
           throw new ConsulError('refused', `splitter "${node.Name}" expands to more than ${SPLITS_MAX} splits`)
       }

@@ -14,7 +14,6 @@ import type {
   ServiceNode,
 } from '../../model/catalog.ts'
 import { checkType } from '../../model/check-settings.ts'
-import { ConsulError } from '../../model/errors.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { Found } from '../../model/query.ts'
 import { withDefaultPort } from '../../model/service-ports.ts'
@@ -36,7 +35,6 @@ import {
 import { overwriteOps } from '../store/catalog/overwrite.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import type { Slices } from '../store/engine/slices.ts'
-import { serviceKey } from '../store/engine/tables.ts'
 import { connectNodes, gatewayServices } from '../store/mesh/connect-reads.ts'
 import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './catalog-acl.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './catalog-visibility.ts'
@@ -45,16 +43,13 @@ import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
+import { limitName, TagCopies } from './repetition-limits.ts'
 import { authorizeServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
 const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
 const DONE: Empty = {}
-/** Maximum size of the service tags that one registration copies into its checks. */
-const COPIED_TAG_BYTES_MAX = 16 << 20
-/** What a tag costs besides its text. */
-const TAG_BYTES = 8
 
 export const catalogMethods = withPeerReads({
   'Catalog.Register': {
@@ -232,6 +227,7 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
   if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
   if (!args.Node) throw refused('Must provide node')
+  limitName('Node name', args.Node)
   const idError = args.ID ? uuidError(args.ID) : undefined
   if (idError !== undefined) throw refused(`Bad node ID: ${idError}`)
   if (!args.Address && !args.SkipNodeUpdate) throw refused('Must provide address if SkipNodeUpdate is not set')
@@ -246,16 +242,11 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
   }
 }
 
-/** Each check's row has its service's tags, so a short request could add gigabytes to every snapshot. */
 function limitCopiedTags(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
-  let bytes = 0
-  for (const { ServiceID } of Checks ?? []) {
-    const service = ServiceID === Service?.ID ? Service : txn.get('services', serviceKey(Node, ServiceID))?.Service
-    for (const tag of service?.Tags ?? []) bytes += TAG_BYTES + tag.length
-    if (bytes <= COPIED_TAG_BYTES_MAX) continue
-    const problem = `its checks would hold more than ${COPIED_TAG_BYTES_MAX} bytes of their services' tags`
-    throw new ConsulError('too-large', `Registration too large: ${problem}`)
-  }
+  if (!Checks?.length) return
+  const copies = new TagCopies(txn, 'Registration')
+  if (Service) copies.setService(Node, Service)
+  for (const check of Checks) copies.setCheck(check)
 }
 
 /**

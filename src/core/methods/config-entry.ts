@@ -36,6 +36,7 @@ import { checkGraph } from '../store/mesh/config-graph.ts'
 import { allServiceIntentions, intentionsTo, withPreservedIds } from '../store/mesh/service-intentions.ts'
 import { patternsError } from './entry-patterns.ts'
 import { denied, refused, requirePermission, requireUpgradedServers } from './errors.ts'
+import { limitChains, limitEntryNames, limitName } from './repetition-limits.ts'
 import { serviceConfig } from './service-config.ts'
 import { authorizeIntentions, authorizeServiceRead } from './stored-names.ts'
 import { type Env, type MethodTable, sliced } from './table.ts'
@@ -64,6 +65,7 @@ export const configEntryMethods = {
       }
       // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
       demandWrite(txn, authorizer, args.Entry)
+      limitEntryNames(args.Entry)
       const normalized = normalizedEntry(args.Entry)
       const problem =
         configEntryError(normalized) ??
@@ -83,6 +85,7 @@ export const configEntryMethods = {
       if (!FIRST_KINDS.includes(Entry.Kind)) requireUpgradedServers(env, `entries of kind ${Entry.Kind}`)
       const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
       if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
+      limitChains(txn, Entry)
       // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
       const ModifyIndex = storedEntry(txn, Entry)?.ModifyIndex ?? 0
       const body: ConfigEntryRequest = {
@@ -172,6 +175,7 @@ export const configEntryMethods = {
     run(txn, args, authorizer) {
       watchOnlyEntriesRead(txn)
       authorizeServiceRead(txn, authorizer, args.Name)
+      limitName('MeshGateway.Mode', args.MeshGateway?.Mode ?? '')
       return serviceConfig(txn, args)
     },
   },

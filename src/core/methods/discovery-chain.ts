@@ -8,6 +8,7 @@ import { CONFIG_INDEX_KEY } from '../store/mesh/config-entry.ts'
 import { addressOf, virtualIp } from '../store/mesh/virtual-ip.ts'
 import { readIndex } from '../store/read-indexes.ts'
 import { refused } from './errors.ts'
+import { limitName } from './repetition-limits.ts'
 import { authorizeServiceRead } from './stored-names.ts'
 import type { MethodTable } from './table.ts'
 
@@ -30,6 +31,8 @@ export const discoveryChainMethods = {
       watchOnlyEntriesRead(txn)
       authorizeServiceRead(txn, authorizer, args.Name)
       if (args.Name === '') throw refused('Must provide service name')
+      limitName('Datacenter', args.EvaluateInDatacenter ?? '')
+      limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
       const Index = Math.max(
         txn.tableIndex(CONFIG_INDEX_KEY),
         readIndex(txn, 'virtual IP', args.Name),

@@ -49,6 +49,7 @@ import {
   storedIntentions,
 } from '../store/mesh/service-intentions.ts'
 import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
+import { limitName } from './repetition-limits.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, MethodTable } from './table.ts'
 
@@ -326,6 +327,7 @@ function changedEntry(entry: ServiceIntentions, Sources: SourceIntention[], id: 
  */
 function normalizeIntention(requested: Intention, byName = false): Intention {
   const row: Intention = withNamespaces({ ...requested, SourceType: requested.SourceType || CONSUL_SOURCE })
+  limitName('DestinationName', row.DestinationName)
   row.Precedence = precedenceOf(row)
   if (!byName && row.SourcePeer !== '') throw refused('SourcePeer can only be set in a service-intentions entry')
   if (!byName && (row.Permissions ?? []).length > 0) throw refused('Permissions must be set by name, or in an entry')

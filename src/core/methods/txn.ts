@@ -42,6 +42,7 @@ import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { txnProposal, validateExpireAfter } from './kv-expiry.ts'
 import { PendingWork } from './pending-work.ts'
+import { limitName, TagCopies } from './repetition-limits.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, FoundOnce, MethodTable } from './table.ts'
 import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './txn-results.ts'
@@ -57,6 +58,7 @@ export const txnMethods = {
     propose(txn, args, authorizer, env) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
+      limitCopiedTags(txn, ops)
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
       const proposal = txnProposal(txn, args, ops, env)
@@ -147,6 +149,7 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     if (op.Node.Verb === 'get') return op
     const { ID, Node } = op.Node.Node
     if (Node === '') throw refused('Must provide node')
+    if (!isDelete(op.Node.Verb)) limitName('Node name', Node)
     const problem = ID === '' ? undefined : uuidError(ID)
     if (problem !== undefined) throw refused(`Bad node ID: ${problem}`)
     if (isDelete(op.Node.Verb)) authorizeNode(txn, authorizer, Node)
@@ -206,6 +209,16 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
       requirePermission(authorizer, 'key', 'write', Key)
   }
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
+}
+
+function limitCopiedTags(txn: ReadTxn, ops: readonly TxnOp[]): void {
+  if (ops.every(({ Check }) => Check === null)) return
+  const copies = new TagCopies(txn, 'Transaction')
+  const isSet = (verb: string) => verb === 'set' || verb === 'cas'
+  for (const { Service, Check } of ops) {
+    if (Service !== null && isSet(Service.Verb)) copies.setService(Service.Node, Service.Service)
+    if (Check !== null && isSet(Check.Verb)) copies.setCheck(Check.Check)
+  }
 }
 
 function isRead({ KV, Node, Service, Check }: TxnOp): boolean {

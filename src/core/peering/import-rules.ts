@@ -9,6 +9,7 @@ import type { Node, NodeService } from '../../model/catalog.ts'
 import type { HealthCheck } from '../../model/health.ts'
 import type { CheckServiceNode } from '../../model/health-methods.ts'
 import { NO_PROXY } from '../../model/proxy.ts'
+import { NAME_LENGTH_MAX, nameLengthError } from '../../model/request-limits.ts'
 import { NO_CONNECT, type PeeringServiceMeta } from '../../model/service.ts'
 import { portsError, withDefaultPort } from '../../model/service-ports.ts'
 import { metadataError } from '../store/catalog/metadata.ts'
@@ -19,8 +20,6 @@ import { overallCheck, overallStatus, serviceOfSidecar, sharedNode, sharedServic
 
 export const SERVICES_MAX = 100_000
 export const INSTANCES_PER_SERVICE_MAX = 50_000
-/** Of service names, node names and service IDs, in characters. */
-export const NAME_LENGTH_MAX = 1024
 /** Of an instance with its node, as `serviceBytes` and `nodeBytes` count. It keeps a registration well within a log entry. */
 export const INSTANCE_BYTES_MAX = 128 << 10
 /** Of all imports from one peer, counted likewise: about 150,000 small instances, each on its own node. */
@@ -50,8 +49,7 @@ export function quoted(text: string): string {
 /** Names are parts of composite keys, which a NUL would let collide. */
 export function nameError(what: string, name: string): string | undefined {
   if (name === '') return `${what} is empty`
-  if (name.length > NAME_LENGTH_MAX) return `${what} is longer than ${NAME_LENGTH_MAX} characters`
-  return name.includes('\0') ? `${what} contains a NUL character` : undefined
+  return nameLengthError(what, name) ?? (name.includes('\0') ? `${what} contains a NUL character` : undefined)
 }
 
 /**

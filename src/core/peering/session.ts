@@ -17,7 +17,7 @@ import {
   resourceTypeOf,
   UPSERT,
 } from '../../model/peer-stream.ts'
-import { NAME_LENGTH_MAX } from './import-rules.ts'
+import { NAME_LENGTH_MAX } from '../../model/request-limits.ts'
 import { peerText, type StreamEnd } from './stream-end.ts'
 
 export const HEARTBEAT_MS: Millis = 1_000

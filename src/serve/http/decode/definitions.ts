@@ -11,6 +11,7 @@ import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
 import { checkRunError, serviceMetaError, taggedAddressError, weightsError } from '../../../model/registration-rules.ts'
+import { COPIED_TAG_BYTES_MAX, COPIED_TAGS_PROBLEM, tagBytes } from '../../../model/request-limits.ts'
 import { SERVICE_SETTINGS } from '../../../model/service.ts'
 import { portsError } from '../../../model/service-ports.ts'
 import { serviceError } from '../../../model/service-rules.ts'
@@ -239,6 +240,9 @@ export function serviceRegistrations(
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
     const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)
+    // The servers would refuse every sync. A sidecar inherits the service's tags.
+    if (tagBytes(one.service.Tags ?? service.Tags) * one.checks.length > COPIED_TAG_BYTES_MAX)
+      throw new HttpError(413, `Registration too large: ${COPIED_TAGS_PROBLEM}`)
     for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
   }
   const { replaceExistingChecks } = options

@@ -173,3 +173,15 @@ suite('the agent endpoints', () => {
     assert.equal(status, 415)
   })
 })
+
+test('a service that the servers would refuse for what its checks repeat is not registered', async () => {
+  const api = makeTestHttpApi()
+  const register = async (service: object) => {
+    const body = JSON.stringify({ Checks: Array(100).fill({ TTL: '1h' }), ...service })
+    return (await api.request('PUT', '/v1/agent/service/register', { body })).status
+  }
+  assert.equal(await register({ Name: 'w'.repeat(1025) }), 400)
+  assert.equal(await register({ Name: 'web', Tags: ['t'.repeat(200_000)] }), 413)
+  assert.deepEqual(api.backend.self.services(), [])
+  assert.equal(await register({ Name: 'web', Tags: ['t'.repeat(1000)] }), 200)
+})

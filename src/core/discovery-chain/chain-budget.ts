@@ -1,0 +1,49 @@
+/**
+ * Limits what a chain repeats of its entries: a failover for each subset, a split for each outer split and each route.
+ * A few small entries could otherwise compile to gigabytes. Applying the log has no budget.
+ */
+import { ConsulError } from '../../model/errors.ts'
+
+/** About 12,000 failover targets, or 40,000 splits. */
+const CHAIN_BYTES_MAX = 8 << 20
+/** For all chains that one write affects. */
+const TOTAL_BYTES_MAX = 32 << 20
+/** What a field or a list item costs besides its text. */
+const VALUE_BYTES = 16
+
+export class ChainTooLarge extends ConsulError {}
+
+export class ChainBudget {
+  #service = ''
+  #chainBytes = 0
+  #totalBytes = 0
+
+  start(service: string): void {
+    this.#service = service
+    this.#chainBytes = 0
+  }
+
+  /** Counts one more copy of a value. @throws ChainTooLarge */
+  spend(value: unknown): void {
+    const bytes = bytesOf(value)
+    this.#chainBytes += bytes
+    this.#totalBytes += bytes
+    if (this.#chainBytes > CHAIN_BYTES_MAX) throw tooLarge(`discovery chain "${this.#service}"`, CHAIN_BYTES_MAX)
+    if (this.#totalBytes > TOTAL_BYTES_MAX) throw tooLarge('the affected discovery chains', TOTAL_BYTES_MAX)
+  }
+}
+
+function tooLarge(what: string, bytesMax: number): ChainTooLarge {
+  const advice = 'use fewer failover targets, nested splits or routes to splitters'
+  return new ChainTooLarge('refused', `${what} would expand to more than ${bytesMax} bytes: ${advice}`)
+}
+
+/** Unlike `sizeOf`, this does not sample long lists, which would miss one large item. */
+function bytesOf(value: unknown): number {
+  let bytes = VALUE_BYTES
+  if (typeof value === 'string') bytes += value.length
+  else if (Array.isArray(value)) for (const item of value) bytes += bytesOf(item)
+  else if (typeof value === 'object' && value !== null)
+    for (const [name, item] of Object.entries(value)) bytes += name.length + bytesOf(item)
+  return bytes
+}
