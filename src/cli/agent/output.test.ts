@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { LogRecord } from '../../base/log.ts'
-import { type BannerInfo, bannerLines, jsonLine, makeAgentOutput, textLine } from './output.ts'
+import { type BannerInfo, bannerLines, jsonLine, makeAgentOutput, textLine, uiUrlOf } from './output.ts'
 
 const NO_TLS = { VerifyIncoming: false, VerifyOutgoing: false, VerifyServerHostname: false, TLSMinVersion: 'TLSv1_2' }
 const INFO: BannerInfo = {
@@ -150,4 +150,13 @@ suite('agent output', () => {
   test('lists multiple client addresses', () => {
     assert.match(bannerLines({ ...INFO, clientAddrs: ['1.1.1.1', '::1'] })[6]!, /: \[1\.1\.1\.1 ::1\] \(/)
   })
+})
+
+test("the UI's address is one that a browser can open", () => {
+  const ui = { enabled: true, contentPath: '/consul/' }
+  const addresses = { http: ['unix:///run/consul.sock', '0.0.0.0'], https: ['::'] }
+  assert.equal(uiUrlOf({ ui, addresses, ports: { http: 8500, https: 8501 } }), 'http://127.0.0.1:8500/consul/')
+  const ports = { http: -1, https: 8501 }
+  assert.equal(uiUrlOf({ ui, addresses, ports }), 'https://[::1]:8501/consul/')
+  assert.equal(uiUrlOf({ ui: { ...ui, enabled: false }, addresses, ports }), undefined)
 })

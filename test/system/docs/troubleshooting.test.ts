@@ -87,6 +87,8 @@ test('an agent without the gossip key', async (t) => {
 test('a wrong gossip key stays until the keyring is deleted', async (t) => {
   const wrong = await startFor(t, 'wrong-key', [joining(), `encrypt = "${newKey()}"`])
   await logs(wrong, 'No installed keys could decrypt the message')
+  await wrong.printed(/remedy="the gossip keys differ/)
+  assert.match((await wrong.http('GET', '/ui/')).body, /the web UI is disabled on this agent: start it with -ui/)
   await wrong.kill('SIGKILL')
   const corrected = await startFor(t, 'wrong-key', [joining(), `encrypt = "${KEY}"`])
   await logs(corrected, "keyring doesn't include key provided with -encrypt, using keyring")
