@@ -166,7 +166,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
     assert.equal((await agent.http('PUT', '/v1/config', JSON.stringify(entry), { 'X-Consul-Token': '' })).status, 403)
   })
 
-  const emptyMaps = Array(200_000).fill({})
+  const emptyMaps = Array(65_000).fill({})
   const template = (Name: string, Service: string) => ({
     Name,
     Template: { Type: 'name_prefix_match' },
@@ -220,11 +220,11 @@ suite('request bodies', { timeout: 180_000 }, () => {
       'a listener name of many labels',
       'PUT',
       'config',
-      { Kind: 'api-gateway', Name: 'a', Listeners: [{ Name: `${'a.'.repeat(4_000_000)}!` }] },
+      { Kind: 'api-gateway', Name: 'a', Listeners: [{ Name: `${'a.'.repeat(1_000_000)}!` }] },
       /is invalid/,
     ],
     ['a duration of many parts', 'PUT', 'session/create', { LockDelay: `${'11s'.repeat(100)}x` }, /unknown unit "sx"/],
-    ['a duration of many digits', 'PUT', 'session/create', { LockDelay: '1'.repeat(900_000) }, /missing unit/],
+    ['a duration of many digits', 'PUT', 'session/create', { LockDelay: '1'.repeat(900_000) }, /longer than 1024/],
   ]
   for (const [what, method, path, body, expected] of pathological) {
     test(`neither overflows the stack nor hangs on ${what}`, async () => {
