@@ -15,7 +15,7 @@ import type { Request } from '../harness/request-table.ts'
 import { ACL_REQUESTS, randomAclRequests } from '../http/requests/acl.ts'
 import { SEED } from '../http/tables.ts'
 import { ACL_AGENT } from './command-outcomes.ts'
-import { ACL_EXPLAINED } from './known-differences.ts'
+import { ACL_EXPLAINED, LinkChanges } from './known-differences.ts'
 
 const real = process.env.REAL_CONSUL_1_16
 const tablesToRecord = process.env.INTEROP_RECORD?.split(',') ?? []
@@ -53,9 +53,12 @@ async function compare(table: string, requests: readonly Request[], described: O
     const [ours, live] = await Promise.all(starts)
     const theirs = live ?? Recording.of(table)
     assert.ok(theirs, `${table} was never recorded`)
-    const both = new SideBySide(ours!, theirs, ACL_EXPLAINED)
+    const links = new LinkChanges()
+    const both = new SideBySide(ours!, theirs, [...ACL_EXPLAINED, links])
     both.onResponse = (side, request, response) => {
-      if (side === 'ours') described.check(request, response)
+      if (side !== 'ours') return
+      described.check(request, response)
+      links.record(request, response)
     }
     await both.begin()
     const found = await both.differences(requests)

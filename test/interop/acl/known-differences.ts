@@ -1,5 +1,7 @@
 /** Known differences from Consul in the responses of the ACL API, with their reasons. */
 import type { KnownDifference } from '../harness/known-differences.ts'
+import type { RawResponse } from '../harness/raw-http.ts'
+import type { Request } from '../harness/request-table.ts'
 
 export const ACL_EXPLAINED: readonly KnownDifference[] = [
   {
@@ -44,3 +46,25 @@ export const ACL_EXPLAINED: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 500 && /At \d+:\d+: .*got: EOF/.test(theirs.body.toString()),
   },
 ]
+
+/** The higher index of tokens and roles. It is accepted only from a write to what they link until the next of their own. */
+export class LinkChanges implements KnownDifference {
+  readonly request = /^GET \/v1\/acl\/(token|role)/
+  readonly reason = 'the index of tokens and roles also covers the policies and roles that they link'
+  readonly exceptHeaders = /^X-Consul-Index: /
+  readonly #affected = new Set<string>()
+
+  readonly applies = (_ours: RawResponse, _theirs: RawResponse, request: Request) => this.#affected.has(kindOf(request))
+
+  record(request: Request, { status }: RawResponse): void {
+    if (request.method === 'GET' || status !== 200) return
+    const kind = kindOf(request)
+    this.#affected.delete(kind)
+    if (kind === 'policy') this.#affected.add('role')
+    if (kind === 'policy' || kind === 'role') this.#affected.add('token')
+  }
+}
+
+function kindOf({ url }: Request): string {
+  return /^\/v1\/acl\/(token|role|policy)/.exec(url)?.[1] ?? ''
+}
