@@ -8,7 +8,7 @@ import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter } from '../store/engine/slices.ts'
 import { fold, serviceNamePrefix, statusPrefix } from '../store/engine/tables.ts'
 import { catalogOf } from '../store/peering/imported.ts'
-import { peeringNames } from '../store/peering/peering.ts'
+import { PEERING_INDEX_KEY, peeringNames } from '../store/peering/peering.ts'
 import { readIndex } from '../store/read-indexes.ts'
 import { checkReader } from './catalog-visibility.ts'
 import { importedAuthorizer } from './imported.ts'
@@ -37,7 +37,7 @@ export function healthHistoryMethods(
       const instances = args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0
       // ACL rules apply to a node's current spelling, and recorded changes outlive their node.
       const nodes = Complete ? 0 : Math.max(readIndex(txn, 'node spelling', ''), readIndex(txn, 'node count', ''))
-      const Index = Math.max(record.index, instances, nodes)
+      const Index = Math.max(record.index, instances, nodes, isNarrowed ? 0 : txn.tableIndex(PEERING_INDEX_KEY))
       const RecordedSince = record.recordedSince
       const Changes: HealthChange[] = []
       for (const change of record.changes()) {
