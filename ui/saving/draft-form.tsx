@@ -1,6 +1,6 @@
 /** The frame of every editor: the states of reading, a conflict, the buttons, and the warning before leaving. */
 import { FileQuestionMark } from 'lucide-preact'
-import type { ComponentChildren } from 'preact'
+import type { ComponentChildren, RefObject } from 'preact'
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { isForbidden, reasonOf } from '../agent.ts'
 import {
@@ -46,6 +46,7 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
   const texts = useTexts()
   const form = useRef<HTMLFormElement>(null)
   useUnsaved(isDirty ? common.unsaved : undefined)
+  useSaveKey(form)
 
   // A conflict that arrives while the user types must not take the focus. One that stops a save does.
   const [stopped, setStopped] = useState(0)
@@ -91,16 +92,7 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
   }
   const mayDelete = mayWrite && base !== null && deleteQuestion !== undefined && subject.remove !== undefined
   return (
-    <form
-      class="form draft-form"
-      ref={form}
-      onSubmit={submit}
-      onKeyDown={(event) => {
-        if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return
-        event.preventDefault()
-        event.currentTarget.requestSubmit()
-      }}
-    >
+    <form class="form draft-form" ref={form} onSubmit={submit}>
       {!subject.isNew && draft.failure?.kind !== 'error' && readFailure}
       {conflict && (
         <ConflictView draft={draft} conflict={conflict} maySave={mayWrite && !invalid} mayProceed={mayProceed} />
@@ -133,6 +125,22 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
       )}
     </form>
   )
+}
+
+/** Ctrl+S also works while the focus is outside the form, as it is after a button such as Merge has disappeared. */
+function useSaveKey(form: RefObject<HTMLFormElement | null>): void {
+  useLayoutEffect(() => {
+    const onKeyDown = (event: KeyboardEvent) => {
+      if (event.key !== 's' || !(event.ctrlKey || event.metaKey)) return
+      const scope = document.querySelector('dialog[open]') ?? document
+      const meant = document.activeElement?.closest('form') ?? scope.querySelector<HTMLFormElement>('.draft-form')
+      if (meant === null || meant !== form.current) return
+      event.preventDefault()
+      meant.requestSubmit()
+    }
+    document.addEventListener('keydown', onKeyDown)
+    return () => document.removeEventListener('keydown', onKeyDown)
+  }, [])
 }
 
 function FailureNotice<S, D>({ draft: { failure, subject, conflict } }: { draft: Draft<S, D> }) {

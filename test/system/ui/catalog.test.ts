@@ -83,6 +83,22 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     await limited.context().close()
   })
 
+  test('a token that sees no instance is told which rule it lacks', async () => {
+    const { SecretID } = await ui.token('service "web" { policy = "read" }')
+    const limited = await open(ui.url('services/web'), ui.loggedIn(SecretID))
+    await limited.getByText('node_prefix "" { policy = "read" }', { exact: true }).waitFor()
+    await limited.getByRole('link', { name: 'Instances', exact: true }).waitFor()
+    for (const [path, rule] of [
+      ['services/web/instances/app-1/web-1', 'node "app-1" { policy = "read" }'],
+      ['services', 'node_prefix "" { policy = "read" }'],
+      ['nodes', 'node_prefix "" { policy = "read" }'],
+    ] as const) {
+      await visit(limited, ui.url(path))
+      await limited.getByText(rule).waitFor()
+    }
+    await limited.context().close()
+  })
+
   test("services are listed unhealthy first, and Consul's parameters filter and sort them", async () => {
     const failing = ['payments', 'checkout', 'shipping', 'mail', 'search']
     await go('services')

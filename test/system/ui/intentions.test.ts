@@ -72,6 +72,18 @@ suite('intentions in the web UI', { skip, timeout: 500_000 }, () => {
     assert.deepEqual(await sourcesOf(ui, '*'), ['* deny'])
   })
 
+  test('white space around a name is not stored', async () => {
+    await go('intentions/create')
+    await combo('Source').pressSequentially(' my cart ')
+    await combo('Destination').fill('till\u00a0')
+    await page.keyboard.press('Escape')
+    await radio('Deny').check()
+    await button(page, 'Create').click()
+    await page.waitForURL(ui.url('intentions'))
+    assert.deepEqual(await sourcesOf(ui, 'till'), ['my cart deny'])
+    await ui.must('DELETE', '/v1/config/service-intentions/till')
+  })
+
   test('editing a description keeps its line breaks', async () => {
     await setSources(ui, 'notes', [{ Name: 'api', Action: 'allow', Description: 'one\ntwo' }])
     await go('intentions/default:default:api:default:default:notes')

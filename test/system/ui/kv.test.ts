@@ -106,7 +106,9 @@ suite('editing keys', { skip, timeout: 400_000 }, () => {
     assert.equal(await stored('both'), 'a = 1\nb = 1\nc = 3')
     await kv.checkLooks()
     await button('Merge both').click()
-    await save()
+    await conflict().waitFor({ state: 'detached' })
+    await kv.page.keyboard.press('Control+s')
+    await saved()
     assert.equal(await stored('both'), 'a = 2\nb = 1\nc = 3')
 
     await editor().fill('mine')

@@ -2,6 +2,7 @@
 import type { ComponentChildren, ComponentProps } from 'preact'
 import { useId, useRef } from 'preact/hooks'
 import { classes, Icon, type IconType } from './icon.tsx'
+import { useTrimmed } from './trimmed.ts'
 
 export interface FieldProps {
   label: string
@@ -43,19 +44,24 @@ interface TextFieldProps
   mono?: boolean
   /** Makes it a text area of that many lines. */
   rows?: number
+  /** For a name: white space around the typed text is not part of the value. */
+  trims?: boolean
 }
 
-export function TextField({ label, help, error, onChange, type = 'text', mono, rows, ...rest }: TextFieldProps) {
+export function TextField({ label, help, error, onChange, type = 'text', mono, rows, trims, ...rest }: TextFieldProps) {
+  const trimmed = useTrimmed(rest.value, onChange)
   // An `input` would delete the line breaks of a stored value at the first keystroke. The text area then stays, to keep the focus.
   const hadBreaks = useRef(false)
   hadBreaks.current ||= type === 'text' && /[\r\n]/.test(rest.value)
   const shared = {
     ...rest,
+    value: trims ? trimmed.text : rest.value,
     class: classes(mono && 'mono'),
     autocomplete: 'off',
     autocapitalize: 'off' as const,
     spellcheck: false,
-    onInput: (event: { currentTarget: { value: string } }) => onChange(event.currentTarget.value),
+    onInput: (event: { currentTarget: { value: string } }) =>
+      (trims ? trimmed.onText : onChange)(event.currentTarget.value),
   }
   return (
     <Field label={label} help={help} error={error}>

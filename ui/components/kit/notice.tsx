@@ -39,6 +39,8 @@ interface EmptyProps {
   icon?: IconType | undefined
   /** The read that came back empty. If ACLs hid its results, that is shown instead. */
   live?: { readonly failure: string | undefined; readonly filtered?: boolean } | undefined
+  /** The ACL rules without which the read is empty. */
+  needs?: string | undefined
   /** A shell command that creates the first item. */
   command?: string | undefined
   actions?: ComponentChildren
@@ -46,10 +48,11 @@ interface EmptyProps {
   children?: ComponentChildren
 }
 
-export function Empty({ title, icon = Inbox, live, command, actions, children }: EmptyProps) {
+export function Empty({ title, icon = Inbox, live, needs, command, actions, children }: EmptyProps) {
   const isAnonymous = usePreference('token') === ''
   // The agent does not tell anonymous callers whether it filtered a result. One who may create items may see them.
-  if (live !== undefined && (live.filtered || (settings.acl && isAnonymous && !actions))) return <Forbidden />
+  if (live !== undefined && (live.filtered || (settings.acl && isAnonymous && !actions)))
+    return <Forbidden reason={needs} />
   return (
     <div class="empty">
       <span class="empty-icon">

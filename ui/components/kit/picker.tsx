@@ -4,6 +4,7 @@ import { useLayoutEffect, useState } from 'preact/hooks'
 import { type ControlProps, Field, type FieldProps } from './field.tsx'
 import { Icon } from './icon.tsx'
 import { useCommonTexts } from './texts.ts'
+import { useTrimmed } from './trimmed.ts'
 
 const OPTIONS_MAX = 50
 
@@ -74,17 +75,18 @@ export function Picker({ options, selected, onChange, custom, placeholder, disab
   )
 }
 
-/** A text field that suggests options, and accepts any text. */
+/** A text field for a name. It suggests options, and accepts any text, without the white space around it. */
 export function ComboField(props: SharedProps & { value: string; onChange(value: string): void }) {
   const { options, value, onChange, placeholder, disabled, ...field } = props
+  const { text, onText } = useTrimmed(value, onChange)
   return (
     <Field {...field}>
       {(control) => (
         <Combobox
           {...{ control, placeholder, disabled }}
-          text={value}
+          text={text}
           offered={matching(options, value)}
-          onText={onChange}
+          onText={onText}
           onPick={onChange}
         />
       )}

@@ -127,6 +127,7 @@ export function Explain({ datacenter, accessor }: { datacenter: string; accessor
           <TextField
             mono
             label={Resource === 'intention' ? texts.destination : texts.segment}
+            trims
             value={name}
             onChange={(text) => updateQuery({ name: text })}
           />

@@ -200,6 +200,7 @@ export function TemplateFields({ templates, name, variable, disabled, onChange }
       {(hasVariable(name) || variable) && (
         <TextField
           label={texts.variable}
+          trims
           value={variable ?? ''}
           disabled={disabled}
           onChange={(next) => onChange(name, next)}

@@ -113,6 +113,7 @@ function PolicyFields({ value, edit, disabled, isFixed }: PolicyFieldsProps) {
         <div class="form-row">
           <TextField
             label={texts.name}
+            trims
             required
             value={value.Name}
             readOnly={disabled}

@@ -39,6 +39,7 @@ export function RolePage({ datacenter, id }: ObjectProps) {
               <Card>
                 <TextField
                   label={texts.name}
+                  trims
                   required
                   value={value.Name ?? ''}
                   readOnly={disabled}

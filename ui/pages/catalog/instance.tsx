@@ -27,6 +27,7 @@ import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'
 import { ConditionStatus, LIST_PARAMETERS, MetaCard, NoLeaderNotice, PeerBadge, Search, useSearch } from './parts.tsx'
 import { useFailures } from './reads.ts'
+import { useMissingRule } from './rules.ts'
 import type { ServiceProps } from './service.tsx'
 import { useTexts } from './texts.ts'
 
@@ -44,6 +45,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
   const { route, name, peer, live, node, id, tab } = props
   const { datacenter } = route
   const texts = useTexts()
+  const needs = useMissingRule(datacenter, name, peer, node)
   // The catalog ignores the case of names.
   const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
   const instance = live.value?.find(({ Node, Service }) => same(Node.Node, node) && same(Service.ID, id))
@@ -68,7 +70,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
       <LiveValue live={live}>
         {() =>
           instance === undefined ? (
-            <Empty live={live} icon={SearchX} title={texts.instanceMissing}>
+            <Empty live={live} needs={needs} icon={SearchX} title={texts.instanceMissing}>
               {texts.instanceMissingHelp}
             </Empty>
           ) : (

@@ -33,6 +33,7 @@ import {
   ValueFilter,
 } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
+import { READ_NODES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
 type Row = UiNode & NodeHealth
@@ -73,7 +74,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: UiNo
       ),
     [all, matches, status, version],
   )
-  if (all.length === 0) return <Empty live={live} icon={Server} title={texts.noNodes} />
+  if (all.length === 0) return <Empty live={live} needs={READ_NODES} icon={Server} title={texts.noNodes} />
 
   const sinceOf = ({ Checks }: Row) =>
     failures.onset(failures.matching(causesOf(Checks.filter(({ ServiceID }) => ServiceID === ''))))

@@ -185,9 +185,14 @@ export function useOrders(name: string): { value: string; label: string }[] {
   ]
 }
 
-export function HiddenNotice({ live }: { live: Live<unknown> }) {
+export function HiddenNotice({ live, ofInstances }: { live: Live<unknown>; ofInstances?: boolean }) {
+  const texts = useTexts()
   const common = useCommonTexts()
-  return live.filtered ? <p class="quiet small">{common.filtered}</p> : null
+  return live.filtered ? (
+    <p class="quiet small">
+      {common.filtered} {ofInstances && texts.instanceRules}
+    </p>
+  ) : null
 }
 
 /** What "Clear filters" removes. `peer` names the page, and stays. */

@@ -30,6 +30,7 @@ import { type Instance, withProxies } from './instances.ts'
 import { serviceLink } from './links.ts'
 import { HiddenNotice, NoLeaderNotice, ServiceBadges } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
+import { useMissingRule } from './rules.ts'
 import { useTexts } from './texts.ts'
 
 type MeshTab = keyof typeof SERVICE_TABS
@@ -126,7 +127,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
               label: texts.serviceTabs[each],
               href: serviceLink(datacenter, name, peer, each),
               current: each === tab,
-              count: each === 'instances' ? live.value?.length : undefined,
+              count: each === 'instances' ? instances.length || undefined : undefined,
             },
         )}
       />
@@ -166,17 +167,18 @@ function Summary({ datacenter, instances }: { datacenter: string; instances: rea
 function InstancesTab({ route, name, peer, live, isOutsideMesh }: ServiceProps & { isOutsideMesh: boolean }) {
   const texts = useTexts()
   const failures = useFailures(route.datacenter, { service: name, peer })
+  const needs = useMissingRule(route.datacenter, name, peer)
   return (
     <LiveValue live={live}>
       {(instances) =>
         instances.length === 0 ? (
-          <Empty live={live} icon={Boxes} title={texts.noInstances}>
+          <Empty live={live} needs={needs} icon={Boxes} title={texts.noInstances}>
             {texts.noInstancesHelp}
           </Empty>
         ) : (
           <>
             <InstanceList datacenter={route.datacenter} instances={instances} failures={failures} of="service" />
-            <HiddenNotice live={live} />
+            <HiddenNotice live={live} ofInstances />
             {isOutsideMesh && <p class="quiet small">{texts.outsideMesh}</p>}
           </>
         )

@@ -40,6 +40,7 @@ import {
   useSearch,
 } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
+import { READ_NODES, READ_SERVICES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
 const KINDS = ['service', ...GATEWAY_KINDS, 'connect-proxy', 'in-mesh', 'not-in-mesh']
@@ -103,7 +104,13 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
 
   if (all.length === 0) {
     return (
-      <Empty live={live} icon={Boxes} title={texts.noServices} command="consul services register -name=web -port=8080">
+      <Empty
+        live={live}
+        needs={`${READ_SERVICES} ${READ_NODES}`}
+        icon={Boxes}
+        title={texts.noServices}
+        command="consul services register -name=web -port=8080"
+      >
         {texts.noServicesHelp}
       </Empty>
     )
@@ -179,7 +186,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
         toneOf={(service) => (isUnknown(service) ? undefined : toneOf(healthOfService(service)))}
         empty={<NoMatch />}
       />
-      <HiddenNotice live={live} />
+      <HiddenNotice live={live} ofInstances />
     </>
   )
 }

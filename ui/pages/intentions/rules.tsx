@@ -129,6 +129,7 @@ function RuleFields({ rule, errorOf, onChange }: RuleFieldsProps) {
         {rule.pathMatch !== '' && (
           <TextField
             label={texts.path}
+            trims
             mono
             value={rule.path}
             error={errorOf('.path')}
@@ -187,6 +188,7 @@ function HeaderFields({ header, errorOf, onChange }: HeaderFieldsProps) {
     <div class="form-row">
       <TextField
         label={texts.headerName}
+        trims
         mono
         value={header.name}
         error={errorOf('name')}

@@ -50,6 +50,7 @@ export function CreatePage({ datacenter, name: folder, earlier }: KvPageProps) {
           <>
             <TextField
               label={texts.keyOrFolder}
+              trims
               help={texts.keyOrFolderHelp(folder)}
               error={hasSlash ? texts.leadingSlash : undefined}
               mono

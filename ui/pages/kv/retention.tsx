@@ -77,7 +77,7 @@ function RuleDialog({ datacenter, name, onSet, onClose }: KvProps & { onSet(): v
       onClose={onClose}
     >
       <p>{texts.ruleHelp}</p>
-      <TextField label={texts.prefix} help={texts.prefixHelp} mono value={prefix} onChange={setPrefix} />
+      <TextField label={texts.prefix} trims help={texts.prefixHelp} mono value={prefix} onChange={setPrefix} />
       <div class="form-row">
         <TextField
           label={texts.versionsPerKey}

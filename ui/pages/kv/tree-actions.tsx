@@ -156,6 +156,7 @@ function MoveDialog({ datacenter, name, kind, onClose }: KvProps & { kind: 'rena
     <FormDialog title={`${texts[kind]} ${name}`} action={texts[kind]} invalid={invalid} run={run} onClose={onClose}>
       <TextField
         label={texts.newName}
+        trims
         help={texts.moveHelp}
         error={error}
         mono

@@ -120,6 +120,7 @@ function PeerForm({ existing, onClose, title, help, submit, children }: PeerForm
         <p>{help}</p>
         <TextField
           label={texts.peerName}
+          trims
           help={texts.peerNameHelp}
           error={nameError}
           readOnly={existing !== undefined}

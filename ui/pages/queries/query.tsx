@@ -122,7 +122,7 @@ function Result({ datacenter, query }: { datacenter: string; query: PreparedQuer
   )
   return (
     <Card title={texts.result} actions={run}>
-      {isTemplate && <TextField label={texts.lookup} mono value={name} onChange={setName} />}
+      {isTemplate && <TextField label={texts.lookup} trims mono value={name} onChange={setName} />}
       {runs === 0 ? (
         <p class="quiet">{texts.resultHelp}</p>
       ) : (
