@@ -4,7 +4,7 @@ import { ConsulError } from '../model/errors.ts'
 import type { CancelSignal } from '../model/rpc.ts'
 import type { Host } from './host.ts'
 
-const SLICE_MS = 4
+export const SLICE_MS = 4
 
 /** The first slice runs at once. */
 export async function runInSlices<T>(

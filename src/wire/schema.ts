@@ -111,12 +111,18 @@ export const bytes: Codec<Uint8Array | null> = {
 
 /** Go's nil slice is represented as null. */
 export function list<T>(element: Codec<T>): Codec<T[] | null> {
+  function writeFrom(w: Writer, values: T[], from: number): void {
+    for (let i = from; i < values.length; i++) {
+      if (w.at >= w.deferFrom) return w.defer(writeFrom, values, i)
+      element.write(w, values[i])
+    }
+  }
   return {
     write(w, values) {
       if (values === undefined || values === null) w.nil()
       else {
         w.arrayHeader(values.length)
-        for (const value of values) element.write(w, value)
+        writeFrom(w, values, 0)
       }
     },
     read(r) {

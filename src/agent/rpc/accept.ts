@@ -21,6 +21,7 @@ import { type PortCaller, serveCalls } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
 import { makeMux } from './mux.ts'
 import { isGossip } from './protocols.ts'
+import { ReplyEncoder } from './reply-encoder.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
 import { Validators } from './validators.ts'
 
@@ -130,6 +131,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const contain = containment(host, log)
   const validators = new Validators()
+  const encoder = new ReplyEncoder(host)
   const transfers = makeTransfers('RPC', reportLimit, afterOn(host), deps.limits.transfers)
   const perClient = new Map<string, number>()
   let handlers: ProtocolHandlers | undefined
@@ -206,7 +208,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
             const requests = requestsOf(transfers, conn)
             const serve = (duplex: Duplex) =>
-              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain, requests })
+              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain, encoder, requests })
             secured.open(guardedHandler(plainDuplex(secured, from, serve), closing(secured, from)))
           })
         : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
@@ -230,7 +232,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     const requests = budgets && requestsOf(budgets, conn)
     const responses = budgets?.responses
     const serve = (duplex: Duplex) =>
-      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, reportLimit, validators, requests })
+      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, encoder, reportLimit, validators, requests })
     if (!isMultiplexed) return plainDuplex(conn, from, serve, responses && { responses, now: () => host.now() })
     return makeMux({
       host: guardedTimers(host, closing(conn, from)),

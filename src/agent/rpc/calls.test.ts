@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate as tick } from 'node:timers/promises'
 import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -11,8 +12,16 @@ import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { serveCalls } from './calls.ts'
+import { ReplyEncoder } from './reply-encoder.ts'
 
-const DEPS = { log: silentLog, meters: portMeters(NO_METRICS), contain: () => assert.fail('an exception occurred') }
+let now = 0
+const DEPS = {
+  log: silentLog,
+  meters: portMeters(NO_METRICS),
+  contain: () => assert.fail('an exception occurred'),
+  // Each reading of the clock takes a millisecond.
+  encoder: new ReplyEncoder({ now: () => now++, soon: (run) => void setImmediate(run) }),
+}
 
 /** @returns the call's error, "" on success; undefined if the stream ends without a response */
 async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10): Promise<string | undefined> {
@@ -91,4 +100,53 @@ test('oversized arguments of an unauthenticated method are rejected without deco
   ])
   assert.deepEqual(called, ['ACL.Login', 'KVS.Get'])
   assert.deepEqual(reported, ['rpc_argument_size', 'rpc_argument_size'])
+})
+
+/** A stream on which each call lists that many keys. */
+function listingStream(name: string, counts: number[], responses: string[], source: 'peek' | 'call' = 'call') {
+  const { args, reply } = METHOD_CODECS['KVS.ListKeys']
+  const list = (_: string, { Prefix }: { Prefix: string }) => ({ Keys: Array(Number(Prefix)).fill('k'.repeat(100)) })
+  const caller = {
+    peek: source === 'peek' ? list : () => undefined,
+    call: async (method: string, given: { Prefix: string }) => list(method, given),
+  } as unknown as Caller
+  const reader = new ResponseReader()
+  const duplex = {
+    from: name,
+    unsent: 0,
+    whenSent() {},
+    consumed() {},
+    destroy() {},
+    end() {},
+    write(bytes: Uint8Array) {
+      for (const { body } of reader.push(bytes)) responses.push(`${name} ${reply.read(body).Keys?.length}`)
+    },
+  }
+  const handler = serveCalls(duplex, { ...DEPS, caller, methods: 'all' })
+  for (const count of counts) {
+    const given = { ...args.zero(), Prefix: String(count) }
+    handler.data(encodeCall(1, 'KVS.ListKeys', (w) => args.write(w, given)).slice())
+  }
+  return handler
+}
+
+for (const source of ['peek', 'call'] as const) {
+  test(`large replies are encoded over several ticks and in turn, while small ones pass (${source})`, async () => {
+    const responses: string[] = []
+    listingStream('a', [50_000, 1], responses, source)
+    listingStream('b', [10_000, 2], responses, source)
+    listingStream('c', [3], responses, source)
+    while (responses.length < 5) await tick()
+    assert.deepEqual(responses, ['c 3', 'a 50000', 'a 1', 'b 10000', 'b 2'])
+  })
+}
+
+test('the large replies of closed streams give up their turn', async () => {
+  const responses: string[] = []
+  const closing = ['encoding', 'waiting'].map((name) => listingStream(name, [50_000], responses))
+  listingStream('open', [10_000], responses)
+  await tick()
+  for (const handler of closing) handler.close(undefined)
+  while (responses.length < 1) await tick()
+  assert.deepEqual(responses, ['open 10000'])
 })

@@ -3,11 +3,12 @@
  * the response. Closing the stream aborts the call in progress.
  */
 
-import { startActivity } from '../../base/activity.ts'
+import { type Activity, startActivity } from '../../base/activity.ts'
 import type { Contain } from '../../base/containment.ts'
 import { IGNORE_LIMITS, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Slices } from '../../base/slices.ts'
 import { isIdempotent } from '../../core/methods/idempotent.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
@@ -29,6 +30,7 @@ import type { PortMeters } from '../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax } from './argument-limits.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
+import type { ReplyEncoder } from './reply-encoder.ts'
 import { type PeerBudget, StreamRequests } from './stream-requests.ts'
 import type { Validators } from './validators.ts'
 
@@ -54,6 +56,7 @@ export interface CallsDeps {
   /** `bootstrap` serves only the methods for agents without a certificate, and `all` only the others. */
   methods: 'bootstrap' | 'all'
   contain: Contain
+  encoder: ReplyEncoder
   reportLimit?: ReportLimit
   /** If absent, conditional reads are answered in full. */
   validators?: Validators
@@ -62,7 +65,7 @@ export interface CallsDeps {
 }
 
 export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
-  const { caller, log, meters, methods, contain, reportLimit = IGNORE_LIMITS, validators } = deps
+  const { caller, log, meters, methods, contain, encoder, reportLimit = IGNORE_LIMITS, validators } = deps
   const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, (header) =>
     argumentBytesMax(header, caller.valueBytesMax),
   )
@@ -183,29 +186,38 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     const activity = () => ({ name: `RPC ${method}`, token: (args as QueryOptions).Token ?? '', from: duplex.from })
     startActivity(activity)
     const peeked = caller.peek(method, args)
-    if (peeked !== undefined) {
-      respond(header, codec, peeked)
-      return
-    }
+    if (peeked !== undefined && respond(header, codec, peeked, activity)) return
     busy = true
     isRepeatable = isIdempotent(method)
-    cancellation = new Cancellation()
-    const failed = (error: unknown) => {
-      fail(header.Seq, method, textOf(error))
-      serveNext()
+    if (peeked !== undefined) return
+    caller.call(method, args, { signal: signal(), activity }).then(
+      (reply) => deliver(header, codec, reply, activity),
+      (error: unknown) => failCall(header, error),
+    )
+  }
+
+  function signal(): Cancellation {
+    cancellation ??= new Cancellation()
+    return cancellation
+  }
+
+  /** Responds to the call in progress. */
+  function deliver(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): void {
+    // One change can wake all queries of a connection. Their replies share the rows until they are encoded.
+    if (isRepeatable && !closed && duplex.unsent > UNSENT_BYTES_MAX)
+      return duplex.whenSent(() => deliver(header, codec, reply, activity))
+    startActivity(activity)
+    try {
+      if (!respond(header, codec, reply, activity)) return
+    } catch (error) {
+      return failCall(header, error)
     }
-    const succeeded = (reply: unknown) => {
-      // One change can wake all queries of a connection. Their replies share the rows until they are encoded.
-      if (isRepeatable && !closed && duplex.unsent > UNSENT_BYTES_MAX) return duplex.whenSent(() => succeeded(reply))
-      startActivity(activity)
-      try {
-        respond(header, codec, reply)
-      } catch (error) {
-        return failed(error)
-      }
-      serveNext()
-    }
-    caller.call(method, args, { signal: cancellation, activity }).then(succeeded, failed)
+    serveNext()
+  }
+
+  function failCall({ Seq, ServiceMethod }: CallHeader, error: unknown): void {
+    fail(Seq, ServiceMethod, textOf(error))
+    serveNext()
   }
 
   function serveNext(): void {
@@ -221,15 +233,18 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     finish()
   }
 
-  function respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown): void {
-    if (closed) return
-    const { Seq: seq, ServiceMethod: method, Validator: cached } = header
-    if (cached === undefined || validators === undefined || !isRevalidated(method)) {
-      duplex.write(encodeResponse(seq, method, (w) => codec.reply.write(w, reply as never)))
-      return
-    }
-    const { validator, body } = validators.check(method as Method, reply as QueryMeta, cached)
-    duplex.write(encodeConditionalResponse(header, validator, reply as QueryMeta, body))
+  /** @returns false if the reply is large; it is then sent later, and `serveNext` follows */
+  function respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): boolean {
+    if (closed) return true
+    const parts = encoder.encode(encodeReply(header, codec, reply, validators), signal)
+    if (Array.isArray(parts)) send(parts)
+    else if (parts === undefined) encoder.whenFree(() => deliver(header, codec, reply, activity))
+    else void parts.then(send).then(serveNext, (error: unknown) => failCall(header, error))
+    return Array.isArray(parts)
+  }
+
+  function send(parts: Uint8Array[]): void {
+    if (!closed) for (const part of parts) duplex.write(part)
   }
 
   function fail(seq: number, method: string, text: string): void {
@@ -266,4 +281,17 @@ export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
     },
     close,
   }
+}
+
+function* encodeReply(
+  header: CallHeader,
+  codec: MethodCodec<Method>,
+  reply: unknown,
+  validators: Validators | undefined,
+): Slices<Uint8Array[]> {
+  const { Seq: seq, ServiceMethod: method, Validator: cached } = header
+  if (cached === undefined || validators === undefined || !isRevalidated(method))
+    return [yield* encodeResponse(seq, method, (w) => codec.reply.write(w, reply as never))]
+  const { validator, body } = yield* validators.check(method as Method, reply as QueryMeta, cached)
+  return encodeConditionalResponse(header, validator, reply as QueryMeta, body)
 }

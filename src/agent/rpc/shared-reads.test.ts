@@ -4,6 +4,7 @@ import { EventEmitter, once } from 'node:events'
 import { type TestContext, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
+import { drain } from '../../base/slices.ts'
 import { nodeHost } from '../../host/node.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { IndexedKeyList } from '../../model/kv.ts'
@@ -175,11 +176,11 @@ test('a response that cannot be decoded fails its call', async (t) => {
 
 test('a server does not encode a result that it remembers', (t) => {
   const validators = new Validators()
-  const { validator } = validators.check('KVS.ListKeys', replyOf(['a']), NO_VALIDATOR)
+  const { validator } = drain(validators.check('KVS.ListKeys', replyOf(['a']), NO_VALIDATOR))
   const write = t.mock.method(METHOD_CODECS['KVS.ListKeys'].reply, 'write')
-  assert.deepEqual(validators.check('KVS.ListKeys', replyOf(['a']), validator), { validator, body: undefined })
+  assert.deepEqual(drain(validators.check('KVS.ListKeys', replyOf(['a']), validator)), { validator, body: undefined })
   assert.equal(write.mock.callCount(), 0)
-  assert.notEqual(validators.check('KVS.ListKeys', replyOf(['b']), validator).validator, validator)
+  assert.notEqual(drain(validators.check('KVS.ListKeys', replyOf(['b']), validator)).validator, validator)
   assert.equal(write.mock.callCount(), 1)
 })
 

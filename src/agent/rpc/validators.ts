@@ -7,9 +7,10 @@
  */
 import { BoundedCache, type CacheLimits } from '../../base/bounded-cache.ts'
 import { deepEqual } from '../../base/deep-equal.ts'
+import type { Slices } from '../../base/slices.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
-import { encodeWith } from '../../wire/msgpack/msgpack.ts'
+import { encodeInSlices } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { NO_VALIDATOR, validatorOf, withoutMeta } from '../../wire/rpc/revalidation.ts'
 
@@ -23,13 +24,13 @@ export interface Validated {
 }
 
 export class Validators {
-  readonly #results = new BoundedCache<{ method: Method; data: QueryMeta }>(LIMITS)
+  readonly #results = new BoundedCache<{ method: Method; data: QueryMeta }>(LIMITS);
 
   /**
    * @param reply the result of the read that has just run
    * @param cached the validator that the caller sent
    */
-  check(method: Method, reply: QueryMeta, cached: string): Validated {
+  *check(method: Method, reply: QueryMeta, cached: string): Slices<Validated> {
     const data = withoutMeta(reply)
     const known = this.#results.get(cached)
     if (known?.method === method && deepEqual(known.data, data)) {
@@ -37,7 +38,7 @@ export class Validators {
       known.data = data
       return { validator: cached, body: undefined }
     }
-    const body = encodeWith((w) => methodCodec(method)!.reply.write(w, data as never))
+    const body = yield* encodeInSlices((w) => methodCodec(method)!.reply.write(w, data as never))
     const validator = validatorOf(method, body)
     if (validator === NO_VALIDATOR) return { validator, body }
     this.#results.set(validator, { method, data }, body.length)

@@ -7,4 +7,5 @@
  */
 export { MsgpackError, type MsgpackErrorReason } from './format.ts'
 export { type Allowance, DEPTH_MAX, Encoded, FIELDS_FREE, Reader, ReadLimits, setEntry } from './reader.ts'
+export { encodeInSlices } from './sliced.ts'
 export { type Dialect, encodeWith, Writer } from './writer.ts'

@@ -26,9 +26,18 @@ const SHORT_TEXT = 31
  */
 export type Dialect = 'plain' | 'event'
 
+/** A place in the output whose content is written later. */
+export interface Gap {
+  at: number
+  fill(w: Writer): void
+}
+
 /** Appends values to a growing buffer. */
 export class Writer {
   at = 0
+  /** From this size on, lists `defer` their remaining elements (sliced.ts). */
+  deferFrom = Number.POSITIVE_INFINITY
+  #gaps: Gap[] | undefined
   #bytes: Buffer
   #view: DataView
   readonly #initial: number
@@ -175,6 +184,18 @@ export class Writer {
     this.at += length
   }
 
+  /** Leaves a gap for what `write` writes of `values`, from the index `from`. */
+  defer<T>(write: (w: Writer, values: T, from: number) => void, values: T, from: number): void {
+    this.#gaps ??= []
+    this.#gaps.push({ at: this.at, fill: (w) => write(w, values, from) })
+  }
+
+  takeGaps(): Gap[] {
+    const gaps = this.#gaps ?? []
+    this.#gaps = undefined
+    return gaps
+  }
+
   /**
    * Returns a copy of the output and resets the writer. Small copies come from Node's buffer pool, which is ten times
    * faster than a new ArrayBuffer but suits only short-lived data.
@@ -201,6 +222,7 @@ export class Writer {
 
   clear(): void {
     this.at = 0
+    this.#gaps = undefined
     if (this.#bytes.length > REUSE_BYTES_MAX) {
       this.#bytes = Buffer.allocUnsafeSlow(this.#initial)
       this.#view = viewOf(this.#bytes)

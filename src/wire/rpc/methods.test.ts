@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { drain } from '../../base/slices.ts'
 import type { Method } from '../../model/rpc.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
@@ -87,7 +88,7 @@ test('recorded Consul requests and responses decode to the expected values and r
     }
     const reply = codec.reply.read(decoded!.body)
     if (isRaw(vector.responseBody)) {
-      const reencoded = encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+      const reencoded = drain(encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply)))
       assert.equal(reencoded.length, response.length, `${vector.name}: reply`)
       assert.deepEqual(codec.reply.read(new ResponseReader().push(reencoded)[0]!.body), reply)
       rewritten++
@@ -98,7 +99,7 @@ test('recorded Consul requests and responses decode to the expected values and r
       `${vector.name}: reply reads as ${JSON.stringify(reply, bigints)}`,
     )
     if (hasMap(vector.responseBody)) continue
-    const reencoded = encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply))
+    const reencoded = drain(encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply)))
     assert.deepEqual(Buffer.from(reencoded), Buffer.from(response), `${vector.name}: reply`)
     rewritten++
   }

@@ -6,9 +6,10 @@
 
 import { Buffer } from 'node:buffer'
 import { ByteCollector } from '../../base/byte-collector.ts'
+import type { Slices } from '../../base/slices.ts'
 import { isAscii } from '../../base/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
+import { encodeInSlices, encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import { int, sparse, struct, text, textOf } from '../schema.ts'
 import { queryMeta } from './revalidation.ts'
@@ -62,25 +63,33 @@ export function encodeCall(seq: number, method: string, body: (w: Writer) => voi
   }, callWriter)
 }
 
-export function encodeResponse(seq: number, method: string, body: (w: Writer) => void): Uint8Array {
-  return encodeWith((w) => {
+export function encodeResponse(seq: number, method: string, body: (w: Writer) => void): Slices<Uint8Array> {
+  return encodeInSlices((w) => {
     responseHeader.write(w, { Error: '', Seq: seq, ServiceMethod: method })
     body(w)
   })
 }
 
-/** @param body the encoded data; undefined if it is unchanged, which is sent as an empty map */
+/** A larger body is not copied to join its header. */
+const JOINED_BYTES_MAX = 64 << 10
+
+/**
+ * @param body the encoded data; undefined if it is unchanged, which is sent as an empty map
+ * @returns the parts of the response
+ */
 export function encodeConditionalResponse(
   { Seq, ServiceMethod }: CallHeader,
   validator: string,
   meta: QueryMeta,
   body: Uint8Array | undefined,
-): Uint8Array {
-  return encodeWith((w) => {
+): Uint8Array[] {
+  const isLarge = body !== undefined && body.length > JOINED_BYTES_MAX
+  const first = encodeWith((w) => {
     responseHeader.write(w, { Error: '', Seq, ServiceMethod, Validator: validator, Meta: meta })
     if (body === undefined) w.mapHeader(0)
-    else w.append(body)
+    else if (!isLarge) w.append(body)
   })
+  return isLarge ? [first, body] : [first]
 }
 
 /** An error response also has a body: an empty map. */

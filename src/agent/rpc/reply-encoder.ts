@@ -1,0 +1,61 @@
+/**
+ * Runs the encoding of a port's replies. One that takes longer than a time slice continues in later ticks, and only one
+ * does so at a time, since the budget for unread responses counts a reply only once it is complete.
+ */
+import type { Slices } from '../../base/slices.ts'
+import type { Host } from '../../host/host.ts'
+import { runInSlices, SLICE_MS } from '../../host/run-slices.ts'
+import type { CancelSignal } from '../../model/rpc.ts'
+
+export class ReplyEncoder {
+  readonly #host: Pick<Host, 'now' | 'soon'>
+  /** In order of arrival. */
+  readonly #waiting = new Set<() => void>()
+  #isEncoding = false
+  #isGivingTurn = false
+
+  constructor(host: Pick<Host, 'now' | 'soon'>) {
+    this.#host = host
+  }
+
+  /** @returns undefined if the reply is large and must wait for its turn: start it again in `whenFree` */
+  encode<T>(slices: Slices<T>, signal: () => CancelSignal): T | Promise<T> | undefined {
+    let step = slices.next()
+    if (step.done === true) return step.value
+    if (this.#isEncoding || (this.#waiting.size > 0 && !this.#isGivingTurn)) return undefined
+    const until = this.#host.now() + SLICE_MS
+    while (this.#host.now() < until) {
+      step = slices.next()
+      if (step.done === true) return step.value
+    }
+    return this.#finish(slices, signal())
+  }
+
+  whenFree(run: () => void): void {
+    this.#waiting.add(run)
+  }
+
+  async #finish<T>(slices: Slices<T>, signal: CancelSignal): Promise<T> {
+    this.#isEncoding = true
+    try {
+      await new Promise<void>((done) => this.#host.soon(done))
+      return await runInSlices(this.#host, slices, signal)
+    } finally {
+      this.#isEncoding = false
+      this.#host.soon(this.#giveTurn)
+    }
+  }
+
+  readonly #giveTurn = (): void => {
+    const [run] = this.#waiting
+    if (run === undefined || this.#isEncoding) return
+    this.#waiting.delete(run)
+    this.#isGivingTurn = true
+    try {
+      run()
+    } finally {
+      this.#isGivingTurn = false
+      if (!this.#isEncoding) this.#host.soon(this.#giveTurn)
+    }
+  }
+}

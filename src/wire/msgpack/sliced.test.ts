@@ -1,0 +1,43 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import fc from '../../../test/support/fast-check.ts'
+import { drain } from '../../base/slices.ts'
+import { int, list, map, struct, text } from '../schema.ts'
+import { encodeInSlices, encodeWith, type Writer } from './msgpack.ts'
+
+const row = struct({ A: list(list(int)), B: text, C: map(list(text)) })
+const reply = struct({ First: list(row), Index: int, Second: list(row) })
+
+const rows = fc.array(
+  fc.record({
+    A: fc.option(fc.array(fc.array(fc.nat()))),
+    B: fc.string(),
+    C: fc.dictionary(fc.string(), fc.array(fc.string())),
+  }),
+)
+
+test('any slice size gives the same bytes as one step', () => {
+  const replies = fc.record({ First: rows, Index: fc.nat(), Second: rows })
+  fc.assert(
+    fc.property(replies, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
+      const write = (w: Writer) => reply.write(w, value)
+      assert.deepEqual(Buffer.from(drain(encodeInSlices(write, sliceBytes))), Buffer.from(encodeWith(write)))
+    }),
+  )
+})
+
+test('a long list inside a short one is sliced, and encodings may interleave or fail', () => {
+  const nested = list(list(int))
+  const values = [0, 1].map((n) => [Array(1000).fill(n), [n]])
+  const encodings = values.map((value) => encodeInSlices((w) => nested.write(w, value), 100))
+  const failing = (w: Writer) => {
+    nested.write(w, values[0])
+    throw new Error('failed')
+  }
+  for (let slices = 0; slices < 9; slices++) {
+    for (const encoding of encodings) assert.equal(encoding.next().done, false)
+    assert.throws(() => encodeInSlices(failing, 100).next(), /failed/)
+  }
+  for (const [n, encoding] of encodings.entries())
+    assert.deepEqual(Buffer.from(drain(encoding)), Buffer.from(encodeWith((w) => nested.write(w, values[n]))))
+})
