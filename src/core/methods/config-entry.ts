@@ -65,8 +65,8 @@ export const configEntryMethods = {
       }
       // Authorize before validating, unlike Consul: compiling the filters and patterns of a large entry is slow.
       demandWrite(txn, authorizer, args.Entry)
-      limitEntryNames(args.Entry)
       const normalized = normalizedEntry(args.Entry)
+      limitEntryNames(normalized)
       const problem =
         configEntryError(normalized) ??
         subsetsError(normalized) ??
