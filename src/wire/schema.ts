@@ -117,6 +117,8 @@ export function list<T>(element: Codec<T>): Codec<T[] | null> {
       element.write(w, values[i])
     }
   }
+  const begin = (): T[] => []
+  const add = (r: Reader, out: T[]) => void out.push(element.read(r))
   return {
     write(w, values) {
       if (values === undefined || values === null) w.nil()
@@ -128,6 +130,7 @@ export function list<T>(element: Codec<T>): Codec<T[] | null> {
     read(r) {
       const count = r.arrayHeader()
       if (count < 0) return null
+      if (r.loops !== undefined) return r.loops.run(r, count, begin, add)
       const out: T[] = []
       for (let i = 0; i < count; i++) out.push(element.read(r))
       return out
@@ -140,6 +143,11 @@ export function list<T>(element: Codec<T>): Codec<T[] | null> {
 
 /** A map with string keys, written in insertion order. Go's own order is random. */
 export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
+  function begin(r: Reader, count: number): Record<string, T> {
+    r.charge(count)
+    return {}
+  }
+  const add = (r: Reader, out: Record<string, T>) => setEntry(out, r.text(), element.read(r))
   return {
     write(w, values) {
       if (values === undefined || values === null) {
@@ -156,8 +164,8 @@ export function map<T>(element: Codec<T>): Codec<Record<string, T> | null> {
     read(r) {
       const count = r.mapHeader()
       if (count < 0) return null
-      r.charge(count)
-      const out: Record<string, T> = {}
+      if (r.loops !== undefined) return r.loops.run(r, count, begin, add)
+      const out = begin(r, count)
       for (let i = 0; i < count; i++) setEntry(out, r.text(), element.read(r))
       return out
     },

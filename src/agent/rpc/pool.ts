@@ -3,12 +3,14 @@
  * when idle. Each call in flight has its own stream, and idle streams are reused. The pool never retries, because only
  * the caller knows whether that is safe.
  */
+import type { Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Address, Cancel, Host } from '../../host/host.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
+import { runInSlices } from '../../host/run-slices.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
-import { MsgpackError, type Reader } from '../../wire/msgpack/msgpack.ts'
+import { decodeInSlices, MsgpackError, type Reader } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
 import { encodeCall, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
 import type { Codec } from '../../wire/schema.ts'
@@ -51,8 +53,11 @@ export interface CallOptions {
 /** Makes a read conditional (result-cache.ts). */
 export interface Condition {
   validator: string
-  /** Builds the reply from a successful response, which may come from a server that ignored the validator. */
-  read(header: ResponseHeader, body: Reader, codec: Codec<unknown>): unknown
+  /**
+   * Builds the reply from a successful response, which may come from a server that ignored the validator.
+   * @param data the decoded body, whose encoding took `bytes`
+   */
+  replyOf(header: ResponseHeader, data: object, bytes: number): unknown
 }
 
 export interface Pool {
@@ -96,6 +101,22 @@ function responseError(address: string, method: Method, text: string): ConsulErr
   if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
   const reason = `the server at ${address} runs a version without ${method}: upgrade the servers`
   return new UnknownMethod('refused', reason, { cause: errorFromText(text) })
+}
+
+function* decodeReply(
+  method: Method,
+  header: ResponseHeader,
+  body: Reader,
+  condition: Condition | undefined,
+): Slices<unknown> {
+  const codec = methodCodec(method)!.reply as Codec<unknown>
+  const bytes = body.remaining
+  const data = yield* decodeInSlices(body, (r) => codec.read(r))
+  return condition === undefined ? data : condition.replyOf(header, data as object, bytes)
+}
+
+function undecodable(error: Error): Error {
+  return error instanceof MsgpackError ? new ConnectionLost(error.message, true, { cause: error }) : error
 }
 
 export function makePool(
@@ -175,11 +196,12 @@ export function makePool(
             const { method, condition, settle } = current
             session.usedAt = host.now()
             if (header.Error === '') {
-              const codec = methodCodec(method)!.reply as Codec<unknown>
-              const reply = condition === undefined ? codec.read(body) : condition.read(header, body, codec)
+              const slices = decodeReply(method, header, body, condition)
+              const first = slices.next()
               current = undefined
               release()
-              settle.resolve(reply)
+              if (first.done === true) settle.resolve(first.value)
+              else runInSlices(host, slices).then(settle.resolve, (error: Error) => settle.reject(undecodable(error)))
             } else {
               current = undefined
               // Some errors make the server close the stream, so do not reuse it.

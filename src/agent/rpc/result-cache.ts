@@ -36,12 +36,10 @@ export class ResultCache {
     if (cached === undefined && !this.#isRepeated(key)) return undefined
     return {
       validator: cached?.validator ?? NO_VALIDATOR,
-      read: ({ Validator: validator = NO_VALIDATOR, Meta }, body, codec) => {
+      replyOf: ({ Validator: validator = NO_VALIDATOR, Meta }, data, bytes) => {
         if (validator === cached?.validator) return { ...cached.data, ...Meta }
-        const start = body.at
-        const data = codec.read(body) as object
         if (validator === NO_VALIDATOR) this.#results.delete(key)
-        else this.#results.set(key, { validator, data: freezeFields(data) }, key.length + body.at - start)
+        else this.#results.set(key, { validator, data: freezeFields(data) }, key.length + bytes)
         return { ...data, ...Meta }
       },
     }

@@ -9,7 +9,7 @@ import { nodeHost } from '../../host/node.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { IndexedKeyList } from '../../model/kv.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
-import { Reader } from '../../wire/msgpack/msgpack.ts'
+import type { Reader } from '../../wire/msgpack/msgpack.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { NO_VALIDATOR, RESULT_BYTES_MAX } from '../../wire/rpc/revalidation.ts'
 import { bindServerPort } from './accept.ts'
@@ -165,13 +165,18 @@ test('a result over the size limit is always sent', async (t) => {
 
 test('a response that cannot be decoded fails its call', async (t) => {
   const { server, pool } = await open(t)
-  const condition = { validator: NO_VALIDATOR, read: (_: unknown, body: Reader) => body.text() }
-  const failed = assert.rejects(
-    pool.call(server.address, 'KVS.ListKeys', { Prefix: '', Seperator: '' }, { condition }),
-    ConnectionLost,
-  )
-  ;(await server.next()).resolve(replyOf(['a']))
-  await failed
+  const codec = METHOD_CODECS['KVS.ListKeys'].reply
+  const { read } = codec
+  t.mock.method(codec, 'read', (body: Reader) => read(body) && body.text())
+  // The second fails in a later time slice.
+  for (const count of [1, 100_000]) {
+    const failed = assert.rejects(
+      pool.call(server.address, 'KVS.ListKeys', { Prefix: '', Seperator: '' }),
+      ConnectionLost,
+    )
+    ;(await server.next()).resolve(replyOf(Array(count).fill('some/key')))
+    await failed
+  }
 })
 
 test('a server does not encode a result that it remembers', (t) => {
@@ -188,7 +193,7 @@ test('one-time keys are not admitted, and displace nothing', () => {
   const cache = new ResultCache({ entriesMax: 2, bytesMax: 1000 })
   assert.equal(cache.conditionFor('hot'), undefined)
   const header = { Error: '', Seq: 1, ServiceMethod: 'KVS.ListKeys', Validator: 'v' }
-  cache.conditionFor('hot')!.read(header, new Reader(Uint8Array.of(0x80)), METHOD_CODECS['KVS.ListKeys'].reply)
+  cache.conditionFor('hot')!.replyOf(header, {}, 1)
   for (let n = 0; n < 100_000; n++) if (cache.conditionFor(`key/${n}`) !== undefined) assert.fail(`admitted ${n}`)
   assert.equal(cache.conditionFor('hot')!.validator, 'v')
 })

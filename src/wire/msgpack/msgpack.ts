@@ -7,5 +7,6 @@
  */
 export { MsgpackError, type MsgpackErrorReason } from './format.ts'
 export { type Allowance, DEPTH_MAX, Encoded, FIELDS_FREE, Reader, ReadLimits, setEntry } from './reader.ts'
-export { encodeInSlices } from './sliced.ts'
+export { decodeInSlices } from './sliced-decoding.ts'
+export { encodeInSlices } from './sliced-encoding.ts'
 export { type Dialect, encodeWith, Writer } from './writer.ts'

@@ -61,6 +61,11 @@ export class ReadLimits {
   }
 }
 
+/** Runs the loops over the elements of lists and maps, so that it can interrupt them (sliced-decoding.ts). */
+export interface Loops {
+  run<T>(r: Reader, count: number, begin: (r: Reader, count: number) => T, add: (r: Reader, out: T) => void): T
+}
+
 /**
  * Reads consecutive values from `input`. `at` is the offset of the next one. Methods throw only `MsgpackError`, after
  * which the reader is unusable.
@@ -70,6 +75,7 @@ export class Reader {
   /** Called with the name of each unknown field that is preserved. */
   onOther: ((field: string) => void) | undefined = undefined
   limits: ReadLimits | undefined = undefined
+  loops: Loops | undefined = undefined
   readonly #bytes: Buffer
   readonly #end: number
   #fieldsLeft: number
@@ -87,6 +93,10 @@ export class Reader {
     this.at = at
     this.#end = end
     this.#fieldsLeft = end - at + FIELDS_FREE
+  }
+
+  get remaining(): number {
+    return this.#end - this.at
   }
 
   /** Charges fields against the decoding budget before a struct is allocated. */

@@ -35,7 +35,7 @@ export interface Gap {
 /** Appends values to a growing buffer. */
 export class Writer {
   at = 0
-  /** From this size on, lists `defer` their remaining elements (sliced.ts). */
+  /** From this size on, lists `defer` their remaining elements (sliced-encoding.ts). */
   deferFrom = Number.POSITIVE_INFINITY
   #gaps: Gap[] | undefined
   #bytes: Buffer

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { drain } from '../../base/slices.ts'
 import type { Method } from '../../model/rpc.ts'
-import { MsgpackError } from '../msgpack/msgpack.ts'
+import { decodeInSlices, encodeInSlices, encodeWith, MsgpackError, type Writer } from '../msgpack/msgpack.ts'
 import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { isService, METHOD_CODECS, methodCodec } from './methods.ts'
 import { CallReader, encodeCall, encodeErrorResponse, encodeResponse, ResponseReader, unknownMethod } from './rpc.ts'
@@ -86,7 +86,11 @@ test('recorded Consul requests and responses decode to the expected values and r
       assert.deepEqual(Buffer.from(encodeErrorResponse(Seq, ServiceMethod, error)), Buffer.from(response), vector.name)
       continue
     }
+    const inSlices = drain(decodeInSlices(decoded!.body.from(decoded!.body.at), codec.reply.read, 1))
     const reply = codec.reply.read(decoded!.body)
+    assert.deepEqual(inSlices, reply, `${vector.name}: in slices`)
+    const write = (w: Writer) => codec.reply.write(w, reply)
+    assert.deepEqual(Buffer.from(drain(encodeInSlices(write, 1))), Buffer.from(encodeWith(write)), vector.name)
     if (isRaw(vector.responseBody)) {
       const reencoded = drain(encodeResponse(Seq, ServiceMethod, (w) => codec.reply.write(w, reply)))
       assert.equal(reencoded.length, response.length, `${vector.name}: reply`)

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { drain } from '../../base/slices.ts'
 import { int, list, map, struct, text } from '../schema.ts'
-import { encodeInSlices, encodeWith, type Writer } from './msgpack.ts'
+import { decodeInSlices, encodeInSlices, encodeWith, Reader, type Writer } from './msgpack.ts'
 
 const row = struct({ A: list(list(int)), B: text, C: map(list(text)) })
 const reply = struct({ First: list(row), Index: int, Second: list(row) })
@@ -16,12 +16,14 @@ const rows = fc.array(
   }),
 )
 
-test('any slice size gives the same bytes as one step', () => {
+test('any slice size gives the same bytes and the same value as one step', () => {
   const replies = fc.record({ First: rows, Index: fc.nat(), Second: rows })
   fc.assert(
     fc.property(replies, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
       const write = (w: Writer) => reply.write(w, value)
       assert.deepEqual(Buffer.from(drain(encodeInSlices(write, sliceBytes))), Buffer.from(encodeWith(write)))
+      const bytes = encodeWith(write)
+      assert.deepEqual(drain(decodeInSlices(new Reader(bytes), reply.read, sliceBytes)), reply.read(new Reader(bytes)))
     }),
   )
 })
@@ -40,4 +42,25 @@ test('a long list inside a short one is sliced, and encodings may interleave or 
   }
   for (const [n, encoding] of encodings.entries())
     assert.deepEqual(Buffer.from(drain(encoding)), Buffer.from(encodeWith((w) => nested.write(w, values[n]))))
+})
+
+test('decoding in slices reads each element about once, also with two long lists and a long map', () => {
+  let reads = 0
+  const counted = {
+    ...int,
+    read(r: Reader) {
+      reads += 1
+      return int.read(r)
+    },
+  }
+  const codec = struct({ A: list(list(counted)), B: list(counted), C: map(list(counted)) })
+  const long = Array(1000).fill(1)
+  const value = { A: [long], B: long, C: Object.fromEntries(long.map((_, n) => [`k${n}`, [n]])) }
+  const slices = decodeInSlices(new Reader(encodeWith((w) => codec.write(w, value))), codec.read, 100)
+  let step = slices.next()
+  let count = 1
+  for (; step.done !== true; step = slices.next()) count++
+  assert.deepEqual(step.value, value)
+  assert.ok(count > 50, `${count} slices`)
+  assert.equal(reads, 3000)
 })
