@@ -11,8 +11,9 @@ import {
   WEB_ROLE,
 } from '../../../test/support/aws-iam.ts'
 import { seededRandom } from '../../base/random.ts'
+import { drain } from '../../base/slices.ts'
 import { type AwsIamConfig, awsIamConfigOf } from '../../core/login/aws-config.ts'
-import { bindingsFor } from '../../core/login/bindings.ts'
+import { bindingsFor, matchingRules } from '../../core/login/bindings.ts'
 import type { Identity } from '../../core/login/identity.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import type { AclBindingRule } from '../../model/acl.ts'
@@ -271,7 +272,8 @@ suite('a login', () => {
 
   function bound(identity: Identity, BindName: string, Selector = ''): string | undefined {
     const rule = { BindType: 'service', BindName: BindName.replaceAll('{', '\x24{'), Selector } as AclBindingRule
-    return bindingsFor([rule], identity, 'dc1', () => undefined).ServiceIdentities[0]?.ServiceName
+    return bindingsFor(drain(matchingRules([rule], identity)), identity, 'dc1', () => undefined).ServiceIdentities[0]
+      ?.ServiceName
   }
 
   test('yields the role of a session, and does not follow redirects', async () => {

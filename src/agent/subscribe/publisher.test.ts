@@ -20,8 +20,8 @@ const begin = makeSlices(host)
 function setup() {
   const cluster = makeCluster()
   const publisher = makePublisher(host, cluster.store, begin)
-  const register = (Node: string, Service = 'web', Port = 1) =>
-    cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service, Port }) }))
+  const register = (Node: string, Service = 'web', Port = 1, Tags: string[] = []) =>
+    cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service, Port, Tags }) }))
   return {
     cluster,
     publisher,
@@ -181,7 +181,7 @@ suite('service health subscribers', () => {
       publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, { authorizer: allowAll, since: 0 }, self, false)
     let rounds = 0
     for (; slow.ended === undefined; rounds++) {
-      register('x'.repeat(60_000), 'web', rounds)
+      register('a', 'web', rounds, ['x'.repeat(60_000)])
       settle()
     }
     assert.equal(slow.ended, '10')

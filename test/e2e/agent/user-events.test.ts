@@ -91,15 +91,18 @@ suite('events and members over HTTP', () => {
     assert.equal(lan!.Tags.wan_join_port, String(wan!.Port))
   })
 
-  test('force-leave finds a member by its name in any case', async () => {
+  test('force-leave finds a member by its name in any case', async (t) => {
+    // An agent of its own, since the member stays in its list.
+    const own = await startTestAgent({ config: { node_name: 'own', gossip_lan: RELAXED_GOSSIP } })
+    t.after(() => own.stop())
     const members = async () =>
-      (await (await fetch(`${agent.http}/v1/agent/members`)).json()) as { Name: string; Port: number; Status: number }[]
+      (await (await fetch(`${own.http}/v1/agent/members`)).json()) as { Name: string; Port: number; Status: number }[]
     const retry_join = [`127.0.0.1:${(await members())[0]!.Port}`]
     const gone = await startTestAgent({
       config: { node_name: 'Gone', server: false, gossip_lan: RELAXED_GOSSIP, retry_join },
     })
     await gone.stop()
-    assert.equal((await put('/v1/agent/force-leave/gONE')).status, 200)
+    assert.equal((await fetch(`${own.http}/v1/agent/force-leave/gONE`, { method: 'PUT' })).status, 200)
     const { Status } = (await members()).find(({ Name }) => Name === 'Gone')!
     assert.ok([LEAVING, LEFT].includes(Status), `status ${Status}`)
   })
@@ -109,7 +112,7 @@ suite('events and members over HTTP', () => {
     await alone.stop()
   })
 
-  test('two agents in one process join through retry_join', async () => {
+  test('two agents in one process join through retry_join', async (t) => {
     const port = async (of: Agent) => {
       const members = (await (await fetch(`${of.http}/v1/agent/members`)).json()) as { Port: number }[]
       return members[0]!.Port
@@ -117,6 +120,7 @@ suite('events and members over HTTP', () => {
     const other = await startTestAgent({
       config: { node_name: 'z', gossip_lan: RELAXED_GOSSIP, retry_join: [`127.0.0.1:${await port(agent)}`] },
     })
+    t.after(() => other.stop())
     const names = async (of: Agent) => {
       const members = (await (await fetch(`${of.http}/v1/agent/members`)).json()) as { Name: string; Status: number }[]
       return members
@@ -135,6 +139,5 @@ suite('events and members over HTTP', () => {
       return response.ok ? (JSON.parse(text) as { Status: string }[]).map(({ Status }) => Status).join() : text
     }
     for (let status = ''; status !== 'passing'; status = await health()) assert.ok(Date.now() < until, status)
-    await other.stop()
   })
 })
