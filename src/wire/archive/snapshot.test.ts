@@ -102,7 +102,8 @@ suite('an encoded state', () => {
       ],
     )
     const { rows: again } = load([state])
-    assert.deepEqual(contents(again), contents(rows))
+    // Read indexes are derived from commits, and are not stored.
+    assert.deepEqual(contents(again), { ...contents(rows), 'read-indexes': [] })
     // Consul writes them sorted by key.
     const w = new Writer()
     const indexes = {
