@@ -3,6 +3,8 @@ export interface Settings {
   version: string
   /** The agent's datacenter. */
   datacenter: string
+  /** The agent's node name. */
+  node: string
   /** Where config entries and intentions are written. */
   primaryDatacenter: string
   acl: boolean

@@ -136,6 +136,7 @@ function uiOf(config: RuntimeConfig, host: Host, onReload: OnReload): WebUi | un
   const settings = () => ({
     version: PROCONSUL_VERSION,
     datacenter: config.datacenter,
+    node: config.nodeName,
     primaryDatacenter: config.primaryDatacenter,
     acl: config.acl.enabled,
     dev: config.dev,

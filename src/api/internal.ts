@@ -44,6 +44,8 @@ export interface UiService {
   /** Node names, one per instance. */
   Nodes: string[]
   InstanceCount: number
+  /** Instances by health, each with its sidecar. Only in the list of all services, with `?instance-health`. */
+  InstanceHealth?: { Passing: number; Warning: number; Critical: number; Maintenance: number }
   /** For proxies: the destination services. */
   ProxyFor?: string[]
   ChecksPassing: number

@@ -37,7 +37,10 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
 
   test('the landing page says what is broken, why, and since a time before it was opened', async () => {
     await page.waitForURL(ui.url('overview'))
-    await page.getByRole('alert').getByText('5 services failing · Single server: no failure tolerance').waitFor()
+    await page
+      .getByRole('alert')
+      .getByText('5 services failing (1 down) · Single server: no failure tolerance')
+      .waitFor()
     const payments = item('Failing services', 'payments')
     await payments.getByText('database pool exhausted').waitFor()
     const { Failing } = await ui.must<HealthHistory<string>>('GET', `${HISTORY}?service=payments`)
@@ -58,7 +61,7 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     await newest.filter({ hasText: /Recovered.*live/ }).waitFor()
     await item('Failing services', 'live').waitFor({ state: 'detached' })
     await ui.must('PUT', '/v1/agent/service/maintenance/live?enable=true')
-    await item('Failing services', 'live').getByText('Maintenance', { exact: true }).waitFor()
+    await item('In maintenance', 'live').waitFor()
     await ui.must('PUT', '/v1/agent/service/maintenance/live?enable=false')
     await newest.filter({ hasText: /Maintenance ended.*live/ }).waitFor()
     await ui.must('PUT', '/v1/agent/service/deregister/live')
@@ -100,7 +103,7 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
   })
 
   test("services are listed unhealthy first, and Consul's parameters filter and sort them", async () => {
-    const failing = ['payments', 'checkout', 'shipping', 'mail', 'search']
+    const failing = ['payments', 'shipping', 'checkout', 'mail', 'search']
     await go('services')
     await expectRows(page, 'Services', [...failing, 'accounts'], { first: true })
     await rowOf(page, 'payments').locator('time').waitFor()
@@ -134,7 +137,7 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
   test("a service's page leads to its instances and their checks", async () => {
     await go('services/checkout')
     await expectRows(page, 'Instances', ['checkout-3', 'checkout-1', 'checkout-2'])
-    await main().getByText('1 of 3 instances failing').waitFor()
+    await main().getByText('2 of 3 healthy').waitFor()
     await rowOf(page, 'checkout-3').getByText('no connection to payments').waitFor()
     await page.getByRole('link', { name: 'Tags' }).click()
     await page.getByRole('link', { name: 'canary' }).click()

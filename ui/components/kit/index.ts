@@ -1,7 +1,7 @@
 /** The component kit, from which all pages are built. Its styles are in `ui/styles`. */
 export { defineTexts, useLanguage } from '../../texts/define.ts'
 export { LiveValue } from '../live-value.tsx'
-export { Badge, type Health, Status, TagList } from './badge.tsx'
+export { Badge, HEALTH_ICONS, type Health, Status, TagList } from './badge.tsx'
 export { Actions, Button } from './button.tsx'
 export { Copy } from './copy.tsx'
 export { Dialog, useModal } from './dialog.tsx'

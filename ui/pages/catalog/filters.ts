@@ -27,7 +27,8 @@ export function tally<T>(rows: readonly T[], valuesOf: (row: T) => readonly stri
 }
 
 /** Consul calls a lack of checks `empty`; earlier releases of this UI called it `none`. */
-export const statusValues = (health: Health): string[] => (health === 'none' ? ['empty', 'none'] : [health])
+export const statusValues = (health: Health | 'maintenance'): string[] =>
+  health === 'none' ? ['empty', 'none'] : [health]
 
 const pairs = (meta: Record<string, string> | null) => Object.entries(meta ?? {}).map((pair) => pair.join('='))
 

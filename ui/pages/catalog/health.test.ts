@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { HealthCheck, NodeService, UiService } from '../../../src/api/index.ts'
+import { availabilityOfService, rankOfService } from './availability.ts'
 import { type FailingCheck, Failures, proxyFinder } from './failures.ts'
 import { SERVICE_SEARCH, searcher } from './filters.ts'
 import { healthOfNode } from './health.ts'
@@ -12,8 +13,8 @@ test('a dead node ranks before a failing one, and that before any number of fail
     [check('serfHealth', 'critical')],
     [check('serfHealth', 'passing'), check('disk', 'critical')],
     [check('serfHealth', 'passing'), ...['a', 'b', 'c'].map((id) => check(id, 'critical', id))],
-    [check('_node_maintenance', 'critical')],
     [check('a', 'warning', 'web'), check('b', 'warning', 'web')],
+    [check('_node_maintenance', 'critical'), check('a', 'critical', 'web')],
     [check('serfHealth', 'passing')],
   ].map((Checks) => healthOfNode({ Checks, Services: [] }))
   assert.deepEqual(
@@ -22,7 +23,7 @@ test('a dead node ranks before a failing one, and that before any number of fail
   )
   assert.deepEqual(
     nodes.map(({ condition, failingServices }) => `${condition} ${failingServices}`),
-    ['unreachable 0', 'critical 0', 'passing 3', 'maintenance 0', 'none 1', 'passing 0'],
+    ['unreachable 0', 'critical 0', 'passing 3', 'none 1', 'maintenance 0', 'passing 0'],
   )
 })
 
@@ -34,6 +35,25 @@ test('an instance and its sidecar count as one service', () => {
   ] as NodeService[]
   const found = healthOfNode({ Services, Checks: [check('a', 'critical', 'web'), check('b', 'critical', 'proxy')] })
   assert.deepEqual([found.failingServices, found.serviceCount], [1, 2])
+})
+
+test('services rank by availability, and by their checks if the agent counts no instances', () => {
+  const service = (Passing: number, Warning: number, Critical: number, Maintenance: number) =>
+    ({ ChecksPassing: 1, InstanceHealth: { Passing, Warning, Critical, Maintenance } }) as UiService
+  const byChecks = (ChecksCritical: number, ChecksWarning: number) =>
+    ({ ChecksPassing: 1, ChecksWarning, ChecksCritical }) as UiService
+  const counted = [service(0, 0, 1, 1), service(1, 0, 9, 0), service(2, 0, 1, 0), service(0, 1, 0, 0)]
+  const planned = [service(0, 0, 0, 2), service(1, 0, 0, 1), service(2, 0, 0, 0)]
+  for (const [services, expected] of [
+    [[...counted, ...planned], 'down degraded degraded warning maintenance passing passing'],
+    [[byChecks(2, 0), byChecks(1, 5), byChecks(0, 1), byChecks(0, 0)], 'critical critical warning passing'],
+  ] as const) {
+    assert.equal(services.map(availabilityOfService).join(' '), expected)
+    assert.deepEqual(
+      services.toReversed().sort((a, b) => rankOfService(a) - rankOfService(b)),
+      services,
+    )
+  }
 })
 
 const failing = (ServiceName: string, Time: string, fields: Partial<FailingCheck> = {}): FailingCheck => ({

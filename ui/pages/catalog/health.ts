@@ -1,5 +1,5 @@
 /** The health of services, instances and nodes, derived from their checks. */
-import type { UiNode, UiService } from '../../../src/api/index.ts'
+import type { HealthCheck, UiNode, UiService } from '../../../src/api/index.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
 
@@ -20,7 +20,9 @@ export const HEALTHS: readonly Health[] = ['critical', 'warning', 'passing', 'no
 
 /** The check that the leader keeps in line with gossip. */
 export const SERF_HEALTH = 'serfHealth'
-const MAINTENANCE = /^_(node_maintenance$|service_maintenance:)/
+export const NODE_MAINTENANCE = '_node_maintenance'
+/** Followed by the instance's ID. */
+export const SERVICE_MAINTENANCE = '_service_maintenance:'
 
 export function healthOfCheck({ Status }: Pick<Check, 'Status'>): Health {
   return HEALTHS.find((health) => health === Status) ?? 'none'
@@ -31,7 +33,15 @@ export function isFailing({ Status }: Pick<Check, 'Status'>): boolean {
 }
 
 export function isMaintenance({ CheckID }: Pick<Check, 'CheckID'>): boolean {
-  return MAINTENANCE.test(CheckID)
+  return CheckID === NODE_MAINTENANCE || CheckID.startsWith(SERVICE_MAINTENANCE)
+}
+
+/** Leaves out maintenance, and the checks of what is in maintenance, since it may be stopped. A dead agent still counts. */
+export function withoutMaintenance<T extends Check & { Node: string; PeerName?: string }>(checks: readonly T[]): T[] {
+  const keyOf = ({ PeerName = '', Node }: T, serviceId: string) => `${PeerName}\0${Node}\0${serviceId}`
+  const paused = new Set(checks.filter(isMaintenance).map((check) => keyOf(check, check.ServiceID)))
+  const isPaused = (check: T) => paused.has(keyOf(check, '')) || paused.has(keyOf(check, check.ServiceID))
+  return checks.filter((check) => paused.size === 0 || check.CheckID === SERF_HEALTH || !isPaused(check))
 }
 
 export function countChecks(checks: readonly Pick<Check, 'Status'>[]): Counts {
@@ -63,6 +73,11 @@ export function rankOf({ warning, critical }: Counts): number {
   return -(Math.min(critical, COUNT_MAX) * (COUNT_MAX + 1) + Math.min(warning, COUNT_MAX))
 }
 
+/** Like `rankOf`, with maintenance between the failures and the rest. */
+export function rankOfChecks(checks: readonly HealthCheck[]): number {
+  return rankOf(countChecks(withoutMaintenance(checks))) || (checks.some(isMaintenance) ? -0.5 : 0)
+}
+
 /** Less than any `rankOf`. */
 const RANK_STEP = (COUNT_MAX + 1) ** 2
 
@@ -92,9 +107,10 @@ export interface NodeHealth {
 
 export function healthOfNode({ Checks, Services }: Pick<UiNode, 'Checks' | 'Services'>): NodeHealth {
   const owners = new Map(Services.map((each) => [each.ID, each.Proxy?.DestinationServiceID || each.ID]))
-  const ofServices = Checks.filter(({ ServiceID }) => ServiceID !== '')
+  const counted = withoutMaintenance(Checks)
+  const ofServices = counted.filter(({ ServiceID }) => ServiceID !== '')
   const condition = conditionOf(Checks.filter(({ ServiceID }) => ServiceID === ''))
-  const counts = countChecks(Checks)
+  const counts = countChecks(counted)
   const steps = condition === 'unreachable' ? 2 : condition === 'critical' ? 1 : 0
   return {
     condition,
@@ -103,7 +119,7 @@ export function healthOfNode({ Checks, Services }: Pick<UiNode, 'Checks' | 'Serv
     failingServices: new Set(ofServices.filter(isFailing).map(({ ServiceID }) => owners.get(ServiceID) ?? ServiceID))
       .size,
     servicesHealth: worstOf(countChecks(ofServices)),
-    rank: rankOf(counts) - steps * RANK_STEP,
+    rank: rankOfChecks(Checks) - steps * RANK_STEP,
   }
 }
 

@@ -13,7 +13,7 @@ import {
 } from '../../components/kit/index.ts'
 import type { Failures } from './failures.ts'
 import { addressOf, INSTANCE_SEARCH, isSelected, sourceOf, sourceValues, statusValues, tally } from './filters.ts'
-import { causesOf, conditionOf, countChecks, isFailing, rankOf, worstOf } from './health.ts'
+import { causesOf, conditionOf, countChecks, isFailing, rankOfChecks } from './health.ts'
 import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'
 import {
@@ -39,7 +39,11 @@ interface InstanceListProps {
   of: 'service' | 'node'
 }
 
-const statusOf = ({ Checks }: Instance) => statusValues(worstOf(countChecks(Checks)))
+function statusOf({ Checks }: Instance): string[] {
+  const condition = conditionOf(Checks)
+  return statusValues(condition === 'unreachable' ? 'critical' : condition)
+}
+
 const sourcesOf = ({ Service }: Instance) => sourceValues([sourceOf(Service)])
 
 export function InstanceList({ datacenter, instances, failures, of }: InstanceListProps) {
@@ -80,7 +84,7 @@ export function InstanceList({ datacenter, instances, failures, of }: InstanceLi
       show: 'always',
       width: '190px',
       narrowWidth: '128px',
-      sortBy: ({ Checks }) => rankOf(countChecks(Checks)),
+      sortBy: ({ Checks }) => rankOfChecks(Checks),
       cell({ Checks }) {
         const onset = failures.onset(failures.matching(causesOf(Checks)))
         return (

@@ -1,4 +1,5 @@
 /** A service instance's page: its checks, its proxy's upstreams and exposed paths, its addresses and metadata. */
+
 import { Route as RouteIcon, SearchX } from 'lucide-preact'
 import type { CheckServiceNode } from '../../../src/api/index.ts'
 import {
@@ -18,6 +19,7 @@ import {
   useCommonTexts,
 } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
+import { InstanceActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
 import { isProxy } from './failures.ts'
 import { addressOf, hostPort, type Searchable } from './filters.ts'
@@ -117,6 +119,7 @@ function Details({ datacenter, instance, tab }: Props & { tab: (typeof TABS)[num
           [texts.proxyMode, hasProxy && config.Mode],
         ]}
       />
+      <InstanceActions datacenter={datacenter} instance={instance} />
       <Tabs
         label={Service.ID}
         tabs={TABS.map(

@@ -48,7 +48,8 @@ export function NodeStatus({ node, condition }: { node: UiNode; condition: Condi
 export function NodeServices({ health, onset }: { health: NodeHealth; onset?: Onset | undefined }) {
   const texts = useTexts()
   const { condition, serviceCount: count, failingServices, servicesHealth } = health
-  if (count > 0 && condition === 'unreachable') return <>{texts.servicesUnavailable(count)}</>
+  if (count > 0 && (condition === 'unreachable' || condition === 'maintenance'))
+    return <>{texts.servicesUnavailable(count)}</>
   if (failingServices === 0) return <>{texts.serviceCount(count)}</>
   return (
     <span class="catalog-summary">

@@ -1,9 +1,11 @@
 /** A node's page: its checks, service instances, round-trip times, lock sessions and metadata. */
+
 import { Boxes } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import type { UiNode } from '../../../src/api/index.ts'
 import { Copy, Empty, Facts, LiveValue, PageHeader, Tabs, useCommonTexts } from '../../components/kit/index.ts'
 import { linkTo, type Route } from '../../router.ts'
+import { NodeActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
 import { versionOf } from './filters.ts'
 import { healthOfNode } from './health.ts'
@@ -80,6 +82,7 @@ function Details({ datacenter, node, tabs, tab }: { datacenter: string; node: Ui
           [texts.nodeId, node.ID && <Copy text={node.ID} what={texts.nodeId} />],
         ]}
       />
+      <NodeActions datacenter={datacenter} node={node} />
       <Tabs
         label={node.Node}
         tabs={tabs.map((each) => ({

@@ -39,8 +39,8 @@ import { useTexts } from './texts.ts'
 type Row = UiNode & NodeHealth
 
 const statusOf = ({ condition, worst }: Row) => [
-  ...statusValues(worst),
-  ...(condition === 'unreachable' ? [condition] : []),
+  ...(condition === 'maintenance' ? [] : statusValues(worst)),
+  ...(condition === 'unreachable' || condition === 'maintenance' ? [condition] : []),
 ]
 /** The filter selects by minor version, such as 1.16. */
 const minorVersionOf = (node: Row) => [versionOf(node).split('.').slice(0, 2).join('.')]

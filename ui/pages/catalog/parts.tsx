@@ -35,14 +35,15 @@ export function ConditionStatus({ condition, isNode, compact }: ConditionProps) 
   if (condition !== 'unreachable' && condition !== 'maintenance') return <Status health={condition} compact={compact} />
   const isDown = condition === 'unreachable'
   return (
-    <Status health="critical" icon={isDown ? Unplug : Wrench} compact={compact}>
+    <Status health={isDown ? 'critical' : 'none'} icon={isDown ? Unplug : Wrench} compact={compact}>
       {isDown ? (isNode ? texts.unreachable : texts.nodeDown) : texts.maintenance}
     </Status>
   )
 }
 
 export function toneOf(condition: Condition): 'critical' | 'warning' | undefined {
-  return condition === 'passing' || condition === 'none' ? undefined : condition === 'warning' ? 'warning' : 'critical'
+  if (condition === 'warning') return 'warning'
+  return condition === 'critical' || condition === 'unreachable' ? 'critical' : undefined
 }
 
 export function CheckCounts({ counts: { passing, warning, critical } }: { counts: Counts }) {
@@ -145,6 +146,7 @@ export function HealthFilter({ counts }: { counts: Tally }) {
     critical: <Status health="critical" />,
     warning: <Status health="warning" />,
     passing: <Status health="passing" />,
+    ...(counts.has('maintenance') && { maintenance: <ConditionStatus condition="maintenance" /> }),
     ...(counts.has('empty') && { empty: <Status health="none" /> }),
     ...(counts.has('unknown') && { unknown: <Status health="none">{texts.unknown}</Status> }),
   }

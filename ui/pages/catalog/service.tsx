@@ -1,4 +1,5 @@
 /** A service's page: its header and tabs. The tabs about the mesh are loaded from `../mesh`. */
+
 import { Boxes, ExternalLink, Tags } from 'lucide-preact'
 import type { ComponentType } from 'preact'
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks'
@@ -13,7 +14,6 @@ import {
   Loading,
   Notice,
   PageHeader,
-  Status,
   Tabs,
   useCommonTexts,
 } from '../../components/kit/index.ts'
@@ -21,9 +21,11 @@ import type { Live } from '../../live.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
+import { availabilityOf, countInstances } from './availability.ts'
+import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { isProxy } from './failures.ts'
 import { sourceOf, tally } from './filters.ts'
-import { countChecks, isFailing, worstOf } from './health.ts'
+import { countChecks, worstOf } from './health.ts'
 import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
 import { type Instance, withProxies } from './instances.ts'
@@ -149,12 +151,14 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
 function Summary({ datacenter, instances }: { datacenter: string; instances: readonly Instance[] }) {
   const texts = useTexts()
   const health = worstOf(countChecks(instances.flatMap(({ Checks }) => Checks)))
-  const failing = instances.filter(({ Checks }) => Checks.some(isFailing)).length
+  const counts = countInstances(instances)
   const { Node, Service } = instances[0]!
   const destination = isProxy(Service) && Service.Proxy.DestinationServiceName
   return (
     <span class="cluster">
-      <Status health={health}>{failing > 0 ? texts.instancesFailing(failing, instances.length) : undefined}</Status>
+      <AvailabilityStatus availability={availabilityOf(counts, health)} />
+      <HealthyCount counts={counts} />
+      <MaintenanceBadge counts={counts} />
       {destination && (
         <span>
           {texts.proxyOf} <a href={serviceLink(datacenter, destination, Node.PeerName)}>{destination}</a>

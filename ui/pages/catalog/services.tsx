@@ -21,9 +21,11 @@ import {
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
+import { availabilityOfService, rankOfService, severityOf, UNKNOWN_RANK, WITH_INSTANCE_HEALTH } from './availability.ts'
+import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { isProxy, proxyFinder } from './failures.ts'
 import { GATEWAY_KINDS, isSelected, kindValues, SERVICE_SEARCH, sourceValues, statusValues, tally } from './filters.ts'
-import { countsOfService, healthOfService, rankOf } from './health.ts'
+import { countsOfService, withoutMaintenance } from './health.ts'
 import { serviceLink } from './links.ts'
 import {
   CheckCounts,
@@ -35,7 +37,6 @@ import {
   ServiceBadges,
   Since,
   SourceFilter,
-  toneOf,
   useOrders,
   useSearch,
 } from './parts.tsx'
@@ -44,12 +45,10 @@ import { READ_NODES, READ_SERVICES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
 const KINDS = ['service', ...GATEWAY_KINDS, 'connect-proxy', 'in-mesh', 'not-in-mesh']
-/** Between warnings and what is not failing. */
-const UNKNOWN_RANK = -0.5
 
 export default function Services({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
-  const live = useRead<UiService[]>(datacenter, 'internal/ui/services')
+  const live = useRead<UiService[]>(datacenter, 'internal/ui/services', WITH_INSTANCE_HEALTH)
   return (
     <>
       <PageHeader title={texts.services} />
@@ -66,6 +65,12 @@ function useFailingPeers(datacenter: string, all: readonly UiService[]): Readonl
   return useMemo(() => new Set(value?.filter(({ State }) => State === 'FAILING').map(({ Name }) => Name)), [value])
 }
 
+function statusValuesOf(service: UiService): string[] {
+  const availability = availabilityOfService(service)
+  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
+  return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
+}
+
 function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiService[]; live: Live<unknown> }) {
   const texts = useTexts()
   const common = useCommonTexts()
@@ -75,7 +80,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
   const matches = useSearch(SERVICE_SEARCH)
   const orders = useOrders('Name')
   const isUnknown = ({ PeerName }: UiService) => failingPeers.has(PeerName)
-  const statusOf = (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValues(healthOfService(service)))
+  const statusOf = (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValuesOf(service))
   const sourcesOf = ({ ExternalSources }: UiService) => sourceValues(ExternalSources)
 
   // A sidecar's checks count for its service, so it is listed only on request.
@@ -132,7 +137,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       show: 'always',
       width: '200px',
       narrowWidth: '136px',
-      sortBy: (service) => (isUnknown(service) ? UNKNOWN_RANK : rankOf(countsOfService(service))),
+      sortBy: (service) => (isUnknown(service) ? UNKNOWN_RANK : rankOfService(service)),
       cell: (service) =>
         isUnknown(service) ? (
           <Status health="none" title={texts.unknownHelp}>
@@ -140,8 +145,12 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
           </Status>
         ) : (
           <div class="catalog-lines">
-            <Status health={healthOfService(service)} />
-            <CheckCounts counts={countsOfService(service)} />
+            <AvailabilityStatus availability={availabilityOfService(service)} />
+            {service.InstanceHealth && service.InstanceCount > 0 ? (
+              <HealthyCount counts={service.InstanceHealth} />
+            ) : (
+              <CheckCounts counts={countsOfService(service)} />
+            )}
           </div>
         ),
     },
@@ -150,8 +159,8 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       header: texts.since,
       width: '190px',
       cell: (service) =>
-        toneOf(healthOfService(service)) && (
-          <Since onset={failures.onset(failures.ofService(service, proxiesOf(service)))} />
+        severityOf(availabilityOfService(service)) && (
+          <Since onset={failures.onset(withoutMaintenance(failures.ofService(service, proxiesOf(service))))} />
         ),
     },
     {
@@ -183,7 +192,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
         columns={columns}
         keyOf={({ Name, PeerName = '' }) => `${PeerName}/${Name}`}
         defaultSort="Status:asc"
-        toneOf={(service) => (isUnknown(service) ? undefined : toneOf(healthOfService(service)))}
+        toneOf={(service) => (isUnknown(service) ? undefined : severityOf(availabilityOfService(service)))}
         empty={<NoMatch />}
       />
       <HiddenNotice live={live} ofInstances />
@@ -202,6 +211,7 @@ function Summary({ service }: { service: UiService }) {
       <span>
         {[texts.instanceCount(InstanceCount), linked && texts.linkedCount(linked)].filter(Boolean).join(', ')}
       </span>
+      <MaintenanceBadge counts={service.InstanceHealth} />
       <ServiceBadges kind={Kind} mesh={mesh} sources={ExternalSources} peer={PeerName} />
     </span>
   )

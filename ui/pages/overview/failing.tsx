@@ -2,8 +2,10 @@
 import { Boxes, HeartPulse, Server } from 'lucide-preact'
 import { Badge, Button, Card, Loading, Status } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
+import { availabilityOfService } from '../catalog/availability.ts'
+import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from '../catalog/availability-status.tsx'
 import type { FailingCheck, Failures } from '../catalog/failures.ts'
-import { causesOf, conditionOf, healthOfService, isMaintenance } from '../catalog/health.ts'
+import { causesOf, conditionOf } from '../catalog/health.ts'
 import { checkLink, nodeLink, serviceLink } from '../catalog/links.ts'
 import { ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
 import { useTexts as useCatalogTexts } from '../catalog/texts.ts'
@@ -32,7 +34,7 @@ export function Failing({ datacenter, checks }: { datacenter: string; checks: Ch
         {texts.showAll(count)}
       </Button>
     )
-  const isFailing = failures.checks.length > 0
+  const isFailing = failures.checks.length + services.length > 0
   const isKnown = servicesState === 'passing'
   const isQuiet = isKnown && !isFailing && !isStale
   return (
@@ -111,17 +113,17 @@ function FailingNode({
 
 function Service({ datacenter, failures, service, checks }: Props & FailingService) {
   const texts = useTexts()
-  const catalog = useCatalogTexts()
-  const { Name, PeerName } = service
+  const { Name, PeerName, InstanceHealth } = service
   const worstFirst = checks.toSorted((a, b) => Number(b.Status === 'critical') - Number(a.Status === 'critical'))
   return (
     <li class="overview-failure">
       <div class="catalog-heading">
-        <Status health={healthOfService(service)} compact />
+        <AvailabilityStatus availability={availabilityOfService(service)} />
         <a class="overview-name" href={serviceLink(datacenter, Name, PeerName)}>
           {Name}
         </a>
-        {checks.length > 0 && checks.every(isMaintenance) && <Badge>{catalog.maintenance}</Badge>}
+        {InstanceHealth && service.InstanceCount > 0 && <HealthyCount counts={InstanceHealth} />}
+        <MaintenanceBadge counts={InstanceHealth} />
         <PeerBadge peer={PeerName} />
         <Since onset={failures.onset(checks)} />
       </div>

@@ -6,11 +6,13 @@ import { openLogin } from '../../login/prompt.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
-import { conditionOf, healthOfService } from '../catalog/health.ts'
+import { availabilityOfService, severityOf } from '../catalog/availability.ts'
+import { conditionOf } from '../catalog/health.ts'
 import { lastBackupTime, severityOfPeering, type Verdict, worstVerdict } from './assess.ts'
 import { BackupsCard, CertificatesCard, PeeringsCard } from './cards.tsx'
 import { Changes } from './changes.tsx'
 import { FAILING_QUERY, Failing } from './failing.tsx'
+import { Maintenance } from './maintenance.tsx'
 import {
   type Backups,
   type Certificates,
@@ -50,6 +52,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
       <div class="columns-aside">
         <div class="stack">
           <Failing datacenter={datacenter} checks={parts.checks} />
+          <Maintenance datacenter={datacenter} checks={parts.checks} />
           <Changes datacenter={datacenter} history={parts.checks.history} />
         </div>
         <div class="stack">
@@ -67,6 +70,7 @@ const toneOf = (verdict: Verdict) => (verdict === 'critical' || verdict === 'war
 function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts): string[] {
   const texts = useTexts.current()
   const unreachable = checks.nodes.filter((each) => conditionOf(each) === 'unreachable').length
+  const down = checks.services.filter(({ service }) => availabilityOfService(service) === 'down').length
   const counted = (count: number, text: (count: number) => string) => count > 0 && text(count)
   // The services are known a moment after the checks.
   const unattributed = checks.nodes.length + checks.services.length === 0 ? checks.failures.checks.length : 0
@@ -74,7 +78,10 @@ function problemsOf({ checks, quorum, certificates, peerings, backups }: Parts):
     quorum.verdict === 'critical' && texts.quorum[quorum.state!],
     counted(unreachable, texts.nodesUnreachable),
     counted(checks.nodes.length - unreachable, texts.nodesFailing),
-    counted(checks.services.length, texts.servicesFailing),
+    counted(
+      checks.services.length,
+      (count) => texts.servicesFailing(count) + (down > 0 ? texts.ofWhichDown(down) : ''),
+    ),
     counted(unattributed, texts.checksFailing),
     quorum.verdict === 'warning' && texts.quorum[quorum.state!],
     counted(certificates.all.filter(({ severity }) => severity !== 'passing').length, texts.certificatesExpiring),
@@ -137,7 +144,7 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
         href={linkTo(datacenter, ['services'], checks.services.length > 0 ? FAILING_QUERY : {})}
         {...failing(
           checks.servicesState,
-          checks.services.map(({ service }) => healthOfService(service) === 'critical'),
+          checks.services.map(({ service }) => severityOf(availabilityOfService(service)) === 'critical'),
         )}
       />
       <Stat

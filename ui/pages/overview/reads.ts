@@ -12,8 +12,9 @@ import type { AutopilotState } from '../../../src/api/operator.ts'
 import { type Live, useConnected, useLive } from '../../live.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
+import { availabilityOfService, rankOfService, severityOf, WITH_INSTANCE_HEALTH } from '../catalog/availability.ts'
 import { type FailingCheck, Failures, isProxy, proxyFinder, untimed } from '../catalog/failures.ts'
-import { conditionOf, countsOfService, healthOfCheck, healthOfService, rankOf } from '../catalog/health.ts'
+import { conditionOf, healthOfCheck, isMaintenance, NODE_MAINTENANCE, withoutMaintenance } from '../catalog/health.ts'
 import { useHealthHistory, useLeader, useOptionalRead, useRead } from '../catalog/reads.ts'
 import {
   assessCertificates,
@@ -38,21 +39,19 @@ export function useChecks(datacenter: string) {
   const history = useHealthHistory(datacenter)
   const critical = useRead<HealthCheck[]>(datacenter, history.unsupported ? 'health/state/critical' : undefined)
   const warning = useRead<HealthCheck[]>(datacenter, history.unsupported ? 'health/state/warning' : undefined)
-  const failures = useMemo(
-    () =>
-      history.value === undefined
-        ? new Failures([...(critical.value ?? []), ...(warning.value ?? [])].map(untimed))
-        : new Failures(history.value.Failing, history.value.Failing.length === history.value.FailingCount),
+  const reported = useMemo(
+    () => history.value?.Failing ?? [...(critical.value ?? []), ...(warning.value ?? [])].map(untimed),
     [history.value, critical.value, warning.value],
   )
-  const isFailing = failures.checks.length > 0
-  const summaries = useRead<UiService[]>(datacenter, isFailing ? 'internal/ui/services' : undefined, {
-    filter: FAILING_INSTANCES,
-  })
-  const services = useMemo(() => failingServices(summaries.value ?? [], failures), [summaries.value, failures])
+  const isWhole = history.value === undefined || history.value.Failing.length === history.value.FailingCount
+  const isFailing = reported.length > 0
+  const summaries = useSummaries(datacenter, isFailing)
+  const { failures, services, maintenance } = useMemo(
+    () => attribute(reported, isWhole, summaries.value ?? []),
+    [reported, isWhole, summaries.value],
+  )
   const nodes = useMemo(() => {
-    const rank = (checks: FailingCheck[]) =>
-      ['unreachable', 'critical', 'warning', 'maintenance'].indexOf(conditionOf(checks))
+    const rank = (checks: FailingCheck[]) => ['unreachable', 'critical', 'warning'].indexOf(conditionOf(checks))
     return failures.nodes().sort((a, b) => rank(a) - rank(b))
   }, [failures])
 
@@ -61,13 +60,17 @@ export function useChecks(datacenter: string) {
   const isAnonymous = usePreference('token') === '' && settings.acl
   const isComplete = history.value?.Complete ?? !(isAnonymous || reads.some(({ filtered }) => filtered))
   const state = worstVerdict(reads.map(stateOf))
-  const found = failures.checks.map((check) => healthOfCheck(check) as Verdict)
+  const found = [
+    ...failures.checks.map((check) => healthOfCheck(check) as Verdict),
+    // The list of checks may be cut short, and hold only maintenance.
+    ...services.flatMap(({ service }) => severityOf(availabilityOfService(service)) ?? []),
+  ]
   // Without a leader, no failure reaches the catalog, not even that of a dead server.
   const isLeaderless = useLeader(datacenter).value === ''
   const isStale = !useConnected() || isLeaderless
   const coverage = worstVerdict([state, isComplete && !isStale ? 'passing' : 'unchecked'])
   return {
-    ...{ history, failures, services, nodes, isComplete, isStale, state },
+    ...{ history, failures, services, nodes, maintenance, isComplete, isStale, state },
     /** The state of `services`, which takes a second read. */
     servicesState: isFailing ? worstVerdict([state, stateOf(summaries)]) : state,
     problem: [...reads, summaries].find(({ failure }) => failure !== undefined),
@@ -76,15 +79,46 @@ export function useChecks(datacenter: string) {
   }
 }
 
-/** Critical before warning; within each, those with a failing check of their own before those on a failing node. */
-function failingServices(summaries: readonly UiService[], failures: Failures): FailingService[] {
+/** If all summaries are too large for live updates, those of the failing instances do, without a count of healthy ones. */
+function useSummaries(datacenter: string, isWanted: boolean): Live<UiService[]> {
+  const path = 'internal/ui/services'
+  const all = useRead<UiService[]>(datacenter, isWanted ? path : undefined, WITH_INSTANCE_HEALTH)
+  const failing = useRead<UiService[]>(datacenter, all.refresh ? path : undefined, { filter: FAILING_INSTANCES })
+  return all.refresh ? failing : all
+}
+
+/** Separates failures from maintenance, and finds the services of each. Outages come first. */
+function attribute(reported: readonly FailingCheck[], isWhole: boolean, summaries: readonly UiService[]) {
   const proxiesOf = proxyFinder(summaries)
-  const rank = ({ service, checks }: FailingService) =>
-    (healthOfService(service) === 'critical' ? 0 : 2) + (checks[0]?.ServiceID ? 0 : 1)
-  return summaries
-    .filter((service) => !isProxy(service))
-    .map((service) => ({ service, checks: failures.ofService(service, proxiesOf(service)) }))
-    .sort((a, b) => rank(a) - rank(b) || rankOf(countsOfService(a.service)) - rankOf(countsOfService(b.service)))
+  const listed = summaries.filter((service) => !isProxy(service))
+  const isFailing = (service: UiService) => severityOf(availabilityOfService(service)) !== undefined
+  const withChecks =
+    (of: Failures) =>
+    (service: UiService): FailingService => ({ service, checks: of.ofService(service, proxiesOf(service)) })
+  // The sidecar of an instance that was stopped for maintenance fails too.
+  const idleProxies = new Set(
+    listed
+      .filter((service) => service.InstanceHealth?.Maintenance && !isFailing(service))
+      .flatMap(proxiesOf)
+      .map(({ PeerName = '', Name }) => `${PeerName}/${Name}`),
+  )
+  const unplanned = withoutMaintenance(reported).filter(
+    (each) => !idleProxies.has(`${each.PeerName}/${each.ServiceName}`),
+  )
+  const failures = new Failures(unplanned, isWhole)
+  const planned = new Failures(reported.filter(isMaintenance), isWhole)
+  const paused =
+    planned.checks.length === 0 ? [] : listed.map(withChecks(planned)).filter(({ checks }) => checks.length > 0)
+  const isPaused = new Set(paused.map(({ service }) => service))
+  const ownFirst = ({ checks }: FailingService) => (checks[0]?.ServiceID ? 0 : 1)
+  const services = listed
+    .filter(isFailing)
+    .map(withChecks(failures))
+    // Without counts of instances, maintenance looks critical in a summary.
+    .filter(({ service, checks }) => checks.length > 0 || service.InstanceHealth || !isPaused.has(service))
+    .sort((a, b) => rankOfService(a.service) - rankOfService(b.service) || ownFirst(a) - ownFirst(b))
+  const nodes = planned.checks.filter(({ CheckID }) => CheckID === NODE_MAINTENANCE)
+  return { failures, services, maintenance: { planned, nodes, services: paused } }
 }
 
 export function useQuorum(datacenter: string) {

@@ -45,7 +45,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
       GET: {
         summary: 'List service summaries',
         permission: viaRpc('Internal.ServiceDump'),
-        parameters: [...LIST_PARAMS, 'peer'],
+        parameters: [...LIST_PARAMS, 'peer', 'instance-health'],
         response: 'UiService[]',
         headers: QUERY_HEADERS,
         blocking: true,

@@ -1,9 +1,11 @@
 /** Summarizes the instances of a service for the web UI's lists (agent/ui_endpoint.go, `summarizeServices`). */
+
 import { byteKey } from '../../../../base/text.ts'
 import type { GatewayService } from '../../../../model/gateway.ts'
 import type { CheckStatus } from '../../../../model/health.ts'
 import type { CheckServiceNode } from '../../../../model/health-methods.ts'
 import { atDepth, type Depth, jsonText, jsonTexts } from '../../../../wire/json/json.ts'
+import type { InstanceHealth } from './instance-health.ts'
 
 /** Service metadata key that names the external system a service comes from. */
 const EXTERNAL_SOURCE = 'external-source'
@@ -17,6 +19,8 @@ export interface Summary {
   tags: Set<string>
   nodes: Set<string>
   instances: number
+  /** Only on request, since Consul's response lacks it. */
+  instanceHealth?: InstanceHealth
   proxyFor: Set<string>
   /**
    * Status of each distinct check of the service's instances, their nodes and their proxies, keyed by node and check
@@ -101,7 +105,8 @@ export function summaryJson(summary: Summary, depth: Depth): string {
 
 export function listingJson(summary: Summary, depth: Depth): string {
   const connected = `"ConnectedWithProxy":${summary.transparent !== undefined},"ConnectedWithGateway":${summary.behindGateway}`
-  return atDepth(`{${summaryFields(summary)},${connected}}`, depth)
+  const health = summary.instanceHealth ? `,"InstanceHealth":${JSON.stringify(summary.instanceHealth)}` : ''
+  return atDepth(`{${summaryFields(summary)},${connected}${health}}`, depth)
 }
 
 export function summaryFields(summary: Summary): string {

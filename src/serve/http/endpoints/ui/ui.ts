@@ -1,6 +1,7 @@
 /**
  * `/v1/internal/ui/…`: the lists of the web UI (agent/ui_endpoint.go). Without a leader, they fall back to stale reads.
  */
+
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { NodeInfo } from '../../../../model/internal.ts'
@@ -13,6 +14,7 @@ import { type Exchange, jsonWithMeta, plain, refuseNamespace } from '../../frame
 import { listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
+import { instanceHealth } from './instance-health.ts'
 import { emptySummary, inByteOrder, listingJson, summaries, summaryJson, withGateways } from './summary.ts'
 
 export function uiNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -37,14 +39,15 @@ export function uiNode(exchange: Exchange): HttpResponse | Promise<HttpResponse>
 export function uiServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), ...readPeer(exchange), ...readFilter(exchange) }
   refuseNamespace(exchange)
-  return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, (reply) =>
-    listWithMeta(
-      exchange,
-      reply,
-      withGateways(summaries([...(reply.Nodes ?? []), ...(reply.ImportedNodes ?? [])]), reply.Gateways ?? []),
-      listingJson,
-    ),
-  )
+  return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, (reply) => {
+    const instances = [...(reply.Nodes ?? []), ...(reply.ImportedNodes ?? [])]
+    const all = withGateways(summaries(instances), reply.Gateways ?? [])
+    if (exchange.params.has('instance-health')) {
+      const healthOf = instanceHealth(instances)
+      for (const summary of all) summary.instanceHealth = healthOf(summary.name, summary.peer)
+    }
+    return listWithMeta(exchange, reply, all, listingJson)
+  })
 }
 
 /** Lists the services linked to a gateway, with the addresses at which it exposes them. */

@@ -48,6 +48,7 @@ const SUMMARY = {
   ]),
   ...{ TransparentProxy: boolean, ConnectNative: boolean, PeerName: string },
 }
+const INSTANCE_HEALTH = object({ Passing: integer, Warning: integer, Critical: integer, Maintenance: integer })
 const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName']
 
 export const CATALOG_SCHEMAS = {
@@ -110,10 +111,10 @@ export const CATALOG_SCHEMAS = {
     ...{ Changes: list(object({ ...TIMED_CHECK, Previous: string })), RecordedSince: time, Complete: boolean },
   }),
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
-  UiService: object({ ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean }, [
-    ...SUMMARY_OPTIONAL,
-    ...['ConnectedWithProxy', 'ConnectedWithGateway'],
-  ]),
+  UiService: object(
+    { ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean, InstanceHealth: INSTANCE_HEALTH },
+    [...SUMMARY_OPTIONAL, ...['ConnectedWithProxy', 'ConnectedWithGateway', 'InstanceHealth']],
+  ),
   ServiceTopology: object({
     ...{ Protocol: string, TransparentProxy: boolean, FilteredByACLs: boolean },
     ...{ Upstreams: list(ref('TopologyEnd')), Downstreams: list(ref('TopologyEnd')) },

@@ -1,0 +1,28 @@
+/** Shows the availability of a service, and how many of its instances are healthy. */
+import { Wrench } from 'lucide-preact'
+import { Badge, HEALTH_ICONS, Status } from '../../components/kit/index.ts'
+import { type Availability, type InstanceHealth, totalOf } from './availability.ts'
+import { ConditionStatus } from './parts.tsx'
+import { useTexts } from './texts.ts'
+
+export function AvailabilityStatus({ availability }: { availability: Availability }) {
+  const texts = useTexts()
+  if (availability !== 'down' && availability !== 'degraded') return <ConditionStatus condition={availability} />
+  return (
+    <Status health="critical" icon={availability === 'degraded' ? HEALTH_ICONS.warning : undefined}>
+      {texts[availability]}
+    </Status>
+  )
+}
+
+export function HealthyCount({ counts }: { counts: InstanceHealth }) {
+  const texts = useTexts()
+  return <span class="quiet">{texts.healthyOf(counts.Passing, totalOf(counts))}</span>
+}
+
+/** For a service that is partly in maintenance. */
+export function MaintenanceBadge({ counts }: { counts: InstanceHealth | undefined }) {
+  const texts = useTexts()
+  if (!counts?.Maintenance || counts.Maintenance === totalOf(counts)) return null
+  return <Badge icon={Wrench}>{texts.inMaintenance(counts.Maintenance)}</Badge>
+}

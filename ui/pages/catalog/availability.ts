@@ -1,0 +1,62 @@
+/** How much of a service is available, by the health of its instances. */
+import type { UiService } from '../../../src/api/index.ts'
+import { conditionOf, countsOfService, type Health, healthOfService, rankOf } from './health.ts'
+import type { Instance } from './instances.ts'
+
+export type InstanceHealth = NonNullable<UiService['InstanceHealth']>
+
+/** Asks the list of services for `InstanceHealth`. */
+export const WITH_INSTANCE_HEALTH = { 'instance-health': 'true' }
+
+/** `down` and `degraded` have critical instances: without and with others that are still in discovery. */
+export type Availability = Health | 'down' | 'degraded' | 'maintenance'
+
+/** @param byChecks the result if the counts are missing, or show nothing but healthy instances */
+export function availabilityOf(counts: InstanceHealth | undefined, byChecks: Health): Availability {
+  if (counts === undefined) return byChecks
+  const { Passing, Warning, Critical, Maintenance } = counts
+  if (Critical > 0) return Passing + Warning === 0 ? 'down' : 'degraded'
+  if (Warning > 0) return 'warning'
+  if (Maintenance > 0) return Passing === 0 ? 'maintenance' : 'passing'
+  return byChecks
+}
+
+export function availabilityOfService(service: UiService): Availability {
+  return availabilityOf(service.InstanceHealth, healthOfService(service))
+}
+
+export function severityOf(availability: Availability): 'critical' | 'warning' | undefined {
+  if (availability === 'warning') return 'warning'
+  return availability === 'down' || availability === 'degraded' || availability === 'critical' ? 'critical' : undefined
+}
+
+export function totalOf({ Passing, Warning, Critical, Maintenance }: InstanceHealth): number {
+  return Passing + Warning + Critical + Maintenance
+}
+
+export function countInstances(instances: readonly Instance[]): InstanceHealth {
+  const counts = { Passing: 0, Warning: 0, Critical: 0, Maintenance: 0 }
+  for (const { Checks } of instances) counts[COUNTED_AS[conditionOf(Checks)]] += 1
+  return counts
+}
+
+const COUNTED_AS = {
+  passing: 'Passing',
+  none: 'Passing',
+  warning: 'Warning',
+  critical: 'Critical',
+  unreachable: 'Critical',
+  maintenance: 'Maintenance',
+} as const
+
+const RANKS = { down: -10, degraded: -8, critical: -8, warning: -6, maintenance: -2, passing: 0, none: 0 }
+/** For a service whose health is out of date: between warnings and maintenance. */
+export const UNKNOWN_RANK = -4
+
+/** A sort key: outages first. Within a state, the smallest share of healthy instances, or else the most failing checks. */
+export function rankOfService(service: UiService): number {
+  const rank = RANKS[availabilityOfService(service)]
+  const counts = service.InstanceHealth
+  if (counts !== undefined) return rank - 1 + (totalOf(counts) === 0 ? 1 : counts.Passing / totalOf(counts))
+  return rank - 1 + 1 / (1 - rankOf(countsOfService(service)))
+}
