@@ -4,7 +4,7 @@ import { useMemo } from 'preact/hooks'
 import type { UiService } from '../../src/api/index.ts'
 import type { Health, IconType } from '../components/kit/index.ts'
 import { useLive } from '../live.ts'
-import { healthOfService } from '../pages/catalog/health.ts'
+import { availabilityOfService, WITH_INSTANCE_HEALTH } from '../pages/catalog/availability.ts'
 import { linkToKey } from '../pages/kv-links.ts'
 import { linkTo } from '../router.ts'
 import { LINKS } from '../shell/links.ts'
@@ -37,7 +37,9 @@ export function useResults(datacenter: string, text: string) {
   const texts = useTexts()
   const { links } = useShellTexts()
   const query = `dc=${encodeURIComponent(datacenter)}`
-  const services = useLive<UiService[]>(`/v1/internal/ui/services?${query}`)
+  const services = useLive<UiService[]>(
+    `/v1/internal/ui/services?${query}&${new URLSearchParams(WITH_INSTANCE_HEALTH)}`,
+  )
   const nodes = useLive<{ Node: string; Address: string }[]>(`/v1/catalog/nodes?${query}`)
   const keys = useKeys(datacenter, text)
 
@@ -64,7 +66,7 @@ export function useResults(datacenter: string, text: string) {
       label: service.Name,
       icon: Boxes,
       detail: service.PeerName ? texts.peer(service.PeerName) : texts.instances(service.InstanceCount),
-      health: healthOfService(service),
+      health: healthOf(service),
       target: linkTo(datacenter, ['services', service.Name], { peer: service.PeerName }),
     })
     const pages = group(
@@ -82,7 +84,7 @@ export function useResults(datacenter: string, text: string) {
     const withoutProxies = all.filter(({ Kind }) => Kind !== 'connect-proxy')
     if (text === '') {
       const failing = ['critical', 'warning'].flatMap((health) =>
-        withoutProxies.filter((each) => healthOfService(each) === health),
+        withoutProxies.filter((each) => healthOf(each) === health),
       )
       return [{ title: texts.failing, rank: 0, results: failing.slice(0, GROUP_RESULTS_MAX).map(serviceResult) }, pages]
     }
@@ -134,4 +136,11 @@ export function useResults(datacenter: string, text: string) {
     failure: keys.failure ?? lives.find(({ failure, forbidden }) => failure !== undefined && !forbidden)?.failure,
     scanned: keys.scanned,
   }
+}
+
+/** Maintenance is no failure, and has no mark. */
+function healthOf(service: UiService): Health | undefined {
+  const availability = availabilityOfService(service)
+  if (availability === 'maintenance') return undefined
+  return availability === 'down' || availability === 'degraded' ? 'critical' : availability
 }

@@ -178,14 +178,16 @@ const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 
 /** Proconsul's own parameters of Consul's KV and transaction routes. */
 const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
+/** Those of its other routes. */
+const OWN_PARAMETERS = /^instance-health$/
 
 const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
   if (each.pattern.startsWith('/v1/acl/') && each.operation.parameters?.includes('cas')) {
     // `cas` is Proconsul's own, and the requests that create an object have no `dc`.
     return { ...each, operation: { ...each.operation, parameters: each.pattern.endsWith('/') ? ['dc' as const] : [] } }
   }
-  if (!/^\/v1\/(kv\/|txn)/.test(each.pattern)) return each
-  const parameters = (each.operation.parameters ?? []).filter((name) => !OWN_KV_PARAMETERS.test(name))
+  const own = /^\/v1\/(kv\/|txn)/.test(each.pattern) ? OWN_KV_PARAMETERS : OWN_PARAMETERS
+  const parameters = (each.operation.parameters ?? []).filter((name) => !own.test(name))
   return { ...each, operation: { ...each.operation, parameters } }
 })
 
