@@ -123,14 +123,17 @@ export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: 
   return pieces.join('')
 }
 
-const INSTANCES_IN_CHUNK = 64
+/** Of instances and checks together. */
+const ROWS_IN_CHUNK = 256
 
 /** Like `checkServiceNodesJson`, but yields chunks. Pretty-printed output ends with a newline. */
 export function* checkServiceNodesChunks(rows: readonly CheckServiceNode[], depth: Depth): Generator<string> {
   const end = depth >= 0 ? `${lineBreak(depth)}]` : ']'
-  for (let at = 0; at < rows.length; at += INSTANCES_IN_CHUNK) {
-    const text = checkServiceNodesJson(rows.slice(at, at + INSTANCES_IN_CHUNK), depth)
-    yield `${at === 0 ? '[' : ','}${text.slice(1, -end.length)}`
+  for (let at = 0; at < rows.length; ) {
+    const from = at
+    for (let count = 0; at < rows.length && count < ROWS_IN_CHUNK; at++) count += 1 + rows[at]!.Checks.length
+    const text = checkServiceNodesJson(rows.slice(from, at), depth)
+    yield `${from === 0 ? '[' : ','}${text.slice(1, -end.length)}`
   }
   yield depth >= 0 ? `${end}\n` : end
 }

@@ -105,6 +105,26 @@ suite('expensive requests', { timeout: 180_000 }, () => {
     }
   })
 
+  test('the health of few instances with many node checks arrives whole, and is sent in chunks', async () => {
+    const node = { Node: 'crowded', Address: '10.0.0.1' }
+    const Checks = Array.from({ length: 300 }, (_, n) => ({ CheckID: `c${n}`, Name: 'c', Status: 'passing' }))
+    await client.must('PUT', '/v1/catalog/register', { ...node, Checks })
+    const Services = Array.from({ length: 30 }, (_, n) => ({ ID: `crowded-${n}`, Service: 'crowded' }))
+    await client.must(
+      'PUT',
+      '/v1/txn',
+      Services.map((Service) => ({ Service: { Verb: 'set', Node: node.Node, Service } })),
+    )
+    for (const agent of [client, server]) {
+      const { body, headers } = await agent.request('GET', '/v1/health/service/crowded')
+      assert.deepEqual(
+        (JSON.parse(body) as { Checks: unknown[] }[]).map((each) => each.Checks.length),
+        Array(30).fill(300),
+      )
+      assert.equal(headers['transfer-encoding'], 'chunked')
+    }
+  })
+
   test('output and rules may be longer than other strings', async () => {
     const long = 'x'.repeat(3 << 20)
     await client.must('PUT', '/v1/agent/check/register', { Name: 'long', TTL: '1h' })

@@ -87,7 +87,7 @@ function instances(
     }
     const rows = translateInstances(exchange, args.Datacenter, reply.Nodes ?? [])
     const found = passingOnly ? onlyPassing(rows) : rows
-    const body = found.length > CACHED_INSTANCES_MAX ? checkServiceNodesChunks : instancesBody
+    const body = isLong(found) ? checkServiceNodesChunks : instancesBody
     const response = bodyWithMeta(reply, body(found, exchange.depth), consistencyOf(options))
     if (reply.streamed || streams) markStreamed(response)
     return response
@@ -101,8 +101,17 @@ function markStreamed({ headers }: HttpResponse): void {
   headers[headers.indexOf('X-Consul-Query-Backend') + 1] = 'streaming'
 }
 
-/** Bodies with more instances are not cached, but encoded incrementally as the client reads them. */
 const CACHED_INSTANCES_MAX = 1000
+/** Each instance repeats the checks of its node. */
+const CACHED_CHECKS_MAX = 8000
+
+/** A long body is not cached, but encoded incrementally as the client reads it. */
+function isLong(instances: readonly CheckServiceNode[]): boolean {
+  if (instances.length > CACHED_INSTANCES_MAX) return true
+  let checks = 0
+  for (const { Checks } of instances) checks += Checks.length
+  return checks > CACHED_CHECKS_MAX
+}
 
 /**
  * The last encoded response body of a service, keyed by the first instance in it. A service is read far more often than
