@@ -43,7 +43,7 @@ import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
-import { limitName, TagCopies } from './repetition-limits.ts'
+import { limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { authorizeServiceRead } from './stored-names.ts'
 import { type MethodTable, sliced } from './table.ts'
 
@@ -57,7 +57,7 @@ export const catalogMethods = withPeerReads({
     propose(txn, args, authorizer, env) {
       const body = registration(args, authorizer, env.datacenter)
       vetRegistration(txn, authorizer, body)
-      limitCopiedTags(txn, body)
+      limitRepetition(txn, body)
       if (body.Service && !env.envoyOverridesUnrestricted)
         authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
       const Ops = overwriteOps(txn, body)
@@ -242,7 +242,11 @@ function registration(args: RegisterRequest, authorizer: Authorizer, datacenter:
   }
 }
 
-function limitCopiedTags(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
+function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
+  const growth = new NodeGrowth(txn)
+  if (Service) growth.setService(Node, Service)
+  for (const check of Checks ?? []) growth.setCheck(check)
+  growth.limit()
   if (!Checks?.length) return
   const copies = new TagCopies(txn, 'Registration')
   if (Service) copies.setService(Node, Service)

@@ -105,6 +105,30 @@ test('a transaction may copy no more tags into checks than a registration', () =
   assert.throws(() => call('Txn.Apply', { Ops: checks }), /Transaction too large/)
 })
 
+test("a node's instances times its own checks are limited, and its existing rows stay writable", () => {
+  const { call, apply } = makeCluster()
+  const check = (CheckID: string, more = {}) => aCheck({ Node: 'n', CheckID, ...more })
+  const instance = (ID: string) => aService({ ID, Service: 'web' })
+  const setInstance = (ID: string): TxnOp => ({ ...NO_OP, Service: { Verb: 'set', Node: 'n', Service: instance(ID) } })
+  const register = (more: object) => call('Catalog.Register', aRegistration({ Node: 'n', ...more }))
+  const tooLarge = /Node "n" too large/
+  register({ Checks: times(500, (i) => check(`c${i}`)) })
+  assert.throws(() => call('Txn.Apply', { Ops: times(201, (i) => setInstance(`w${i}`)) }), tooLarge)
+  assert.equal(call('Txn.Apply', { Ops: times(200, (i) => setInstance(`w${i}`)) }).Errors, null)
+  assert.throws(() => register({ Service: instance('more') }), tooLarge)
+  assert.throws(() => register({ Check: check('more') }), tooLarge)
+  assert.throws(
+    () => call('Txn.Apply', { Ops: [{ ...NO_OP, Check: { Verb: 'set', Check: check('more') } }] }),
+    tooLarge,
+  )
+
+  const { result } = apply({ type: 'Register', body: aRegistration({ Node: 'n', Service: instance('stored') }) })
+  assert.notEqual(result.kind, 'failed')
+  register({ Service: instance('stored'), Check: check('c0', { Status: 'warning' }) })
+  register({ Check: check('own', { ServiceID: 'w0' }) })
+  assert.throws(() => register({ Check: check('own') }), tooLarge)
+})
+
 test('a failover is counted for each subset that it applies to', () => {
   const { set, apply } = mesh()
   const subsets = (count: number) => times(count, (i) => ({ ServiceSubset: `v${i}` }))

@@ -42,7 +42,7 @@ import { refused, requirePermission, requireUpgradedServers } from './errors.ts'
 import { importedAuthorizer } from './imported.ts'
 import { txnProposal, validateExpireAfter } from './kv-expiry.ts'
 import { PendingWork } from './pending-work.ts'
-import { limitName, TagCopies } from './repetition-limits.ts'
+import { limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { authorizeIntentions } from './stored-names.ts'
 import type { Env, FoundOnce, MethodTable } from './table.ts'
 import { REPEATED_BYTES_MAX, RepeatedResults, ResultCollector } from './txn-results.ts'
@@ -58,7 +58,7 @@ export const txnMethods = {
     propose(txn, args, authorizer, env) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
-      limitCopiedTags(txn, ops)
+      limitRepetition(txn, ops)
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
         requireUpgradedServers(env, 'writes combined with get-or-empty')
       const proposal = txnProposal(txn, args, ops, env)
@@ -211,14 +211,18 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
   if (Verb === 'lock' && env.lockDelayed(Key)) throw refused(`failed to lock key ${quoteGo(Key)} due to lock delay`)
 }
 
-function limitCopiedTags(txn: ReadTxn, ops: readonly TxnOp[]): void {
-  if (ops.every(({ Check }) => Check === null)) return
-  const copies = new TagCopies(txn, 'Transaction')
+function limitRepetition(txn: ReadTxn, ops: readonly TxnOp[]): void {
+  if (ops.every(({ Service, Check }) => Service === null && Check === null)) return
+  const growth = new NodeGrowth(txn)
+  const counters = [new TagCopies(txn, 'Transaction'), growth]
   const isSet = (verb: string) => verb === 'set' || verb === 'cas'
   for (const { Service, Check } of ops) {
-    if (Service !== null && isSet(Service.Verb)) copies.setService(Service.Node, Service.Service)
-    if (Check !== null && isSet(Check.Verb)) copies.setCheck(Check.Check)
+    for (const counter of counters) {
+      if (Service !== null && isSet(Service.Verb)) counter.setService(Service.Node, Service.Service)
+      if (Check !== null && isSet(Check.Verb)) counter.setCheck(Check.Check)
+    }
   }
+  growth.limit()
 }
 
 function isRead({ KV, Node, Service, Check }: TxnOp): boolean {
