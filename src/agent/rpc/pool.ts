@@ -53,8 +53,10 @@ export interface CallOptions {
 /** Makes a read conditional (result-cache.ts). */
 export interface Condition {
   validator: string
+  /** The cached reply, if a successful response says that it is unchanged. */
+  unchangedReply(header: ResponseHeader): object | undefined
   /**
-   * Builds the reply from a successful response, which may come from a server that ignored the validator.
+   * Builds the reply from any other successful response, which may come from a server that ignored the validator.
    * @param data the decoded body, whose encoding took `bytes`
    */
   replyOf(header: ResponseHeader, data: object, bytes: number): unknown
@@ -109,6 +111,8 @@ function* decodeReply(
   body: Reader,
   condition: Condition | undefined,
 ): Slices<unknown> {
+  const unchanged = condition?.unchangedReply(header)
+  if (unchanged !== undefined) return unchanged
   const codec = methodCodec(method)!.reply as Codec<unknown>
   const bytes = body.remaining
   const data = yield* decodeInSlices(body, (r) => codec.read(r))

@@ -36,8 +36,9 @@ export class ResultCache {
     if (cached === undefined && !this.#isRepeated(key)) return undefined
     return {
       validator: cached?.validator ?? NO_VALIDATOR,
+      unchangedReply: ({ Validator, Meta }) =>
+        cached !== undefined && Validator === cached.validator ? { ...cached.data, ...Meta } : undefined,
       replyOf: ({ Validator: validator = NO_VALIDATOR, Meta }, data, bytes) => {
-        if (validator === cached?.validator) return { ...cached.data, ...Meta }
         if (validator === NO_VALIDATOR) this.#results.delete(key)
         else this.#results.set(key, { validator, data: freezeFields(data) }, key.length + bytes)
         return { ...data, ...Meta }
