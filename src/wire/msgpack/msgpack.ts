@@ -6,7 +6,8 @@
  * The reader checks every length and count against the remaining input before allocating.
  */
 export { MsgpackError, type MsgpackErrorReason } from './format.ts'
-export { type Allowance, DEPTH_MAX, Encoded, FIELDS_FREE, Reader, ReadLimits, setEntry } from './reader.ts'
+export { type Allowance, ReadLimits } from './read-limits.ts'
+export { DEPTH_MAX, Encoded, FIELDS_FREE, Reader, setEntry } from './reader.ts'
 export { decodeInSlices } from './sliced-decoding.ts'
 export { encodeInSlices } from './sliced-encoding.ts'
 export { type Dialect, encodeWith, Writer } from './writer.ts'

@@ -2,6 +2,7 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
 import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
+import type { ReadLimits } from './read-limits.ts'
 
 /** Maximum nesting depth of untyped values without `ReadLimits`: `STORED_NESTING_MAX` of model/request-limits.ts. */
 export const DEPTH_MAX = 1100
@@ -29,37 +30,6 @@ export class Encoded extends Uint8Array {}
 
 /** How much slower it is to decode a string that is not UTF-8. */
 const INVALID_TEXT_COST = 4
-
-export interface Allowance {
-  /** Maximum depth of an untyped value. */
-  readonly nesting: number
-  readonly values: number
-  /** Of one string, and of all together. */
-  readonly textBytes: number
-  readonly allTextBytes: number
-  /** Any map may have `freeKeys`, and all together `extraKeys` more. */
-  readonly freeKeys: number
-  readonly extraKeys: number
-}
-
-/** Limits for decoding one request. They are used up, also by the readers of values that it embeds as bytes. */
-export class ReadLimits {
-  readonly allowance: Allowance
-  /** How many more list elements and map entries may be read or skipped. */
-  elements: number
-  /** How many more struct fields may be allocated, including those that the input omits. */
-  fields: number
-  allTextBytes: number
-  extraKeys: number
-
-  constructor(allowance: Allowance) {
-    this.allowance = allowance
-    this.elements = allowance.values
-    this.fields = allowance.values
-    this.allTextBytes = allowance.allTextBytes
-    this.extraKeys = allowance.extraKeys
-  }
-}
 
 /** Runs the loops over the elements of lists and maps, so that it can interrupt them (sliced-decoding.ts). */
 export interface Loops {
