@@ -56,7 +56,9 @@ export function makeCaServer(primary?: PrimaryCa) {
   let authority: CaManager | undefined
   const host = {
     metrics: NO_METRICS,
-    ...{ now: () => now, date: () => Date.now() + clock.aheadMs, random: seededRandom(1) },
+    now: () => now,
+    date: () => Date.now() + clock.aheadMs,
+    random: seededRandom(1),
     wake(at: number, run: () => void) {
       const timer = { at, run }
       timers.add(timer)
@@ -102,7 +104,17 @@ export function makeCaServer(primary?: PrimaryCa) {
   }
 
   return {
-    ...{ logged, requests, timers, network, wan, clock, hooks, state, trustDomain, reelect, roots },
+    logged,
+    requests,
+    timers,
+    network,
+    wan,
+    clock,
+    hooks,
+    state,
+    trustDomain,
+    reelect,
+    roots,
     activeRoot: () => state().roots.find(({ Active }) => Active)!,
     stop: () => authority?.stop(),
 
@@ -134,7 +146,8 @@ export function makeCaServer(primary?: PrimaryCa) {
     configure: (Config: CaConfig, Provider = 'vault', ModifyIndex = 0) =>
       authority!.configure({
         ...{ ClusterID: '', Provider, Config, State: null, ForceWithoutCrossSigning: false },
-        ...{ CreateIndex: 0, ModifyIndex },
+        CreateIndex: 0,
+        ModifyIndex,
       }),
 
     /** @returns the leaf and its intermediates, in PEM */

@@ -17,7 +17,9 @@ suite('availability and maintenance', { skip, timeout: 300_000 }, () => {
   const items = (name: string) => page.getByRole('list', { name }).getByRole('listitem')
   const register = (Service: string, ID: string, Status: string, fields = {}) =>
     ui.must('PUT', '/v1/catalog/register', {
-      ...{ Node: 'external', Address: '10.0.0.1', Service: { Service, ID, ...fields } },
+      Node: 'external',
+      Address: '10.0.0.1',
+      Service: { Service, ID, ...fields },
       Check: { CheckID: ID, Name: 'Probe', ServiceID: ID, Status },
     })
 

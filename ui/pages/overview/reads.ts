@@ -70,7 +70,14 @@ export function useChecks(datacenter: string) {
   const isStale = !useConnected() || isLeaderless
   const coverage = worstVerdict([state, isComplete && !isStale ? 'passing' : 'unchecked'])
   return {
-    ...{ history, failures, services, nodes, maintenance, isComplete, isStale, state },
+    history,
+    failures,
+    services,
+    nodes,
+    maintenance,
+    isComplete,
+    isStale,
+    state,
     /** The state of `services`, which takes a second read. */
     servicesState: isFailing ? worstVerdict([state, stateOf(summaries)]) : state,
     problem: [...reads, summaries].find(({ failure }) => failure !== undefined),

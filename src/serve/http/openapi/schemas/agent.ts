@@ -124,7 +124,10 @@ export const AGENT_SCHEMAS = {
     Host: object({
       ...{ hostname: string, uptime: integer, bootTime: integer, procs: integer, os: string, platform: string },
       ...{ platformFamily: string, platformVersion: string, kernelVersion: string, kernelArch: string },
-      ...{ virtualizationSystem: string, virtualizationRole: string, hostId: string, hostid: string },
+      virtualizationSystem: string,
+      virtualizationRole: string,
+      hostId: string,
+      hostid: string,
     }),
     Disk: object({
       ...{ path: string, fstype: string, total: integer, free: integer, used: integer, usedPercent: number },

@@ -53,7 +53,10 @@ export const STATE_SCHEMAS = {
   KVVersion: row(keyVersion, { optional: ['Session'], as: { Time: orNull(time) } }),
   KVRestore: object(
     {
-      ...{ Index: integer, Created: integer, Updated: integer, Deleted: integer },
+      Index: integer,
+      Created: integer,
+      Updated: integer,
+      Deleted: integer,
       Changes: list(object({ Key: string, Action: choice('create', 'update', 'delete') })),
       Skipped: list(string),
     },
