@@ -2,6 +2,7 @@
 import { Buffer, isUtf8 } from 'node:buffer'
 import { textFromBytes } from '../../base/text.ts'
 import { BAD, FIXED, isExceededLimit, MAP, MsgpackError, type MsgpackErrorReason, RAW, SHAPES } from './format.ts'
+import { INTERNED_BYTES_MAX, internedBytes } from './interned-bytes.ts'
 import type { ReadLimits } from './read-limits.ts'
 
 /** Maximum nesting depth of untyped values without `ReadLimits`: `STORED_NESTING_MAX` of model/request-limits.ts. */
@@ -18,10 +19,6 @@ const SHORT_BYTES = 31
 /** Size of the string intern table of `recurring`, with one string per hash slot. */
 const RECURRING_SLOTS = 4096
 const recurring = new Array<string>(RECURRING_SLOTS).fill('')
-/** Size of the intern table of `recurringBytes`, and the longest value that it holds. */
-const RECURRING_BYTES_SLOTS = 1024
-const RECURRING_BYTES_MAX = 512
-const recurringBytes = new Array<Uint8Array | undefined>(RECURRING_BYTES_SLOTS)
 /** V8 allocates typed arrays up to this size on its own heap, which is cheap. */
 const HEAP_BYTES = 64
 
@@ -269,26 +266,12 @@ export class Reader {
     // Nil and the rare bin types take the general path.
     if (code === 0xc0 || (code !== undefined && code >= 0xc4 && code <= 0xc6)) return this.bytes()
     const size = this.textSize()
-    if (size > RECURRING_BYTES_MAX) {
+    if (size > INTERNED_BYTES_MAX) {
       this.at = start
       return this.bytes()
     }
-    const bytes = this.#bytes
-    const at = this.at
     this.at += size
-    let hash = size
-    for (let i = at; i < at + size; i++) hash = (Math.imul(hash, 31) + bytes[i]!) | 0
-    const slot = (hash ^ (hash >>> 15)) & (RECURRING_BYTES_SLOTS - 1)
-    const cached = recurringBytes[slot]
-    if (cached !== undefined && cached.length === size) {
-      let i = 0
-      while (i < size && cached[i] === bytes[at + i]) i += 1
-      if (i === size) return cached
-    }
-    const copy = new Uint8Array(size)
-    bytes.copy(copy, 0, at, at + size)
-    recurringBytes[slot] = copy
-    return copy
+    return internedBytes(this.#bytes, this.at - size, size)
   }
 
   /** Whether a list comes next. */
