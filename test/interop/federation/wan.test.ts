@@ -134,7 +134,11 @@ function defineTests(version: string, real: string | undefined): void {
       const waiting = agent.http('GET', `${path}&index=${headers['x-consul-index']}`)
       const service = JSON.stringify({ Name: `followed-${at}`, Port: 80 + at })
       assert.equal((await other.client.http('PUT', '/v1/agent/service/register', service)).status, 200)
-      const [found] = JSON.parse((await waiting).body) as { Service: { Port: number } }[]
+      // The index of an unknown service is the catalog's, so an unrelated write can end the query early.
+      let response = await waiting
+      while (response.body.trim() === '[]')
+        response = await agent.http('GET', `${path}&index=${response.headers['x-consul-index']}`)
+      const [found] = JSON.parse(response.body) as { Service: { Port: number } }[]
       assert.equal(found?.Service.Port, 80 + at, who)
     }
   })
