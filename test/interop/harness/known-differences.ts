@@ -153,6 +153,12 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('No node found'),
   },
   {
+    request: /^GET \/v1\/kv\/.*[?&](recurse|keys)/,
+    reason: "Consul's index of an empty prefix misses the deletion of a tree around it",
+    applies: (ours, theirs) => ours.status === 404 && theirs.status === 404,
+    exceptHeaders: /^X-Consul-Index: /,
+  },
+  {
     request: /^GET \/v1\/operator\/usage\?(.*&)?dc=/,
     reason: 'Consul counts its own datacenter, whichever is named',
     applies: (ours, theirs) => ours.body.includes('No path to datacenter') && theirs.status === 200,
