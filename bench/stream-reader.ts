@@ -3,7 +3,7 @@
  * than the server being measured.
  */
 import { connect, type Socket } from 'node:net'
-import { SERVICE_HEALTH } from '../src/model/subscribe.ts'
+import { SERVICE_HEALTH } from '../src/model/catalog/subscribe.ts'
 import { frame } from '../src/wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../src/wire/grpc/subscribe.ts'
 import { encode } from '../src/wire/protobuf/protobuf.ts'

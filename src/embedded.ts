@@ -4,7 +4,7 @@
  */
 import type { Agent as InternalAgent } from './agent/agent.ts'
 import type { Index } from './base/units.ts'
-import type { KVSRequest } from './model/kv.ts'
+import type { KVSRequest } from './model/kv/kv.ts'
 import type { Args, CallContext, Methods as InternalMethods, Method } from './model/rpc.ts'
 
 export interface Methods extends InternalMethods {

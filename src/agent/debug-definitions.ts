@@ -4,10 +4,10 @@
  */
 
 import { formatGoDuration } from '../base/go-duration.ts'
-import { type CheckSettings, checkSettings } from '../model/check-settings.ts'
+import { type CheckSettings, checkSettings } from '../model/catalog/check-settings.ts'
+import { SERVICE_SETTINGS } from '../model/catalog/service.ts'
 import { omit } from '../model/field-tables.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../model/fields.ts'
-import { SERVICE_SETTINGS } from '../model/service.ts'
 import type { CheckDefinition, ServiceDefinition } from '../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from './config/definitions.ts'
 import { HIDDEN, isSecret, redactValue } from './config/secrets.ts'

@@ -4,7 +4,7 @@
  */
 import type { Configuration } from '../core/raft/messages.ts'
 import type { RaftStatus } from '../core/raft/raft.ts'
-import type { Coordinate } from '../model/coordinate.ts'
+import type { Coordinate } from '../model/catalog/coordinate.ts'
 import type { Member } from '../serve/backend.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { debugConfig } from './debug-config.ts'

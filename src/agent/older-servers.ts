@@ -10,7 +10,7 @@ import { SliceCounter, type Slices } from '../core/store/engine/slices.ts'
 import type { Store } from '../core/store/store.ts'
 import type { Host } from '../host/host.ts'
 import { FEATURES, type Feature, type FeatureUse } from '../model/features.ts'
-import { DEV_RETENTION } from '../model/kv-history.ts'
+import { DEV_RETENTION } from '../model/kv/history.ts'
 import type { FeatureGateDeps } from './dispatch/feature-gate.ts'
 
 export interface OlderServersDeps extends Pick<FeatureGateDeps, 'datacenter' | 'pools'> {

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from '../base/units.ts'
-import type * as model from '../model/acl.ts'
+import type * as model from '../model/acl/acl.ts'
 import type { Covers } from '../model/field-tables.ts'
 
 interface Stored {
@@ -142,7 +142,7 @@ export interface AclAuthMethod extends Stored {
 
 export type AclAuthMethodListed = Omit<AclAuthMethod, 'Config'>
 
-// Compile-time check: a new field of a struct in model/acl.ts must be added to the types above, or be listed here as
+// Compile-time check: a new field of a struct in model/acl/acl.ts must be added to the types above, or be listed here as
 // not exposed.
 true satisfies Covers<model.AclToken, keyof AclToken | 'Type'>
 true satisfies Covers<model.AclPolicy, keyof AclPolicy | 'Syntax'>

@@ -1,13 +1,13 @@
 /** The agent API: the local agent's configuration, members, services and checks. */
 
 import type { Millis } from '../base/units.ts'
-import type { NodeService, ServiceAddress, Weights } from '../model/catalog.ts'
-import type { CertificateReport } from '../model/certificates.ts'
-import type { CheckSettings } from '../model/check-settings.ts'
+import type { NodeService, ServiceAddress, Weights } from '../model/catalog/catalog.ts'
+import type { CheckSettings } from '../model/catalog/check-settings.ts'
+import type { CheckStatus, HealthCheck } from '../model/catalog/health.ts'
+import type { ServiceSettings } from '../model/catalog/service.ts'
+import type { CertificateReport } from '../model/cluster/certificates.ts'
 import type { Covers } from '../model/field-tables.ts'
-import type { CheckStatus, HealthCheck } from '../model/health.ts'
-import type { ConnectProxyConfig, Upstream } from '../model/proxy.ts'
-import type { ServiceSettings } from '../model/service.ts'
+import type { ConnectProxyConfig, Upstream } from '../model/mesh/proxy.ts'
 import { bodyText, type Caller, decodeJson, escapePath, expectOk, type RequestOptions } from './client.ts'
 
 /** A member of the gossip pool. */

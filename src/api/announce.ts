@@ -8,7 +8,7 @@
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 import { parseGoDuration } from '../base/go-duration.ts'
-import type { CheckStatus } from '../model/health.ts'
+import type { CheckStatus } from '../model/catalog/health.ts'
 import type { Agent, ServiceDefinition } from './agent.ts'
 import { ApiError, type RequestOptions, requestOptions } from './client.ts'
 import { Backoff, pause } from './retry.ts'

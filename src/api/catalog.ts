@@ -1,10 +1,10 @@
 /** The catalog API: the nodes and services of a datacenter, as stored on the servers. */
-import type { DeregisterRequest, Node, NodeService, RegisterRequest, ServiceNode } from '../model/catalog.ts'
+import type { DeregisterRequest, Node, NodeService, RegisterRequest, ServiceNode } from '../model/catalog/catalog.ts'
 import type { DeepPartial } from '../model/fields.ts'
-import type { GatewayService } from '../model/gateway.ts'
+import type { GatewayService } from '../model/mesh/gateway.ts'
 import { type Caller, escapePath, expectOk, type ReadOptions, type Reply, type RequestOptions } from './client.ts'
 
-export type { Node, NodeService, ServiceNode } from '../model/catalog.ts'
+export type { Node, NodeService, ServiceNode } from '../model/catalog/catalog.ts'
 
 /** The body of a registration or deregistration, without the fields that the transport adds. */
 export type CatalogRegistration = Omit<RegisterRequest, 'WriteRequest' | 'Datacenter'> & { Datacenter?: string }

@@ -9,7 +9,7 @@ import { bytesFromText } from '../base/text.ts'
 import { trimTrailing } from '../base/trim.ts'
 import type { Index, Millis } from '../base/units.ts'
 import { withoutPassword } from '../base/without-password.ts'
-import { FENCING_HEADER } from '../model/kv.ts'
+import { FENCING_HEADER } from '../model/kv/kv.ts'
 import { makeFailover } from './failover.ts'
 import { deadlineMs, RETRIED_TIMEOUT_MS, TIMEOUT_MS, withDeadline } from './timeouts.ts'
 

@@ -1,5 +1,5 @@
 /** The discovery chain API: a service's routers, splitters and resolvers, compiled into one graph. */
-import type { CompiledDiscoveryChain, DiscoveryNode } from '../model/discovery-chain.ts'
+import type { CompiledDiscoveryChain, DiscoveryNode } from '../model/mesh/discovery-chain.ts'
 import { type Caller, decodeJson, escapePath, expectOk, queryMeta, type ReadOptions, type Reply } from './client.ts'
 
 type Optional = 'CustomizationHash' | 'Default' | 'ServiceMeta' | 'EnvoyExtensions'

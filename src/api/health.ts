@@ -1,10 +1,10 @@
 /** The health API: checks, and service instances with their checks. */
-import type { CheckStatus, HealthCheck } from '../model/health.ts'
-import type { CheckServiceNode } from '../model/health-methods.ts'
+import type { CheckStatus, HealthCheck } from '../model/catalog/health.ts'
+import type { CheckServiceNode } from '../model/catalog/health-methods.ts'
 import { type Caller, escapePath, type ReadOptions, type Reply } from './client.ts'
 
-export type { HealthCheck } from '../model/health.ts'
-export type { CheckServiceNode } from '../model/health-methods.ts'
+export type { HealthCheck } from '../model/catalog/health.ts'
+export type { CheckServiceNode } from '../model/catalog/health-methods.ts'
 
 export interface InstanceFilters {
   passing?: boolean

@@ -9,9 +9,9 @@
 import type { ClientOptions } from './client.ts'
 import { type Consul, makeConsul } from './consul.ts'
 
-export type { BackupSource, BackupStatus, SavedBackup } from '../model/backup.ts'
-export type * from '../model/certificates.ts'
-export type { ServicePort } from '../model/service.ts'
+export type { ServicePort } from '../model/catalog/service.ts'
+export type { BackupSource, BackupStatus, SavedBackup } from '../model/cluster/backup.ts'
+export type * from '../model/cluster/certificates.ts'
 export type { Acl, AclFilter, AclWriteOptions } from './acl.ts'
 export type * from './acl-types.ts'
 export type {

@@ -3,11 +3,11 @@
  * they are the same in all 1.8 releases.
  */
 import type { Index } from '../base/units.ts'
-import type { NodeService } from '../model/catalog.ts'
-import type { HealthCheck } from '../model/health.ts'
-import type { HealthHistory } from '../model/health-history.ts'
-import type { CheckServiceNode } from '../model/health-methods.ts'
-import type { AssignVirtualIpsResponse } from '../model/virtual-ip.ts'
+import type { NodeService } from '../model/catalog/catalog.ts'
+import type { HealthCheck } from '../model/catalog/health.ts'
+import type { HealthHistory } from '../model/catalog/health-history.ts'
+import type { CheckServiceNode } from '../model/catalog/health-methods.ts'
+import type { AssignVirtualIpsResponse } from '../model/mesh/virtual-ip.ts'
 import {
   type Caller,
   decodeJson,
@@ -19,7 +19,7 @@ import {
 } from './client.ts'
 import type { Intention } from './intention.ts'
 
-export type { HealthChange, HealthHistory, TimedCheck } from '../model/health-history.ts'
+export type { HealthChange, HealthHistory, TimedCheck } from '../model/catalog/health-history.ts'
 
 /** A node with its services and checks. */
 export interface UiNode {

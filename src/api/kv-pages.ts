@@ -1,6 +1,6 @@
 /** Reads of large trees: pages, counts, and all entries in constant memory. */
 import { textFromByteKey } from '../base/text.ts'
-import { NEXT_AFTER_HEADER } from '../model/kv-page.ts'
+import { NEXT_AFTER_HEADER } from '../model/kv/page.ts'
 import {
   type ApiResponse,
   bodyText,

@@ -1,6 +1,6 @@
 /** Decodes lists of KV entries, at once or as their bytes arrive. */
 import { messageOf } from '../base/message-of.ts'
-import type { DirEntry } from '../model/kv.ts'
+import type { DirEntry } from '../model/kv/kv.ts'
 import { ApiDecodeError } from './client.ts'
 
 /** A KV entry. A missing value is returned as empty. */

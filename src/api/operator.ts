@@ -1,6 +1,6 @@
 /** The operator API: Raft peers, autopilot configuration, and server health. */
 import type { Index } from '../base/units.ts'
-import type { BackupStatus } from '../model/backup.ts'
+import type { BackupStatus } from '../model/cluster/backup.ts'
 import {
   ApiError,
   bodyText,

@@ -1,5 +1,5 @@
 /** The prepared query API: stored service lookups that can fail over to other datacenters. */
-import type { CheckServiceNode } from '../model/health-methods.ts'
+import type { CheckServiceNode } from '../model/catalog/health-methods.ts'
 import {
   ApiError,
   bodyText,

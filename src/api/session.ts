@@ -1,9 +1,9 @@
 /** The session endpoints. Sessions hold locks, and release them when they are invalidated. */
-import type { Session } from '../model/session.ts'
+import type { Session } from '../model/kv/session.ts'
 import type { ReadOptions, Reply, RequestOptions } from './client.ts'
 import { ApiError, bodyText, type Caller, decodeJson, escapePath, expectOk } from './client.ts'
 
-export type { Session } from '../model/session.ts'
+export type { Session } from '../model/kv/session.ts'
 
 /** Durations use Go's syntax, such as "15s". */
 export interface SessionRequest {

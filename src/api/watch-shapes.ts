@@ -2,6 +2,10 @@
  * The input of watch handlers: HTTP responses re-encoded with the field order and omissions of Consul's Go client, which
  * existing scripts parse. Source: Consul's api package.
  */
+
+import { apiHealthCheck } from '../model/catalog/health.ts'
+import { apiNode, RAFT_INDEX_FIELDS, TENANCY_FIELDS } from '../model/catalog/node.ts'
+import { apiService } from '../model/catalog/service.ts'
 import {
   always,
   bytes,
@@ -15,9 +19,6 @@ import {
   uint64,
   untyped,
 } from '../model/fields.ts'
-import { apiHealthCheck } from '../model/health.ts'
-import { apiNode, RAFT_INDEX_FIELDS, TENANCY_FIELDS } from '../model/node.ts'
-import { apiService } from '../model/service.ts'
 
 /** Integers beyond the safe range are bigints. */
 export type Plain = null | boolean | number | bigint | string | Plain[] | { [key: string]: Plain }

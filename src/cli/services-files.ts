@@ -10,8 +10,8 @@ import { deepEqual } from '../base/deep-equal.ts'
 import { formatGoDuration } from '../base/go-duration.ts'
 import { makeLog } from '../base/log.ts'
 import { nodeHost } from '../host/node.ts'
-import { checkSettings } from '../model/check-settings.ts'
-import { apiProxyConfig, NO_PROXY } from '../model/proxy.ts'
+import { checkSettings } from '../model/catalog/check-settings.ts'
+import { apiProxyConfig, NO_PROXY } from '../model/mesh/proxy.ts'
 import { jsonOf } from '../wire/json/fields.ts'
 
 type ServiceDefinition = Definitions['services'][number]

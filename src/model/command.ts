@@ -16,23 +16,28 @@ import type {
   AclTokenBatchSetRequest,
   AclTokenBootstrapRequest,
   LegacyAclRequest,
-} from './acl.ts'
-import type { AutopilotSetConfigRequest } from './autopilot.ts'
-import type { DeregisterRequest, RegisterRequest } from './catalog.ts'
+} from './acl/acl.ts'
+import type { DeregisterRequest, RegisterRequest } from './catalog/catalog.ts'
+import type { NodeCoordinate } from './catalog/coordinate.ts'
+import type { PreparedQueryRequest } from './catalog/prepared-query.ts'
+import type { AutopilotSetConfigRequest } from './cluster/autopilot.ts'
+import type { ResourceRequest } from './cluster/resource.ts'
+import type { SystemMetadataRequest } from './cluster/system-metadata.ts'
 import type { ConfigEntryRequest } from './config-entries/config-entry.ts'
-import type { CaLeafRequest, CaRequest } from './connect-ca.ts'
-import type { NodeCoordinate } from './coordinate.ts'
-import type { FederationStateRequest } from './federation-state.ts'
-import type { IntentionRequest } from './intention.ts'
-import type { KVSRequest, TombstoneRequest } from './kv.ts'
-import type { KVHistoryCommand, KVRestoreCommand } from './kv-history.ts'
-import type { PeeringNameRequest, PeeringSecretsRequest, PeeringTrustBundle, PeeringWriteRequest } from './peering.ts'
-import type { PreparedQueryRequest } from './prepared-query.ts'
-import type { ResourceRequest } from './resource.ts'
-import type { SessionRequest } from './session.ts'
-import type { SystemMetadataRequest } from './system-metadata.ts'
+import type { KVHistoryCommand, KVRestoreCommand } from './kv/history.ts'
+import type { KVSRequest, TombstoneRequest } from './kv/kv.ts'
+import type { SessionRequest } from './kv/session.ts'
+import type { CaLeafRequest, CaRequest } from './mesh/connect-ca.ts'
+import type { FederationStateRequest } from './mesh/federation-state.ts'
+import type { IntentionRequest } from './mesh/intention.ts'
+import type { ServiceVirtualIp } from './mesh/virtual-ip.ts'
+import type {
+  PeeringNameRequest,
+  PeeringSecretsRequest,
+  PeeringTrustBundle,
+  PeeringWriteRequest,
+} from './peering/peering.ts'
 import type { TxnOutcome, TxnRequest } from './txn.ts'
-import type { ServiceVirtualIp } from './virtual-ip.ts'
 
 export const COMMAND_NUMBERS = {
   Register: 0,

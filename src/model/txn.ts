@@ -1,12 +1,12 @@
 /** Transactions: atomic batches of operations on keys, nodes, services and checks. */
 import type { Index, Nanos } from '../base/units.ts'
-import type { Node, NodeService } from './catalog.ts'
-import type { HealthCheck } from './health.ts'
-import type { IntentionRequest } from './intention.ts'
-import type { DirEntry, KVOp } from './kv.ts'
-import type { ClockMs } from './kv-expiry.ts'
+import type { Node, NodeService } from './catalog/catalog.ts'
+import type { HealthCheck } from './catalog/health.ts'
+import type { ClockMs } from './kv/expiry.ts'
+import type { DirEntry, KVOp } from './kv/kv.ts'
+import type { Session } from './kv/session.ts'
+import type { IntentionRequest } from './mesh/intention.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
-import type { Session } from './session.ts'
 
 export type TxnKVVerb =
   | KVOp
@@ -24,7 +24,7 @@ export interface TxnKVOp {
   DirEnt: DirEntry
   /** In requests only; see `KVSRequest`. */
   ExpireAfter?: Nanos
-  /** In the log only: the first half of the put that follows (core/methods/kv-expiry.ts). It has no result of its own. */
+  /** In the log only: the first half of the put that follows (core/methods/kv/expiry.ts). It has no result of its own. */
   Touch?: boolean
 }
 

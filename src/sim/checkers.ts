@@ -8,7 +8,7 @@ import type { Index, Term } from '../base/units.ts'
 import type { Entry, RaftEffect, RaftInput, SnapshotMeta } from '../core/raft/messages.ts'
 import type { PersistedState, Raft, RaftStatus } from '../core/raft/raft.ts'
 import type { Commit } from '../core/store/store.ts'
-import type { DirEntry } from '../model/kv.ts'
+import type { DirEntry } from '../model/kv/kv.ts'
 import type { KvState, Value } from './history.ts'
 import type { ServerObserver, SimServer } from './server.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { expiryClock } from '../../src/core/store/kv/expiry-clock.ts'
-import type { KVOp } from '../../src/model/kv.ts'
+import type { KVOp } from '../../src/model/kv/kv.ts'
 import { aRegistration, aSession } from '../support/cluster.ts'
 import { ExpiryModel, type KeyWrite } from '../support/expiry-model.ts'
 

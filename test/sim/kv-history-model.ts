@@ -10,8 +10,8 @@ import type { Read } from '../../src/core/methods/table.ts'
 import type { ReadTxn } from '../../src/core/store/engine/rows.ts'
 import type { Store } from '../../src/core/store/store.ts'
 import type { Command, Stamp } from '../../src/model/command.ts'
-import type { DirEntry } from '../../src/model/kv.ts'
-import type { KeyVersion, RetentionRule } from '../../src/model/kv-history.ts'
+import type { KeyVersion, RetentionRule } from '../../src/model/kv/history.ts'
+import type { DirEntry } from '../../src/model/kv/kv.ts'
 import type { Args, Method } from '../../src/model/rpc.ts'
 
 /** All keys after one command. */

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 import { type CommandDecoder, DEFAULT_DECODER } from '../../src/agent/raft/apply.ts'
 import { makeRaft } from '../../src/core/raft/raft.ts'
 import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../src/model/command.ts'
-import type { DirEntry } from '../../src/model/kv.ts'
+import type { DirEntry } from '../../src/model/kv/kv.ts'
 import { Cluster } from '../../src/sim/cluster.ts'
 import type { Settings, SimServer } from '../../src/sim/server.ts'
 

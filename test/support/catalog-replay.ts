@@ -1,10 +1,10 @@
 /** Replays the operations of a catalog transcript on a test cluster and runs the transcript's reads. */
 import { textFromBytes } from '../../src/base/text.ts'
-import type { Node, NodeService } from '../../src/model/catalog.ts'
-import type { HealthCheck } from '../../src/model/health.ts'
-import type { DirEntry, KVOp } from '../../src/model/kv.ts'
+import type { Node, NodeService } from '../../src/model/catalog/catalog.ts'
+import type { HealthCheck } from '../../src/model/catalog/health.ts'
+import type { DirEntry, KVOp } from '../../src/model/kv/kv.ts'
+import type { Session } from '../../src/model/kv/session.ts'
 import type { QueryMeta } from '../../src/model/query.ts'
-import type { Session } from '../../src/model/session.ts'
 import { type Operation, READS, type View, withoutSessionIds } from './catalog-transcript.ts'
 import { aCheck, anEntry, aService, aSession, makeCluster, type TestCluster } from './cluster.ts'
 

@@ -19,15 +19,15 @@ import {
 } from '../../src/core/methods/table.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
 import { type Commit, makeStore, type Store, type WatchSet } from '../../src/core/store/store.ts'
-import type { NodeService, RegisterRequest } from '../../src/model/catalog.ts'
-import { NO_SERVICE } from '../../src/model/catalog.ts'
+import type { NodeService, RegisterRequest } from '../../src/model/catalog/catalog.ts'
+import { NO_SERVICE } from '../../src/model/catalog/catalog.ts'
+import type { HealthCheck } from '../../src/model/catalog/health.ts'
+import { NO_CHECK } from '../../src/model/catalog/health.ts'
 import type { Command } from '../../src/model/command.ts'
 import { ConsulError } from '../../src/model/errors.ts'
-import type { HealthCheck } from '../../src/model/health.ts'
-import { NO_CHECK } from '../../src/model/health.ts'
-import type { DirEntry } from '../../src/model/kv.ts'
+import type { DirEntry } from '../../src/model/kv/kv.ts'
+import { NO_SESSION, type Session } from '../../src/model/kv/session.ts'
 import type { Args, Method, Reply } from '../../src/model/rpc.ts'
-import { NO_SESSION, type Session } from '../../src/model/session.ts'
 
 export interface TestCluster {
   store: Store

@@ -6,7 +6,12 @@
 import { makeLog } from '../../src/base/log.ts'
 import { openHttp2 } from '../../src/host/http2/client.ts'
 import { nodeHost } from '../../src/host/node.ts'
-import { DEREGISTER, SERVICE_HEALTH, type SubscribeEvent, type SubscribeRequest } from '../../src/model/subscribe.ts'
+import {
+  DEREGISTER,
+  SERVICE_HEALTH,
+  type SubscribeEvent,
+  type SubscribeRequest,
+} from '../../src/model/catalog/subscribe.ts'
 import { frame, GRPC_HEADERS, makeUnframe } from '../../src/wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../src/wire/grpc/subscribe.ts'
 import { decode, encode } from '../../src/wire/protobuf/protobuf.ts'

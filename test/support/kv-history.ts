@@ -1,10 +1,10 @@
 /** A store with shorthands for the KV history. Its writes are stamped with `clock` and the accessor "ann". */
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
-import { planRestore } from '../../src/core/methods/kv-history.ts'
+import { planRestore } from '../../src/core/methods/kv/history.ts'
 import { drain } from '../../src/core/store/engine/slices.ts'
 import type { Command } from '../../src/model/command.ts'
-import type { DirEntry, KVOp } from '../../src/model/kv.ts'
-import type { RetentionRule } from '../../src/model/kv-history.ts'
+import type { RetentionRule } from '../../src/model/kv/history.ts'
+import type { DirEntry, KVOp } from '../../src/model/kv/kv.ts'
 import { RestoreEncoder } from '../../src/wire/raft/restore.ts'
 import { anEntry, makeCluster } from './cluster.ts'
 

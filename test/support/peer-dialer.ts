@@ -1,7 +1,7 @@
 /** A scripted dialer on Node's HTTP/2 client, for the stream's handling of bad input. */
 import { type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2'
-import type { PeerMessage } from '../../src/model/peer-stream.ts'
-import type { PeeringToken } from '../../src/model/peering.ts'
+import type { PeerMessage } from '../../src/model/peering/peer-stream.ts'
+import type { PeeringToken } from '../../src/model/peering/peering.ts'
 import { frame, GRPC_HEADERS, makeUnframe, textOfHeader } from '../../src/wire/grpc/frames.ts'
 import { decodeLeaderHint, decodePeerMessage, encodePeerMessage } from '../../src/wire/grpc/peer-stream.ts'
 import { decode, encode } from '../../src/wire/protobuf/protobuf.ts'

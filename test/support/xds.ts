@@ -11,7 +11,7 @@ import { RPC_QUERIES, type Rpc, type RpcQueries } from '../../src/agent/proxycfg
 import { generate } from '../../src/core/xds/generate.ts'
 import type { ProxyConfig, ProxyInput } from '../../src/core/xds/proxy.ts'
 import type { Derivation, ProxyReader } from '../../src/core/xds/reader.ts'
-import type { NodeService } from '../../src/model/catalog.ts'
+import type { NodeService } from '../../src/model/catalog/catalog.ts'
 import { ConsulError } from '../../src/model/errors.ts'
 import { type Agent, startTestAgent } from '../../src/testing.ts'
 

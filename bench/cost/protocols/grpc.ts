@@ -1,8 +1,8 @@
 /** The gRPC methods of the public port and of the server port. A request is one message, keyed by field numbers. */
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2'
 import { inspect } from 'node:util'
+import { ENTRY_TOPICS } from '../../../src/model/catalog/subscribe.ts'
 import { TYPE_URLS } from '../../../src/model/envoy/discovery.ts'
-import { ENTRY_TOPICS } from '../../../src/model/subscribe.ts'
 import { decodeNode, decodeRequest } from '../../../src/wire/envoy/discovery.ts'
 import { GRPC } from '../../../src/wire/grpc/frames.ts'
 import { decodePeerMessage } from '../../../src/wire/grpc/peer-stream.ts'

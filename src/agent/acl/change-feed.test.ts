@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
-import type { AclPolicy } from '../../model/acl.ts'
+import type { AclPolicy } from '../../model/acl/acl.ts'
 import { changeDigest, makeChangeFeed, WATCH_WAIT_MS } from './change-feed.ts'
 
 const ID = '10000000-0000-0000-0000-000000000000'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCompiler } from '../../core/acl/compile.ts'
-import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
 import { compileQueue } from './compile-queue.ts'
 
 function setup() {

@@ -9,7 +9,7 @@ import type { Compile } from '../../core/acl/compile.ts'
 import { type Directory, rulesLength } from '../../core/acl/grants.ts'
 import type { Host } from '../../host/host.ts'
 import { runInSlices } from '../../host/run-slices.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 
 /** About 300 rules, which take a few milliseconds. */
 const ORDINARY_CHARS_MAX = 16_384

@@ -2,7 +2,7 @@
 import type { WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import { msOf } from '../../model/time.ts'
 
 export interface ResolvedToken {

@@ -11,7 +11,7 @@ import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import { compileQueue } from './compile-queue.ts'
 import { expiryOf, onExpiry, RevocableToken } from './resolved-token.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
-import type { IssuedCert } from '../../model/connect-ca.ts'
+import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import { timeOf } from '../../model/time.ts'
 import { LIFE_MS, setUpLeafCerts } from '../leaf-certs.testing.ts'
 import type { AgentCertificate } from './bootstrap.ts'

@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
-import type { IssuedCert } from '../../model/connect-ca.ts'
+import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import { msOf } from '../../model/time.ts'
 import type { LeafRequest } from '../../serve/backend.ts'
 import type { AgentTokens } from '../acl/tokens.ts'

@@ -6,7 +6,7 @@ import { silentLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { nextBackupId } from '../../core/backup/names.ts'
 import type { Outcome } from '../../core/backup/schedule.ts'
-import type { BackupRecord } from '../../model/backup.ts'
+import type { BackupRecord } from '../../model/cluster/backup.ts'
 import { type LoopDeps, runSchedule } from './loop.ts'
 
 const [SECOND, MINUTE, HOUR] = [1_000, 60_000, 3_600_000]

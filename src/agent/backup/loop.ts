@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.ts'
 import { adopted, begun, dueAt, finished } from '../../core/backup/schedule.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
-import type { BackupRecord } from '../../model/backup.ts'
+import type { BackupRecord } from '../../model/cluster/backup.ts'
 import type { TakeBackup } from './take.ts'
 
 /** Backups continue if the record cannot be written: a cluster that refuses writes needs them most. */

@@ -7,8 +7,13 @@ import type { SerfMember } from '../../core/gossip/serf.ts'
 import { kvGet } from '../../core/store/kv/kv.ts'
 import { systemMetadata } from '../../core/store/system-metadata.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { BACKUP_RECORD_KEY, type BackupRecord, parseBackupRecord, SNAPSHOT_LOCK_KEY } from '../../model/backup.ts'
-import { noArchive, type SnapshotCaller } from '../../model/snapshot.ts'
+import {
+  BACKUP_RECORD_KEY,
+  type BackupRecord,
+  parseBackupRecord,
+  SNAPSHOT_LOCK_KEY,
+} from '../../model/cluster/backup.ts'
+import { noArchive, type SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import { readArchive } from '../../wire/archive/archive.ts'
 import { SERVER_CHECK_ID } from '../config/backup.ts'
 import type { OnReload } from '../config/reload.ts'

@@ -4,8 +4,8 @@ import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { type CaSettings, caSettings } from '../../core/leader/ca-settings.ts'
-import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 
 export interface Algorithms {
   KeyAlgorithm: string

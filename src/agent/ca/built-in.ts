@@ -10,8 +10,8 @@ import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { bitsOf } from '../../host/x509/keys.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import type { CaConfiguration, CaProviderState, CaRequest } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CaConfiguration, CaProviderState, CaRequest } from '../../model/mesh/connect-ca.ts'
 import type { Provider } from './provider.ts'
 
 export interface BuiltInDeps {

@@ -1,7 +1,7 @@
 /** The intermediate certificate with which a CA signs leaf certificates, if the root does not sign them itself. */
 import type { Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
-import type { CaRoot } from '../../model/connect-ca.ts'
+import type { CaRoot } from '../../model/mesh/connect-ca.ts'
 import type { Provider } from './provider.ts'
 
 export interface IntermediateDeps {

@@ -3,8 +3,8 @@ import { caCommand } from '../../core/leader/ca.ts'
 import { rootsAndConfig } from '../../core/store/mesh/connect-ca.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Command, Result } from '../../model/command.ts'
-import type { CaConfiguration, CaRequest, CaRoot } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CaConfiguration, CaRequest, CaRoot } from '../../model/mesh/connect-ca.ts'
 
 export interface CaState {
   configuration(): CaConfiguration | undefined

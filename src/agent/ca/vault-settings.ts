@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { type CaSettings, caSettings } from '../../core/leader/ca-settings.ts'
-import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 
 export interface VaultSettings extends CaSettings {
   address: string

@@ -1,5 +1,6 @@
 /** The keys of services and checks in configuration files. Source: agent/config/config.go (ServiceDefinition, CheckDefinition). */
-import { checkSettings } from '../../model/check-settings.ts'
+import { checkSettings } from '../../model/catalog/check-settings.ts'
+import { CONNECT_SETTINGS, SERVICE_SETTINGS } from '../../model/catalog/service.ts'
 import { omit } from '../../model/field-tables.ts'
 import {
   connectProxyConfig,
@@ -8,8 +9,7 @@ import {
   meshGatewayConfig,
   transparentProxyConfig,
   upstream,
-} from '../../model/proxy.ts'
-import { CONNECT_SETTINGS, SERVICE_SETTINGS } from '../../model/service.ts'
+} from '../../model/mesh/proxy.ts'
 import { shapeOf } from './definition-fields.ts'
 import { replaced } from './shapes.ts'
 

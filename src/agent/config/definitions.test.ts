@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/check-settings.ts'
-import { checkRunError } from '../../model/registration-rules.ts'
+import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { checkRunError } from '../../model/catalog/registration-rules.ts'
 import { checkDefinitionBody, serviceDefinitionBody } from '../../serve/http/decode/definitions.ts'
 import { decodeJson } from '../../wire/json/decode.ts'
 import { load } from './build.testing.ts'

@@ -1,5 +1,5 @@
 /** The agent's ports, and the port ranges for proxies. Source: agent/config/builder.go (build). */
-import type { PortRange } from '../../model/sidecar.ts'
+import type { PortRange } from '../../model/mesh/sidecar.ts'
 import { ConfigError } from './error.ts'
 import type { Reader } from './reader.ts'
 import type { Ports } from './runtime.ts'

@@ -4,8 +4,8 @@
  * Source: agent/config/builder.go (Build, Validate).
  */
 import { quoteGo } from '../../base/go-quote.ts'
-import { checkRunError } from '../../model/registration-rules.ts'
-import { serviceError } from '../../model/service-rules.ts'
+import { checkRunError } from '../../model/catalog/registration-rules.ts'
+import { serviceError } from '../../model/catalog/service-rules.ts'
 import type { CheckDefinition } from '../../serve/http/decode/definitions.ts'
 import { parseIp } from './addresses.ts'
 import { authorizationError } from './auto-config.ts'

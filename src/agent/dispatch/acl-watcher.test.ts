@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../base/log.ts'
-import type { AclChanges } from '../../model/acl-methods.ts'
+import type { AclChanges } from '../../model/acl/methods.ts'
 import { errorFromText } from '../../model/errors.ts'
 import { type ChangeWatcherDeps, watchAclChanges } from './acl-watcher.ts'
 

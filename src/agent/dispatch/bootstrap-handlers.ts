@@ -12,9 +12,9 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import { assertionsHold } from '../../core/login/claim-assertions.ts'
 import type { Identity } from '../../core/login/identity.ts'
-import { nodeTokenCommand } from '../../core/methods/acl-node-token.ts'
-import { writtenToken } from '../../core/methods/acl-token.ts'
-import { connectCaMethods, throwConnectDisabled } from '../../core/methods/connect-ca.ts'
+import { nodeTokenCommand } from '../../core/methods/acl/node-token.ts'
+import { writtenToken } from '../../core/methods/acl/token.ts'
+import { connectCaMethods, throwConnectDisabled } from '../../core/methods/mesh/connect-ca.ts'
 import type { Env } from '../../core/methods/table.ts'
 import type { Store } from '../../core/store/store.ts'
 import type {
@@ -23,10 +23,10 @@ import type {
   AutoConfigMethods,
   AutoConfigRequest,
   AutoConfigTls,
-} from '../../model/auto-config.ts'
-import type { AutoEncryptMethods } from '../../model/auto-encrypt.ts'
-import type { IndexedCaRoots } from '../../model/connect-ca.ts'
+} from '../../model/cluster/auto-config.ts'
+import type { AutoEncryptMethods } from '../../model/cluster/auto-encrypt.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import type { Args, Caller, Method } from '../../model/rpc.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { Authorization } from '../config/auto-config.ts'

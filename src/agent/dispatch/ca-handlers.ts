@@ -1,8 +1,9 @@
 /** RPC handlers of the leader's Connect CA. Source: Consul's agent/consul/connect_ca_endpoint.go. */
-import { throwConnectDisabled } from '../../core/methods/connect-ca.ts'
+
 import { requirePermission } from '../../core/methods/errors.ts'
-import type { ConnectCaMethods } from '../../model/connect-ca.ts'
+import { throwConnectDisabled } from '../../core/methods/mesh/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { ConnectCaMethods } from '../../model/mesh/connect-ca.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { CaManager } from '../ca/manager.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'

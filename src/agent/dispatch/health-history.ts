@@ -1,6 +1,6 @@
 /** Feeds a server's commits to its record of check status changes, and judges whether it applies them on time. */
 import type { Disposables } from '../../base/disposables.ts'
-import { storedNodeName } from '../../core/methods/catalog-acl.ts'
+import { storedNodeName } from '../../core/methods/catalog/acl.ts'
 import { STATUS_CHANGES_KEY, StatusChanges, type Timeliness } from '../../core/store/catalog/status-changes.ts'
 import { catalogOf } from '../../core/store/peering/imported.ts'
 import type { Store } from '../../core/store/store.ts'

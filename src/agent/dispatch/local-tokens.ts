@@ -3,7 +3,7 @@
  * through here, and is served there as anonymous. Source: Consul's agent/consul/rpc.go.
  */
 import type { Millis } from '../../base/units.ts'
-import { notFound } from '../../core/methods/acl-token.ts'
+import { notFound } from '../../core/methods/acl/token.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { QueryOptions } from '../../model/query.ts'

@@ -1,7 +1,7 @@
 /** Tests that ACL RPCs are routed to the same datacenter as in Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { type RoutingContext, routeArgs } from './routing.ts'
 

@@ -6,7 +6,7 @@ import { uuidError } from '../../base/uuid.ts'
 import type { Env } from '../../core/methods/table.ts'
 import { tokenByAccessor } from '../../core/store/acl/acl.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
@@ -96,7 +96,7 @@ const ROUTING_RULES: { readonly [M in Method]?: RoutingRule } = {
 
 /**
  * The datacenter that serves a request. Federation state requests use `TargetDatacenter`, since their `Datacenter`
- * names the datacenter that the state describes (model/federation-state.ts).
+ * names the datacenter that the state describes (model/mesh/federation-state.ts).
  */
 export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { TargetDatacenter?: string }) {
   return TargetDatacenter ?? Datacenter

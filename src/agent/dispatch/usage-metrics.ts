@@ -8,8 +8,8 @@ import type { HealthSummary } from '../../core/leader/health.ts'
 import { INSTANCE_KINDS } from '../../core/store/catalog/usage.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import type { ServiceUsage } from '../../model/cluster/operator.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
-import type { ServiceUsage } from '../../model/operator.ts'
 import type { Caller } from '../../model/rpc.ts'
 
 const COUNT_MS = 10_000

@@ -4,7 +4,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Usage, UsageRequest } from '../../model/operator.ts'
+import type { Usage, UsageRequest } from '../../model/cluster/operator.ts'
 
 export function isGlobalUsage(args: UsageRequest): boolean {
   return args.Global === true

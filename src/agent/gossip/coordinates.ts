@@ -7,7 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 

@@ -10,7 +10,7 @@ import { isCutOff, isServer, lanAdmissionCheck, wanAdmissionCheck } from '../../
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Member, Self } from '../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../config/runtime.ts'

@@ -4,7 +4,7 @@ import { suite, test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
-import { MANAGEMENT_POLICY_ID } from '../../model/acl.ts'
+import { MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
 import type { Command } from '../../model/command.ts'
 import { aclInitDuty } from './acl.ts'
 

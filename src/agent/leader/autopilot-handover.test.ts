@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { silentLog } from '../../base/log.ts'
 import { Script } from '../../core/raft/script.suite.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 import { handOverOnDiskError } from './autopilot-handover.ts'
 
 const FIT: ServerStats = { LastContact: '1ms', LastIndex: 1000, LastTerm: 2 }

@@ -4,7 +4,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 import type { Replica } from '../raft/replica.ts'
 
 export interface HandoverDeps {

@@ -8,7 +8,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { type KVHistoryCommand, NO_HISTORY_COMMAND } from '../../model/kv-history.ts'
+import { type KVHistoryCommand, NO_HISTORY_COMMAND } from '../../model/kv/history.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 

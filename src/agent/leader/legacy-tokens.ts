@@ -5,7 +5,7 @@
 import type { Log } from '../../base/log.ts'
 import { type Random, uuid } from '../../base/random.ts'
 import type { Store } from '../../core/store/store.ts'
-import type { AclToken } from '../../model/acl.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { Replica } from '../raft/replica.ts'
 
 /** Maximum number of tokens per command. */

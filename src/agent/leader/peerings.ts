@@ -10,7 +10,7 @@ import { isActive } from '../../core/store/peering/peering.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { Command } from '../../model/command.ts'
-import type { Peering } from '../../model/peering.ts'
+import type { Peering } from '../../model/peering/peering.ts'
 import type { Replica } from '../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 

@@ -6,8 +6,8 @@ import { silentLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
+import { NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
-import { NO_CHECK, SERF_HEALTH } from '../../model/health.ts'
 import { reconcileDuty } from './reconcile.ts'
 
 async function restartedLeader() {

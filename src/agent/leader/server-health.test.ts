@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { SerfMember } from '../../core/gossip/serf.ts'
-import type { AutopilotConfig } from '../../model/autopilot.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 import { healthFromFollower } from './server-health.ts'
 
 const LEADER = '10.0.0.1:8300'

@@ -6,8 +6,8 @@ import type { SerfMember } from '../../core/gossip/serf.ts'
 import { type Peer, serverOf } from '../../core/leader/autopilot.ts'
 import { assess, type HealthSummary, type ServerSample } from '../../core/leader/health.ts'
 import type { Host } from '../../host/host.ts'
-import type { AutopilotConfig } from '../../model/autopilot.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 
 export interface SampleDeps {
   datacenter: string

@@ -5,7 +5,7 @@ import { aRegistration, aService, makeCluster } from '../../../test/support/clus
 import { silentLog } from '../../base/log.ts'
 import { intentions } from '../../core/store/mesh/intention.ts'
 import type { Command } from '../../model/command.ts'
-import { type Intention, NO_INTENTION } from '../../model/intention.ts'
+import { type Intention, NO_INTENTION } from '../../model/mesh/intention.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 function setup({ primary = true, enabled = true } = {}) {

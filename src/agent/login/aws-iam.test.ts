@@ -16,7 +16,7 @@ import { type AwsIamConfig, awsIamConfigOf } from '../../core/login/aws-config.t
 import { bindingsFor, matchingRules } from '../../core/login/bindings.ts'
 import type { Identity } from '../../core/login/identity.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
-import type { AclBindingRule } from '../../model/acl.ts'
+import type { AclBindingRule } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { awsIamValidator } from './aws-iam.ts'
 import { readLoginToken } from './aws-token.ts'

@@ -10,7 +10,7 @@ import { claimsError, claimsFrom, type Payload, refused } from '../../core/login
 import { configOf, type KubernetesConfig, type TokenConfig } from '../../core/login/config.ts'
 import { type Identity, identityOfAccount, identityOfClaims } from '../../core/login/identity.ts'
 import type { Host } from '../../host/host.ts'
-import type { AclAuthMethod } from '../../model/acl.ts'
+import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import { hasCertificate } from './certificates.ts'
 import { type KeySet, remoteKeySet, type SendRequest } from './key-set.ts'
 import { hostError, serviceAccount } from './kubernetes.ts'

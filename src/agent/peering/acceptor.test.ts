@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
-import { NO_SECRETS } from '../../model/peering.ts'
+import { NO_SECRETS } from '../../model/peering/peering.ts'
 import type { ServerCall } from '../../serve/grpc/call.ts'
 import { PeerCluster } from '../../sim/peering/cluster.ts'
 import { peeringRow, uuidOf, writePeering } from '../../sim/peering/commands.ts'

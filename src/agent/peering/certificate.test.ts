@@ -6,8 +6,8 @@ import { makeCluster } from '../../../test/support/cluster.ts'
 import { makeLog } from '../../base/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { TimerQueue } from '../../base/timer-queue.ts'
-import type { CaConfiguration, CaRoot } from '../../model/connect-ca.ts'
-import { SERVER_TOKEN } from '../../model/system-metadata.ts'
+import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
+import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
 import { type CertificateDeps, keepCertificate } from './certificate.ts'
 
 const HOUR_MS = 3_600_000

@@ -14,8 +14,8 @@ import { exactKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
+import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { SERVER_TOKEN } from '../../model/system-metadata.ts'
 
 /** A certificate is renewed at a random point between these fractions of its lifetime. */
 const RENEWED_FROM = 0.6

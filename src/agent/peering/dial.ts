@@ -10,7 +10,7 @@ import type { Conn, Host } from '../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../host/http2/client.ts'
 import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { secureDialer } from '../../host/tls/secure-conn.ts'
-import type { Peering } from '../../model/peering.ts'
+import type { Peering } from '../../model/peering/peering.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 
 const DIAL_MS: Millis = 5_000

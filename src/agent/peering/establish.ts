@@ -21,7 +21,7 @@ import {
   PENDING,
   type Peering,
   type PeeringToken,
-} from '../../model/peering.ts'
+} from '../../model/peering/peering.ts'
 import { decodePeeringToken } from '../../wire/json/peering-token.ts'
 import { awaitIdentity, type ControlDeps, commit, settledPeering, validateRequest } from './control-deps.ts'
 import { makeExchange } from './exchange.ts'

@@ -1,13 +1,13 @@
 /**
  * Serves `ExchangeSecret` on the public gRPC ports, to callers of another organization. A follower forwards it to the
- * leader, which checks the secret (core/methods/peering-secrets.ts).
+ * leader, which checks the secret (core/methods/peering/secrets.ts).
  */
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { isEstablishmentSecret } from '../../core/methods/peering-secrets.ts'
+import { isEstablishmentSecret } from '../../core/methods/peering/secrets.ts'
 import type { Store } from '../../core/store/store.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { INVALID_ESTABLISHMENT_SECRET, PEERING_DISABLED } from '../../model/peering.ts'
+import { INVALID_ESTABLISHMENT_SECRET, PEERING_DISABLED } from '../../model/peering/peering.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { rawUnary } from '../../serve/grpc/methods.ts'

@@ -1,9 +1,14 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { ServiceExports, SPARE_MARKS_MAX } from '../../core/peering/export-services.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Command } from '../../model/command.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { type PeerResource, type PeerResourceType, RESOURCE_URLS, resourceIdOf } from '../../model/peer-stream.ts'
+import {
+  type PeerResource,
+  type PeerResourceType,
+  RESOURCE_URLS,
+  resourceIdOf,
+} from '../../model/peering/peer-stream.ts'
 import { PeerCluster } from '../../sim/peering/cluster.ts'
 import {
   check,

@@ -2,7 +2,7 @@
 import { type ExportOptions, Exports } from '../../core/peering/export.ts'
 import type { ReaderStore } from '../../core/store/guarded-store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { PeerResource, PeerResourceType } from '../../model/peer-stream.ts'
+import type { PeerResource, PeerResourceType } from '../../model/peering/peer-stream.ts'
 import { TimeSlice } from './time-slices.ts'
 
 export interface ExporterDeps extends ExportOptions {

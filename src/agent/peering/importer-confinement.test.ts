@@ -7,10 +7,10 @@ import { INSTANCE_BYTES_MAX, INSTANCES_PER_SERVICE_MAX, SERVICES_MAX } from '../
 import { RELEASE_NODE } from '../../core/store/peering/release-virtual-ip.ts'
 import type { Change } from '../../core/store/store.ts'
 import { sampleSession } from '../../core/store/testing/samples.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Command } from '../../model/command.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { PeerResource } from '../../model/peer-stream.ts'
-import { TERMINATED } from '../../model/peering.ts'
+import type { PeerResource } from '../../model/peering/peer-stream.ts'
+import { TERMINATED } from '../../model/peering/peering.ts'
 import {
   check,
   instance,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
-import { RESOURCE_URLS, UPSERT } from '../../model/peer-stream.ts'
+import { RESOURCE_URLS, UPSERT } from '../../model/peering/peer-stream.ts'
 import { PeerCluster } from '../../sim/peering/cluster.ts'
 import {
   initialize,

@@ -18,7 +18,7 @@ import {
   type PeerMessage,
   type PeerResource,
   resourceIdOf,
-} from '../../model/peer-stream.ts'
+} from '../../model/peering/peer-stream.ts'
 import {
   decodePeerMessage,
   decodeResource,

@@ -1,10 +1,10 @@
 /** The peering streams as a leader's duty and as a gRPC method. Their code is loaded with the first peering or call. */
 import { messageOf } from '../../base/message-of.ts'
-import type { StreamLookup } from '../../core/methods/peering.ts'
+import type { StreamLookup } from '../../core/methods/peering/peering.ts'
 import { PEERING_INDEX_KEY } from '../../core/store/peering/peering.ts'
 import type { Cancel } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
-import { PEERING_DISABLED } from '../../model/peering.ts'
+import { PEERING_DISABLED } from '../../model/peering/peering.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { STREAM_RESOURCES_PATH } from '../../wire/rpc/grpc-methods.ts'

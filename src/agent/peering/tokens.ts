@@ -21,7 +21,7 @@ import {
   NO_SECRETS,
   type Peering,
   TERMINATED,
-} from '../../model/peering.ts'
+} from '../../model/peering/peering.ts'
 import { encodePeeringToken } from '../../wire/json/peering-token.ts'
 import { awaitIdentity, type ControlDeps, commit, holdUntil, settledPeering, validateRequest } from './control-deps.ts'
 

@@ -1,7 +1,7 @@
 /** Watches on what the agent itself holds: its registrations and its leaf certificates. */
 import type { ProxyQueries } from '../../core/xds/reader.ts'
-import type { IssuedCert } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { Backend, Self } from '../../serve/backend.ts'
 import type { Source } from './graph.ts'
 import type { Loops } from './retries.ts'

@@ -3,7 +3,7 @@
  * finds their verdicts cached.
  */
 import { storedPatternError } from '../../base/go-regexp.ts'
-import { httpPatterns } from '../../core/methods/entry-patterns.ts'
+import { httpPatterns } from '../../core/methods/mesh/entry-patterns.ts'
 import type { Slices } from '../../core/store/engine/slices.ts'
 import type { ProxyQueries } from '../../core/xds/reader.ts'
 

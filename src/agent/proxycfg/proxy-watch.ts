@@ -1,5 +1,5 @@
 /** The interface through which an xDS stream follows its proxy's configuration. */
-import type { NodeService } from '../../model/catalog.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { ResourceSet } from '../../model/envoy/resources.ts'
 
 export interface ProxyRequest {

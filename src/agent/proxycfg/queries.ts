@@ -1,15 +1,15 @@
 /** The RPC behind each query of the generator (core/xds/reader.ts). */
 
 import type { Millis } from '../../base/units.ts'
-import { proxyPatterns } from '../../core/methods/entry-patterns.ts'
+import { proxyPatterns } from '../../core/methods/mesh/entry-patterns.ts'
 import { parsePeerAddress } from '../../core/peering/addresses.ts'
 import type { DialedPeer, PeerBundle, ProxyQueries } from '../../core/xds/reader.ts'
 import { canonicalCertificate, certificateHosts } from '../../host/tls/key-pair.ts'
-import type { NodeService } from '../../model/catalog.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { type ConfigEntry, type EntryOf, MESH_NAME } from '../../model/config-entries/config-entry.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { DELETING, type Peering, type PeeringTrustBundle, TERMINATED } from '../../model/peering.ts'
-import type { IndexedExportedServiceList } from '../../model/proxy-queries.ts'
+import type { IndexedExportedServiceList } from '../../model/mesh/proxy-queries.ts'
+import { DELETING, type Peering, type PeeringTrustBundle, TERMINATED } from '../../model/peering/peering.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import { chainPatterns, intentionPatterns } from './patterns.ts'
 

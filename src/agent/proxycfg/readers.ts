@@ -4,7 +4,7 @@
  */
 import type { Log } from '../../base/log.ts'
 import type { Derivation, ProxyQueries, ProxyReader } from '../../core/xds/reader.ts'
-import type { IssuedCert } from '../../model/connect-ca.ts'
+import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { Backend } from '../../serve/backend.ts'
 import { type Cell, type Graph, PENDING } from './graph.ts'
 import { localSource, watchLeaf } from './local-watches.ts'

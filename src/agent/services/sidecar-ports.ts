@@ -5,7 +5,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Disk } from '../../host/host.ts'
-import { NO_SERVICE, type NodeService } from '../../model/service.ts'
+import { NO_SERVICE, type NodeService } from '../../model/catalog/service.ts'
 
 /** A JSON object of ports by service ID. */
 const FILE = 'sidecar-ports'

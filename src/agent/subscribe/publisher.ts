@@ -5,7 +5,7 @@
 import { guarded } from '../../base/containment.ts'
 import type { Index, Millis } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { importedAuthorizer } from '../../core/methods/imported.ts'
+import { importedAuthorizer } from '../../core/methods/catalog/imported.ts'
 import {
   type DeferredNode,
   type HealthSubject,

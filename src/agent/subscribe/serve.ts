@@ -10,14 +10,14 @@ import type { Index, Millis } from '../../base/units.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
-import { ERRORS } from '../../model/errors.ts'
-import type { Caller } from '../../model/rpc.ts'
 import {
   type HealthTopic,
   SERVICE_HEALTH,
   SERVICE_HEALTH_CONNECT,
   type SubscribeRequest,
-} from '../../model/subscribe.ts'
+} from '../../model/catalog/subscribe.ts'
+import { ERRORS } from '../../model/errors.ts'
+import type { Caller } from '../../model/rpc.ts'
 import type { FramedCall, GrpcMethod, GrpcMethods } from '../../serve/grpc/call.ts'
 import { lazyGrpcServer } from '../../serve/grpc/lazy-server.ts'
 import { DEFAULT_LIMITS, type GrpcLimits } from '../../serve/grpc/limits.ts'

@@ -4,8 +4,8 @@
  * changing.
  */
 import type { Index } from '../../base/units.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { REGISTER, type SubscribeEvent } from '../../model/subscribe.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { REGISTER, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { encode } from '../../wire/protobuf/protobuf.ts'

@@ -4,9 +4,9 @@
  */
 import type { Index } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { mayReadInstance } from '../../core/methods/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { ServiceHealthUpdate } from '../../model/subscribe.ts'
+import { mayReadInstance } from '../../core/methods/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import type { ServiceHealthUpdate } from '../../model/catalog/subscribe.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
 import { eventFrame, Snapshot } from './snapshot.ts'
 import type { Subscriber } from './subscriber.ts'

@@ -4,13 +4,13 @@
  */
 import type { Index } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { mayReadEntry } from '../../core/methods/config-entry.ts'
+import { mayReadEntry } from '../../core/methods/mesh/config-entry.ts'
 import type { Change, ReadTxn } from '../../core/store/engine/rows.ts'
 import { configKey, configPrefix, fold, serviceNamePrefix } from '../../core/store/engine/tables.ts'
 import { CONFIG_INDEX_KEY } from '../../core/store/mesh/config-entry.ts'
-import type { ServiceRow } from '../../model/catalog.ts'
+import type { ServiceRow } from '../../model/catalog/catalog.ts'
+import { ENTRY_TOPICS, SERVICE_LIST, type SubscribeRequest } from '../../model/catalog/subscribe.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
-import { ENTRY_TOPICS, SERVICE_LIST, type SubscribeRequest } from '../../model/subscribe.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { entryPayload, type Payload, serviceNamePayload } from '../../wire/grpc/topic-events.ts'
 

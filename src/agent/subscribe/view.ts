@@ -5,8 +5,8 @@
  */
 import type { Index } from '../../base/units.ts'
 import { serviceKey } from '../../core/store/engine/tables.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/subscribe.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 
 export class View {
   /** Index of the view; 0 until the snapshot is complete. */

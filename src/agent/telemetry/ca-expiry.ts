@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto'
 import type { Millis } from '../../base/units.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { CaRoot } from '../../model/connect-ca.ts'
+import type { CaRoot } from '../../model/mesh/connect-ca.ts'
 import type { CertificateTelemetry } from '../config/telemetry.ts'
 import { EXPIRY_CHECK_MS, logExpiry } from './expiry-levels.ts'
 

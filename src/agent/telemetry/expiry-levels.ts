@@ -2,7 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import type { Log } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
-import type { CertificateSeverity } from '../../model/certificates.ts'
+import type { CertificateSeverity } from '../../model/cluster/certificates.ts'
 import type { CertificateTelemetry } from '../config/telemetry.ts'
 
 export const DAY_MS: Millis = 86_400_000

@@ -3,7 +3,7 @@
  * Source: Consul's tlsutil/config.go (OutgoingTLSConfigForCheck).
  */
 import type { Host } from '../../host/host.ts'
-import type { Probe, ProbeTls } from '../../model/check-settings.ts'
+import type { Probe, ProbeTls } from '../../model/catalog/check-settings.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { TlsConfig } from '../config/tls.ts'
 import type { AgentTls } from './tls.ts'

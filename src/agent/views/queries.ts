@@ -1,6 +1,6 @@
 /** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
-import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog.ts'
-import type { KeyRequest, KVSRequest } from '../../model/kv.ts'
+import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
+import type { KeyRequest, KVSRequest } from '../../model/kv/kv.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
 

@@ -9,8 +9,8 @@ import type {
   AclTokenExpanded,
 } from '../../api/acl.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
-import { templatedPolicy } from '../../model/acl-templates.ts'
+import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl/policies.ts'
+import { templatedPolicy } from '../../model/acl/templates.ts'
 import type { Io } from '../command-types.ts'
 import { nodeText, serviceText, templatedText } from './lines.ts'
 import { type OutputFlags, ordered, show } from './output.ts'

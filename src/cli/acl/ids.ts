@@ -1,7 +1,7 @@
 /** Resolves ID prefixes and names of ACL objects to full IDs. */
 import type { Consul } from '../../api/index.ts'
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
-import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
+import { BUILTIN_POLICIES } from '../../model/acl/policies.ts'
 import { CommandError } from './errors.ts'
 
 /** Length of a full UUID, which needs no lookup. */

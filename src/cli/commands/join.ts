@@ -1,6 +1,6 @@
 /** `consul join`: joins the agent to a cluster. */
 import { messageOf } from '../../base/message-of.ts'
-import { joinRemedy } from '../../model/join-remedy.ts'
+import { joinRemedy } from '../../model/cluster/join-remedy.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'

@@ -2,7 +2,7 @@
  * Defines what flag values and positional arguments complete to. Anything not listed is free text and has no
  * candidates.
  */
-import { POLICY_TEMPLATES } from '../../model/acl-templates.ts'
+import { POLICY_TEMPLATES } from '../../model/acl/templates.ts'
 
 /** Kinds of names that are fetched from the agent. */
 export type AgentNameKind = 'keys' | 'nodes' | 'services' | 'datacenters' | 'policies' | 'roles' | 'auth-methods'

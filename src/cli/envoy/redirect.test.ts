@@ -1,7 +1,7 @@
 /** test/system/network/transparent-proxy.test.ts gives these rules to the kernel. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { HealthCheck } from '../../model/health.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import { proxyPorts, type Redirection, restoreInput } from './redirect.ts'
 import type { Registration } from './registration.ts'
 

@@ -3,7 +3,7 @@ import { isIPv4 } from 'node:net'
 import { splitHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { Settings } from '../../core/xds/common/settings.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Registration } from './registration.ts'
 
 export const DEFAULT_OUTBOUND_PORT = 15_001

@@ -3,7 +3,7 @@
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { NodeService } from '../../model/catalog.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
 
 export interface Registration extends Pick<NodeService, 'ID' | 'Kind' | 'Service' | 'Port' | 'Proxy'> {
   Datacenter?: string

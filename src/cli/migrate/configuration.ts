@@ -7,7 +7,7 @@ import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { gatherSettings } from '../../agent/config/sources.ts'
 import { inactiveKeys } from '../../agent/config/support.ts'
 import { interfaces } from '../../host/net/interfaces.ts'
-import { proxyOverrides } from '../../model/envoy-overrides.ts'
+import { proxyOverrides } from '../../model/mesh/envoy-overrides.ts'
 import { type Finding, NEEDS_MESH_WRITE } from './finding.ts'
 
 /** Placeholders for required settings that often come from flags or the environment. */

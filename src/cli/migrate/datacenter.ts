@@ -2,7 +2,7 @@
 
 import { type AgentMember, ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { templatedLabel, templatedPolicy } from '../../model/acl-templates.ts'
+import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
 import { type Finding, NEEDS_MESH_WRITE, type Standing } from './finding.ts'
 import { crossedIntentions, registeredOverrides } from './mesh.ts'
 

@@ -1,7 +1,7 @@
 /** Finds the intentions and proxies of a running mesh that would behave differently under Proconsul. */
 import type { Consul, Intention } from '../../api/index.ts'
 import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
-import { entryOverrides, type Override, proxyOverrides, unapproved } from '../../model/envoy-overrides.ts'
+import { entryOverrides, type Override, proxyOverrides, unapproved } from '../../model/mesh/envoy-overrides.ts'
 
 const WILDCARD = '*'
 

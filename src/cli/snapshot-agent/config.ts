@@ -10,7 +10,7 @@ import { struct, TEXT_MAP } from '../../agent/config/shapes.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { LEVELS, type Level } from '../../base/log.ts'
 import type { ConnectOptions } from '../../client/index.ts'
-import { SNAPSHOT_LOCK_KEY } from '../../model/backup.ts'
+import { SNAPSHOT_LOCK_KEY } from '../../model/cluster/backup.ts'
 import { FLAG_KEYS } from './flags.ts'
 
 export interface SnapshotAgentConfig {

@@ -7,7 +7,7 @@ import { ApiError, type Consul } from '../../api/index.ts'
 import { LOCK_FLAGS } from '../../api/lock-format.ts'
 import type { Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
-import { type BackupRecord, parseBackupRecord } from '../../model/backup.ts'
+import { type BackupRecord, parseBackupRecord } from '../../model/cluster/backup.ts'
 import { forCleanup, timed } from './connection.ts'
 
 const WAIT_MS = 60_000

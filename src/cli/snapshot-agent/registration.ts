@@ -2,7 +2,7 @@
 import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { backupHealth } from '../../core/backup/status.ts'
-import { type BackupRecord, SAVING_CHECK_NAME } from '../../model/backup.ts'
+import { type BackupRecord, SAVING_CHECK_NAME } from '../../model/cluster/backup.ts'
 import { forCleanup, type SnapshotAgentDeps, timed } from './connection.ts'
 
 const ALIVE_CHECK_NAME = 'Consul Snapshot Agent Alive'

@@ -3,7 +3,7 @@
  */
 import { BoundedCache } from '../../base/bounded-cache.ts'
 import { drain, Pace, type Slices } from '../../base/slices.ts'
-import type { AclPolicy, AclToken } from '../../model/acl.ts'
+import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
 import type { Authorizer } from './authorizer.ts'
 import { collectPolicies, type Directory } from './grants.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'

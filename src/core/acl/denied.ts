@@ -1,5 +1,5 @@
 /** Builds "Permission denied" errors that name the token and the missing permission. */
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 

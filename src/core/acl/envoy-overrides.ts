@@ -1,10 +1,11 @@
 /** Adding or changing an Envoy override needs `mesh:write` besides `service:write`. */
-import { type Override, unapproved } from '../../model/envoy-overrides.ts'
+
 import { ConsulError } from '../../model/errors.ts'
+import { type Override, unapproved } from '../../model/mesh/envoy-overrides.ts'
 import type { Authorizer } from './authorizer.ts'
 import { denied } from './denied.ts'
 
-export { entryOverrides, proxyOverrides } from '../../model/envoy-overrides.ts'
+export { entryOverrides, proxyOverrides } from '../../model/mesh/envoy-overrides.ts'
 
 /**
  * Requires `mesh:write` if `next` adds or changes an override.

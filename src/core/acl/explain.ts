@@ -6,9 +6,9 @@
 
 import { quoteGo } from '../../base/go-quote.ts'
 import { Pace, type Slices } from '../../base/slices.ts'
-import type { AclLink, AclPolicy } from '../../model/acl.ts'
-import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
-import { templatedLabel, templatedPolicy } from '../../model/acl-templates.ts'
+import type { AclLink, AclPolicy } from '../../model/acl/acl.ts'
+import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl/policies.ts'
+import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { appliesIn, type Directory, type Grants } from './grants.ts'
 import { allowedByDefault, type DefaultPolicy, grants, Permissions } from './permissions.ts'

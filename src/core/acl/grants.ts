@@ -4,9 +4,15 @@
  */
 
 import { drain, Pace, type Slices } from '../../base/slices.ts'
-import type { AclLink, AclNodeIdentity, AclPolicy, AclServiceIdentity, AclTemplatedPolicy } from '../../model/acl.ts'
-import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl-policies.ts'
-import { templatedPolicy } from '../../model/acl-templates.ts'
+import type {
+  AclLink,
+  AclNodeIdentity,
+  AclPolicy,
+  AclServiceIdentity,
+  AclTemplatedPolicy,
+} from '../../model/acl/acl.ts'
+import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl/policies.ts'
+import { templatedPolicy } from '../../model/acl/templates.ts'
 
 /** The work of making a synthetic policy. */
 const SYNTHETIC_UNITS = 16

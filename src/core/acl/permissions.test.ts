@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { BUILTIN_POLICIES } from '../../model/acl-policies.ts'
+import { BUILTIN_POLICIES } from '../../model/acl/policies.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { type DefaultPolicy, makeAuthorizer, Permissions } from './permissions.ts'
 import { LEVELS, type Level, parseRules, type Rule } from './rules.ts'

@@ -5,8 +5,8 @@
  */
 import { blake2b256 } from '../../base/blake2b.ts'
 import { bytesFromText } from '../../base/text.ts'
-import type { AclPolicy } from '../../model/acl.ts'
-import { templatedLabel, templatedPolicy } from '../../model/acl-templates.ts'
+import type { AclPolicy } from '../../model/acl/acl.ts'
+import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
 import type { Grants } from './grants.ts'
 
 const PREFIX = 'templated-policy-'

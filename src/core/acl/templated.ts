@@ -1,7 +1,7 @@
 /** Validates and normalizes the templated policies of a request. */
 import { quoteGo } from '../../base/go-quote.ts'
-import type { AclTemplatedPolicy } from '../../model/acl.ts'
-import { POLICY_TEMPLATES, type TemplateUse, variableOf } from '../../model/acl-templates.ts'
+import type { AclTemplatedPolicy } from '../../model/acl/acl.ts'
+import { POLICY_TEMPLATES, type TemplateUse, variableOf } from '../../model/acl/templates.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME } from './names.ts'
 

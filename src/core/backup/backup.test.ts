@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { type BackupRecord, parseBackupRecord } from '../../model/backup.ts'
+import { type BackupRecord, parseBackupRecord } from '../../model/cluster/backup.ts'
 import { backupName, expiredBackups, nextBackupId } from './names.ts'
 import { adopted, begun, finished, latest } from './schedule.ts'
 import { backupHealth, backupStatus } from './status.ts'

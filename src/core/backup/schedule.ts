@@ -3,7 +3,7 @@
  * restarted process continues where the last one stopped: missed backups collapse into one, and none is taken early.
  */
 import type { Millis, WallMs } from '../../base/units.ts'
-import type { BackupRecord, SavedBackup } from '../../model/backup.ts'
+import type { BackupRecord, SavedBackup } from '../../model/cluster/backup.ts'
 
 const RETRY_MS: Millis = 10_000
 const RETRY_MS_MAX: Millis = 600_000

@@ -4,7 +4,7 @@
  * chain-entries.ts selects the entries. Source: Consul's agent/consul/discoverychain/compile.go.
  */
 import type { Nanos } from '../../base/units.ts'
-import type { MeshGatewayConfig } from '../../model/catalog.ts'
+import type { MeshGatewayConfig } from '../../model/catalog/catalog.ts'
 import {
   completeEntry,
   type ProxyDefaults,
@@ -15,6 +15,8 @@ import {
 } from '../../model/config-entries/config-entry.ts'
 import { type ServiceRoute, serviceRoute } from '../../model/config-entries/routing.ts'
 import { isHashBased } from '../../model/config-entries/rules-routing.ts'
+import { ConsulError } from '../../model/errors.ts'
+import { type DeepPartial, withDefaults } from '../../model/fields.ts'
 import {
   type CompiledDiscoveryChain,
   type DiscoveryNode,
@@ -23,9 +25,7 @@ import {
   type DiscoveryTarget,
   discoveryNode,
   discoveryTarget,
-} from '../../model/discovery-chain.ts'
-import { ConsulError } from '../../model/errors.ts'
-import { type DeepPartial, withDefaults } from '../../model/fields.ts'
+} from '../../model/mesh/discovery-chain.ts'
 import type { ChainBudget } from './chain-budget.ts'
 import { customizationHash } from './customization-hash.ts'
 import { dropUnused, flattenSplitters, type Graph, rejectCycles } from './discovery-graph.ts'

@@ -5,8 +5,8 @@
 import { assert } from '../../base/assert.ts'
 import type { HeaderModifiers } from '../../model/config-entries/common.ts'
 import { splitWeight } from '../../model/config-entries/rules-routing.ts'
-import type { DiscoveryNode, DiscoverySplit } from '../../model/discovery-chain.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { DiscoveryNode, DiscoverySplit } from '../../model/mesh/discovery-chain.ts'
 import type { ChainBudget } from './chain-budget.ts'
 
 /** Nodes by `type:name`. */

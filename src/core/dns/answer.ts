@@ -4,9 +4,9 @@
  * attributes in TXT records.
  */
 import { byteKey } from '../../base/text.ts'
-import type { Node, ServiceAddress } from '../../model/catalog.ts'
-import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { Node, ServiceAddress } from '../../model/catalog/catalog.ts'
+import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { formatIp, hexOfIp, parseIp } from './ip.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
 import { isPeer } from './name.ts'

@@ -1,6 +1,6 @@
 /** SOA and NS records, for any name in the domain. The name servers are the servers of this datacenter. */
 import { shuffle } from '../../base/random.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { healthy, nodeName } from './answer.ts'
 import { TYPE } from './message.ts'
 import { nodeRecords } from './node.ts'

@@ -5,7 +5,7 @@
 
 import { fold } from '../../base/text.ts'
 import { WeakCache } from '../../base/weak-cache.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { type Endpoint, endpointOf, healthy, serviceAddress } from './answer.ts'
 import { TYPE } from './message.ts'
 import type { Zone } from './zone.ts'

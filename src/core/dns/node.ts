@@ -1,5 +1,5 @@
 /** Node lookups: address records, and node metadata as TXT records. */
-import type { Node } from '../../model/catalog.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
 import type { Args } from '../../model/rpc.ts'
 import { resolveAlias } from './alias.ts'
 import { addressRecord, metaRecords, nodeAddress, toFqdn } from './answer.ts'

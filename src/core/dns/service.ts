@@ -1,6 +1,6 @@
 /** Service and prepared query lookups: healthy instances as address or SRV records. */
 import { RandomOrder } from '../../base/random.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord } from './answer.ts'

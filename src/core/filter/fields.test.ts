@@ -1,8 +1,8 @@
 /** Tests selectors of Consul's structs whose fields our rows omit or hold in another type. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NO_INTENTION } from '../../model/intention.ts'
-import { NO_SERVICE } from '../../model/service.ts'
+import { NO_SERVICE } from '../../model/catalog/service.ts'
+import { NO_INTENTION } from '../../model/mesh/intention.ts'
 import { INTENTION_FIELDS, MEMBER_FIELDS, NODE_FIELDS, NODE_INFO_FIELDS, NODE_SERVICE_FIELDS } from './fields.ts'
 import { matchesNow } from './filter.ts'
 

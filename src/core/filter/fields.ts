@@ -4,11 +4,11 @@
  * configuration.
  */
 
+import { healthCheck } from '../../model/catalog/health.ts'
+import { node } from '../../model/catalog/node.ts'
+import { nodeService, serviceNode } from '../../model/catalog/service.ts'
 import { serviceDefaults } from '../../model/config-entries/proxy.ts'
 import type { Field as StructField } from '../../model/fields.ts'
-import { healthCheck } from '../../model/health.ts'
-import { node } from '../../model/node.ts'
-import { nodeService, serviceNode } from '../../model/service.ts'
 
 export type Field =
   /** `sized` text is a byte slice in Go, and so can be tested for emptiness. */

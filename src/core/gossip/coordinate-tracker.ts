@@ -5,7 +5,7 @@
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Random } from '../../base/random.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { CoordinateClient, distanceSeconds } from './coordinate.ts'
 import type { GossipCodec } from './messages.ts'
 import type { SerfMeters } from './meters.ts'

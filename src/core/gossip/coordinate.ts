@@ -4,7 +4,7 @@
  * seconds. Source of the constants: docs/internals/serf.md.
  */
 import type { Random } from '../../base/random.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 
 const DIMENSIONS = 8
 const ERROR_MAX = 1.5

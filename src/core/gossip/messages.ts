@@ -3,7 +3,7 @@
  * packets by encoded size. Fields keep their wire names; addresses are IP strings, normalised by the codec. Source:
  * docs/internals/memberlist.md, docs/internals/serf.md.
  */
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 
 /** `[protocol min, max, current, delegate min, max, current]`. */
 export type Vsn = Uint8Array

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { originCoordinate } from './coordinate.ts'
 import type { MemberEventKind, SerfMember } from './roster.ts'
 import { type CoordinatePool, datacenterMaps, datacentersByDistance, makeServers, serverInfo } from './servers.ts'

@@ -2,8 +2,8 @@
  * The commands that write ACL rows from the primary datacenter into a secondary. Replication skips the states in between,
  * so a row may conflict with an outdated copy of another one, as when two policies have swapped names.
  */
-import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
-import { policyHash, roleHash } from '../../model/acl-hash.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import { policyHash, roleHash } from '../../model/acl/hash.ts'
 import type { Command } from '../../model/command.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
 import { policyByName, roleByName } from '../store/acl/acl-reads.ts'

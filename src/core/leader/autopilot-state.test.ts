@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { ServerHealth } from '../../model/operator.ts'
+import type { ServerHealth } from '../../model/cluster/operator.ts'
 import { autopilotState } from './autopilot-state.ts'
 
 const since = (seconds: number) => ({ seconds, nanos: 0, offsetMin: null, offsetSec: 0 })

@@ -2,7 +2,12 @@
  * Builds the autopilot state of later Consul versions from the reply of `Operator.ServerHealth` and the servers' node
  * data. Source: github.com/hashicorp/raft-autopilot, types.go and state.go.
  */
-import type { AutopilotServer, AutopilotState, OperatorHealthReply, ServerHealth } from '../../model/operator.ts'
+import type {
+  AutopilotServer,
+  AutopilotState,
+  OperatorHealthReply,
+  ServerHealth,
+} from '../../model/cluster/operator.ts'
 
 /** Indexed by Serf status. A leaving server counts as alive, and one unknown to gossip as left. */
 const NODE_STATUSES = ['left', 'alive', 'alive', 'left', 'failed']

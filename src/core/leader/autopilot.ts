@@ -8,8 +8,8 @@
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
-import type { AutopilotConfig } from '../../model/autopilot.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 
 /** A member of the LAN pool. */
 export interface PoolMember {

@@ -5,8 +5,8 @@
 import { formatGoDuration, goDurationError, parseGoDuration } from '../../base/go-duration.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import type { CaConfiguration } from '../../model/connect-ca.ts'
 import { ConsulError } from '../../model/errors.ts'
+import type { CaConfiguration } from '../../model/mesh/connect-ca.ts'
 
 export interface CaSettings {
   /** PEM; if empty, the provider generates key and certificate. */

@@ -4,7 +4,7 @@
  */
 import type { WallMs } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
-import type { CaConfiguration, CaRequest, CaRoot } from '../../model/connect-ca.ts'
+import type { CaConfiguration, CaRequest, CaRoot } from '../../model/mesh/connect-ca.ts'
 import { isZeroTime, msOf, timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { expectedIndex, rootsAndConfig } from '../store/mesh/connect-ca.ts'

@@ -6,8 +6,8 @@
  */
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/units.ts'
+import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import type { Command } from '../../model/command.ts'
-import type { NodeCoordinate } from '../../model/coordinate.ts'
 
 /**
  * Consul's `CoordinateUpdatePeriod`. The batch limits below are its `CoordinateUpdateBatchSize` and

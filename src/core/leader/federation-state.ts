@@ -3,9 +3,10 @@
  * replicated from the primary. Source: Consul's agent/consul/leader_federation_state_ae.go and
  * federation_state_replication.go.
  */
+
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Command } from '../../model/command.ts'
-import type { FederationState } from '../../model/federation-state.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { FederationState } from '../../model/mesh/federation-state.ts'
 import { sameCheck, sameNode, sameService } from '../store/catalog/same.ts'
 import { fold } from '../store/engine/tables.ts'
 

@@ -4,8 +4,8 @@
  */
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Instant, WallMs } from '../../base/units.ts'
-import type { OperatorHealthReply, ServerHealth } from '../../model/operator.ts'
-import type { ServerStats } from '../../model/status.ts'
+import type { OperatorHealthReply, ServerHealth } from '../../model/cluster/operator.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 import {
   type Health,
   type HealthCriteria,

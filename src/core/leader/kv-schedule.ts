@@ -4,8 +4,8 @@
  * entry.
  */
 import { OrderedMap } from '../../base/ordered-map.ts'
-import type { DirEntry } from '../../model/kv.ts'
-import type { ClockMs } from '../../model/kv-expiry.ts'
+import type { ClockMs } from '../../model/kv/expiry.ts'
+import type { DirEntry } from '../../model/kv/kv.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { kvKey } from '../store/engine/tables.ts'
 import { expiryClock } from '../store/kv/expiry-clock.ts'

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../test/support/cluster.ts'
-import type { RegisterRequest } from '../../model/catalog.ts'
-import { NO_SESSION } from '../../model/session.ts'
+import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import { NO_SESSION } from '../../model/kv/session.ts'
 import {
   type GossipMember,
   lostCasRace,

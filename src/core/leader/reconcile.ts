@@ -5,9 +5,9 @@
  *
  * Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
  */
-import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog.ts'
+import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
+import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command, Result } from '../../model/command.ts'
-import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/health.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { type ConfigEntry, completeEntry } from '../../model/config-entries/config-entry.ts'
-import { type Intention, NO_INTENTION } from '../../model/intention.ts'
+import { type Intention, NO_INTENTION } from '../../model/mesh/intention.ts'
 import { configReplication, intentionReplication } from './replication.ts'
 
 function defaults(Name: string, Protocol: string, index: number): ConfigEntry {

@@ -6,7 +6,7 @@
 import type { Index } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
 import type { ConfigEntry, ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
-import type { Intention } from '../../model/intention.ts'
+import type { Intention } from '../../model/mesh/intention.ts'
 import { withProtocol } from '../store/mesh/config-entry.ts'
 
 /**

@@ -8,7 +8,7 @@ import { Deadlines } from '../../base/deadlines.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
-import { NO_SESSION, type Session } from '../../model/session.ts'
+import { NO_SESSION, type Session } from '../../model/kv/session.ts'
 import type { Change } from '../store/store.ts'
 
 /** Grace factor for renewals that are delayed or lost on their way to the leader. */

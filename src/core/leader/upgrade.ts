@@ -3,10 +3,16 @@
  * to config entries. The leader runs them once every server supports both, since an older one could no longer read the
  * log. Source: Consul's agent/consul/leader_connect.go and leader_intentions.go.
  */
+
+import {
+  CONFIG_ENTRIES,
+  GATEWAY_VIRTUAL_IPS,
+  INTENTION_FORMAT,
+  VIRTUAL_IPS,
+} from '../../model/cluster/system-metadata.ts'
 import type { Command } from '../../model/command.ts'
 import type { ServiceIntentions } from '../../model/config-entries/config-entry.ts'
 import { withHash } from '../../model/config-entries/content-hash.ts'
-import { CONFIG_ENTRIES, GATEWAY_VIRTUAL_IPS, INTENTION_FORMAT, VIRTUAL_IPS } from '../../model/system-metadata.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'

@@ -5,7 +5,7 @@
 import { Deadlines } from '../../base/deadlines.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { LocalContext, NodeHealth } from './messages.ts'
 import type { LocalState } from './state.ts'
 

@@ -1,8 +1,8 @@
 /** Decides what a service or check keeps when it is registered again or the agent restarts. */
-import type { NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, checkType } from '../../model/check-settings.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { type CheckSettings, checkType } from '../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import { centralConfigRequest } from '../../model/config-entries/central-config.ts'
-import type { HealthCheck } from '../../model/health.ts'
 import { sameData } from './same.ts'
 import type { ServiceEntry } from './state.ts'
 

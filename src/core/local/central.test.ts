@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import { NO_CONNECT, NO_PROXY, type NodeService, type Upstream } from '../../model/catalog.ts'
+import { NO_CONNECT, NO_PROXY, type NodeService, type Upstream } from '../../model/catalog/catalog.ts'
 import { type CentralDefaults, centralConfigRequest, mergedService } from '../../model/config-entries/central-config.ts'
 import { PLAIN, service } from './local.testing.ts'
 import { type LocalEffect, makeLocal, type PersistedFiles } from './local.ts'

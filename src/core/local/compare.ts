@@ -1,7 +1,7 @@
 /** The comparison step of anti-entropy (sync.ts): marks as dirty whatever differs between this node and the catalog. */
-import type { NodeService } from '../../model/catalog.ts'
-import { NO_CHECK_SETTINGS } from '../../model/check-settings.ts'
-import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
 import { sameCheck, sameData, sameService, virtualAddressesOf } from './same.ts'

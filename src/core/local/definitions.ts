@@ -1,7 +1,7 @@
 /** Normalizes service and check definitions for the registry: default IDs and fields, and duplicates merged by ID. */
-import type { NodeService, ServiceAddress } from '../../model/catalog.ts'
-import { type HealthCheck, serviceCheckId } from '../../model/health.ts'
-import { withDefaultPort } from '../../model/service-ports.ts'
+import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
+import { type HealthCheck, serviceCheckId } from '../../model/catalog/health.ts'
+import { withDefaultPort } from '../../model/catalog/service-ports.ts'
 import type { LocalCheckRegistration, LocalServiceRegistration } from './messages.ts'
 
 /** If two definitions have the same ID, the last wins and gets the checks of both. */

@@ -1,8 +1,8 @@
 /** Tests the ports of exposed checks, and that their probes go through the proxy. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeService } from '../../model/catalog.ts'
-import type { CheckSettings } from '../../model/check-settings.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import { checkRegistration, Harness, web, webProxy } from './local.testing.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'
 

@@ -3,10 +3,10 @@
  * the proxy forwards it, and the agent probes that port. Source: Consul's agent/agent.go (rerouteExposedChecks).
  */
 import { joinHostPort } from '../../base/host-port.ts'
-import type { NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, checkType, type ExposedCheck } from '../../model/check-settings.ts'
-import type { HealthCheck } from '../../model/health.ts'
-import type { PortRange } from '../../model/sidecar.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { type CheckSettings, checkType, type ExposedCheck } from '../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
 import { persistedCheck } from './persisted.ts'

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import type { NodeService } from '../../model/catalog.ts'
-import type { CheckSettings } from '../../model/check-settings.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { CheckSettings } from '../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import { checkRegistration, service as fixture, PLAIN, ttl } from './local.testing.ts'
 import { type LocalDefinitions, type LocalEffect, type LocalServiceRegistration, makeLocal } from './local.ts'
 

@@ -1,7 +1,7 @@
 /** Tests the local core by comparing transcripts of its effects. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { NO_DEFINITION } from '../../model/health.ts'
+import { NO_DEFINITION } from '../../model/catalog/health.ts'
 import { checkRegistration, checkRow, describeEffect, Harness, service, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalSettings } from './local.ts'
 

@@ -1,9 +1,9 @@
 /** Shared test helpers: sample rows and registrations, a fake catalog, and a harness that drives the core. */
 import assert from 'node:assert/strict'
 import { seededRandom } from '../../base/random.ts'
-import { NO_PROXY, NO_SERVICE, type Node, type NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS, type Probe } from '../../model/check-settings.ts'
-import { type HealthCheck, NO_CHECK } from '../../model/health.ts'
+import { NO_PROXY, NO_SERVICE, type Node, type NodeService } from '../../model/catalog/catalog.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS, type Probe } from '../../model/catalog/check-settings.ts'
+import { type HealthCheck, NO_CHECK } from '../../model/catalog/health.ts'
 import type { Reply } from '../../model/rpc.ts'
 import {
   type Local,

@@ -2,14 +2,14 @@
 
 import type { Fields, Level } from '../../base/log.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
-import type { NodeService } from '../../model/catalog.ts'
-import type { CheckSettings, Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { CheckSettings, Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { Locality } from '../../model/catalog/node.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode } from '../../model/errors.ts'
-import type { HealthCheck } from '../../model/health.ts'
-import type { Locality } from '../../model/node.ts'
+import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
-import type { PortRange } from '../../model/sidecar.ts'
 
 /** The agent's token, and the fallback tokens for services and checks that have none. */
 export interface LocalTokens {

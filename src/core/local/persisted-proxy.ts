@@ -8,7 +8,7 @@ import {
   exposeConfig,
   meshGatewayConfig,
   transparentProxyConfig,
-} from '../../model/proxy.ts'
+} from '../../model/mesh/proxy.ts'
 import { readField } from './persisted-fields.ts'
 import { readObject, readObjects, readString } from './untrusted.ts'
 

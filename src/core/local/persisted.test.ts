@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { NO_PROXY } from '../../model/catalog.ts'
+import { NO_PROXY } from '../../model/catalog/catalog.ts'
 import { checkRegistration, Harness, type RequestInput, ttl, unnamed, web } from './local.testing.ts'
 import type { LocalInput } from './local.ts'
 import { persistedCheck, readCheck } from './persisted.ts'

@@ -5,11 +5,11 @@
  */
 
 import type { WallMs } from '../../base/units.ts'
-import { type CheckSettings, checkSettings } from '../../model/check-settings.ts'
+import { type CheckSettings, checkSettings } from '../../model/catalog/check-settings.ts'
+import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/catalog/health.ts'
+import { NO_SERVICE, type NodeService, SERVICE_SETTINGS } from '../../model/catalog/service.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { omit } from '../../model/field-tables.ts'
-import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
-import { NO_SERVICE, type NodeService, SERVICE_SETTINGS } from '../../model/service.ts'
 import type { PersistedFiles } from './messages.ts'
 import { readField, readFields } from './persisted-fields.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'

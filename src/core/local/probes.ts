@@ -7,7 +7,7 @@
 import { Deadlines } from '../../base/deadlines.ts'
 import type { Random } from '../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import { type CheckSettings, checkType, type Probe, type ProbeResult } from '../../model/check-settings.ts'
+import { type CheckSettings, checkType, type Probe, type ProbeResult } from '../../model/catalog/check-settings.ts'
 import type { LocalContext } from './messages.ts'
 
 /** Minimum interval, so that checks cannot overload the machine. */

@@ -5,8 +5,9 @@
  */
 import { quoteGo } from '../../base/go-flags.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/units.ts'
-import type { NodeService } from '../../model/catalog.ts'
-import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/check-settings.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { type CheckSettings, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import {
   type CentralDefaults,
   centralConfigRequest,
@@ -14,8 +15,7 @@ import {
   mergedService,
   usedDefaults,
 } from '../../model/config-entries/central-config.ts'
-import { type HealthCheck, NO_CHECK, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/health.ts'
-import { sidecarId } from '../../model/sidecar.ts'
+import { sidecarId } from '../../model/mesh/sidecar.ts'
 import { hasDefaultsFor, isResumable, sameDestination, withStateOf } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
 import {

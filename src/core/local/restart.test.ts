@@ -1,7 +1,7 @@
 /** Tests that a restart leaves the catalog as it is until the restored checks have results. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { CheckSettings } from '../../model/check-settings.ts'
+import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import { checkRegistration, checkRow, Harness, service, ttl, web, webProxy } from './local.testing.ts'
 import type { LocalServiceRegistration } from './local.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'

@@ -5,10 +5,10 @@
  */
 
 import { fold } from '../../base/text.ts'
-import type { Node, NodeService, ServiceAddress } from '../../model/catalog.ts'
+import type { Node, NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
+import { type HealthCheck, healthCheck } from '../../model/catalog/health.ts'
+import { SERVICE_SETTINGS } from '../../model/catalog/service.ts'
 import { type Equal, equalityOf, omit } from '../../model/field-tables.ts'
-import { type HealthCheck, healthCheck } from '../../model/health.ts'
-import { SERVICE_SETTINGS } from '../../model/service.ts'
 import type { LocalSettings } from './messages.ts'
 
 const VIRTUAL_TAG = 'consul-virtual'

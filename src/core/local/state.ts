@@ -4,10 +4,10 @@
  * agent/local/state.go.
  */
 import type { Instant, Millis } from '../../base/units.ts'
-import type { NodeService, ServiceAddress } from '../../model/catalog.ts'
-import type { CheckSettings } from '../../model/check-settings.ts'
+import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
+import type { CheckSettings } from '../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
-import type { HealthCheck } from '../../model/health.ts'
 
 export interface ServiceEntry {
   /** Null if it exists only in the catalog and must be deleted there. Never mutated. */

@@ -1,6 +1,7 @@
 /** What anti-entropy (sync.ts) remembers of an RPC in flight, and what it makes of one that failed. */
+
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { ErrorCode } from '../../model/errors.ts'
-import type { HealthCheck } from '../../model/health.ts'
 import type { LocalContext } from './messages.ts'
 import type { CheckEntry, ServiceEntry } from './state.ts'
 

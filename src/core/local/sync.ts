@@ -7,10 +7,15 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { IndexedNodeServiceList, NodeService, NodeSpecificRequest, RegisterRequest } from '../../model/catalog.ts'
+import type {
+  IndexedNodeServiceList,
+  NodeService,
+  NodeSpecificRequest,
+  RegisterRequest,
+} from '../../model/catalog/catalog.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
+import type { IndexedHealthChecks } from '../../model/catalog/health-methods.ts'
 import { isAclError } from '../../model/errors.ts'
-import { type HealthCheck, SERF_HEALTH } from '../../model/health.ts'
-import type { IndexedHealthChecks } from '../../model/health-methods.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { wasDeclaredFailed } from './carry-over.ts'
 import { type Checks, earliest } from './checks.ts'

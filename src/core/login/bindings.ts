@@ -12,7 +12,7 @@ import type {
   AclNodeIdentity,
   AclServiceIdentity,
   AclTemplatedPolicy,
-} from '../../model/acl.ts'
+} from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'

@@ -5,8 +5,8 @@
  */
 
 import { quoteGo } from '../../base/go-quote.ts'
-import type { AclAuthMethod } from '../../model/acl.ts'
-import { findDuplicate } from '../../model/meta-rules.ts'
+import type { AclAuthMethod } from '../../model/acl/acl.ts'
+import { findDuplicate } from '../../model/catalog/meta-rules.ts'
 import { type AwsIamConfig, awsIamConfigOf } from './aws-config.ts'
 import { type ClientAssertion, clientAssertionOf } from './client-assertion.ts'
 import { type Decoded, type Kind, readConfig } from './config-reader.ts'

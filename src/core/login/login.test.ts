@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import type { AclBindingRule } from '../../model/acl.ts'
+import type { AclBindingRule } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { IDENTITY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { drain } from '../store/engine/slices.ts'

@@ -1,5 +1,5 @@
 /** The address at which to dial a service instance. */
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 
 /** With `wan`, the tagged WAN address takes precedence. The node's address applies if the service has none. */
 export function bestAddress({ Node, Service }: CheckServiceNode, wan: boolean): { address: string; port: number } {

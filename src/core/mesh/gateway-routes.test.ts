@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { gatewayRoutes } from './gateway-routes.ts'
 import { isServerName } from './server-names.ts'
 

@@ -1,8 +1,8 @@
 /** Chooses the mesh gateways through which a server reaches another datacenter's servers. */
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
-import type { NodeService } from '../../model/catalog.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { bestAddress } from './best-address.ts'
 
 export interface KnownGateways {

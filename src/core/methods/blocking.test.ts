@@ -13,14 +13,19 @@ import {
   type TestCluster,
 } from '../../../test/support/cluster.ts'
 import { ALL_KEYS, TEXT } from '../../../test/support/kv-history.ts'
-import type { AclPolicy, AclRole, AclToken } from '../../model/acl.ts'
-import type { RegisterRequest } from '../../model/catalog.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import {
+  CONFIG_ENTRIES,
+  GATEWAY_VIRTUAL_IPS,
+  INTENTION_FORMAT,
+  VIRTUAL_IPS,
+} from '../../model/cluster/system-metadata.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
-import type { CaRequest } from '../../model/connect-ca.ts'
-import type { KVOp } from '../../model/kv.ts'
+import type { KVOp } from '../../model/kv/kv.ts'
+import type { CaRequest } from '../../model/mesh/connect-ca.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method } from '../../model/rpc.ts'
-import { CONFIG_ENTRIES, GATEWAY_VIRTUAL_IPS, INTENTION_FORMAT, VIRTUAL_IPS } from '../../model/system-metadata.ts'
 import { type Authorizer, allowAll } from '../acl/authorizer.ts'
 
 function meshCluster() {

@@ -1,8 +1,8 @@
 /** Recognizes the requests and the stored rows that use a feature of later Consul versions (model/features.ts). */
-import type { AclBindingRule, AclRole, AclToken } from '../../model/acl.ts'
+import type { AclBindingRule, AclRole, AclToken } from '../../model/acl/acl.ts'
+import type { NodeService } from '../../model/catalog/service.ts'
 import type { Feature, FeatureUse } from '../../model/features.ts'
 import type { Args, Method } from '../../model/rpc.ts'
-import type { NodeService } from '../../model/service.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { TableName, Tables } from '../store/engine/rows.ts'
 import { EXPIRY_CLOCK_KEY } from '../store/kv/expiry-clock.ts'

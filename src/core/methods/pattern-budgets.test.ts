@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
+import { TEMPLATE_TYPE } from '../../model/catalog/prepared-query.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
-import { TEMPLATE_TYPE } from '../../model/prepared-query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { allowAll } from '../acl/authorizer.ts'
 import {

@@ -6,11 +6,11 @@
 
 import type { Random } from '../../base/random.ts'
 import type { Index, Nanos, WallMs } from '../../base/units.ts'
-import type { AclAuthMethod } from '../../model/acl.ts'
+import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type { FeatureUse } from '../../model/features.ts'
-import type { ClockMs } from '../../model/kv-expiry.ts'
+import type { ClockMs } from '../../model/kv/expiry.ts'
 import type { Found, QueryMeta } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { Authorizer } from '../acl/authorizer.ts'

@@ -5,11 +5,11 @@
  * check's status, do not count as changes.
  *
  * Writes of one ACL object wait for each other too. An update would otherwise recreate an object whose deletion is
- * pending, and the condition of a check-and-set (acl-cas.ts) could be outdated when its command is applied.
+ * pending, and the condition of a check-and-set (acl/cas.ts) could be outdated when its command is applied.
  */
-import type { Node, NodeService } from '../../model/catalog.ts'
+import type { Node, NodeService } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Command } from '../../model/command.ts'
-import type { HealthCheck } from '../../model/health.ts'
 import type { TxnCatalogVerb, TxnOp } from '../../model/txn.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
 import { changesNode } from '../store/catalog/same.ts'

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
-import type { RegisterRequest } from '../../model/catalog.ts'
+import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { advertisedAddresses, dialAddresses, parsePeerAddress } from './addresses.ts'
 import { isUnreachable } from './listener-warning.ts'

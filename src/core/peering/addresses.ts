@@ -4,8 +4,8 @@
  */
 import { joinHostPort } from '../../base/host-port.ts'
 import type { Index } from '../../base/units.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { Peering } from '../../model/peering.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import type { Peering } from '../../model/peering/peering.ts'
 import { bestAddress } from '../mesh/best-address.ts'
 import { instanceOf, instancesOf } from '../store/catalog/health-reads.ts'
 import { kindIndexKey, serviceIndex } from '../store/catalog/service-indexes.ts'

@@ -9,7 +9,7 @@ import {
   type Peering,
   type PeeringSecretsRequest,
   TERMINATED,
-} from '../../model/peering.ts'
+} from '../../model/peering/peering.ts'
 import { memoryRows } from '../store/engine/memory.ts'
 import { makeStore } from '../store/store.ts'
 import { admit } from './admission.ts'

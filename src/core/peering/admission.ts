@@ -1,8 +1,8 @@
 /** Decides on a dialer's `Open` message. Dialers show the messages, which keep Consul's wording. */
 import { secretsEqual } from '../../base/secrets.ts'
 import type { Command } from '../../model/command.ts'
-import type { PeerOpen } from '../../model/peer-stream.ts'
-import { NO_SECRETS, type Peering, TERMINATED } from '../../model/peering.ts'
+import type { PeerOpen } from '../../model/peering/peer-stream.ts'
+import { NO_SECRETS, type Peering, TERMINATED } from '../../model/peering/peering.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { dials, isActive } from '../store/peering/peering.ts'

@@ -2,14 +2,14 @@
  * Reads what a cluster exports to one peer, and builds the resources from it. Source: Consul's
  * agent/consul/state/peering.go and agent/grpc-external/services/peerstream/subscription_manager.go.
  */
-import type { Node, NodeService, ServiceRow } from '../../model/catalog.ts'
+import type { Node, NodeService, ServiceRow } from '../../model/catalog/catalog.ts'
+import type { CheckStatus } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { NO_CONNECT, NO_SERVICE, type PeeringServiceMeta } from '../../model/catalog/service.ts'
 import { WILDCARD } from '../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { CheckStatus } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { Peering, PeeringTrustBundle } from '../../model/peering.ts'
-import { NO_PROXY } from '../../model/proxy.ts'
-import { NO_CONNECT, NO_SERVICE, type PeeringServiceMeta } from '../../model/service.ts'
+import { NO_PROXY } from '../../model/mesh/proxy.ts'
+import type { Peering, PeeringTrustBundle } from '../../model/peering/peering.ts'
 import { compileChain, DEFAULT_NAMESPACE, isHttpLike } from '../discovery-chain/discovery-chain.ts'
 import { meshIdText, trustDomainOf } from '../mesh/ids.ts'
 import { instanceOf } from '../store/catalog/health-reads.ts'

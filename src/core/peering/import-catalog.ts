@@ -3,9 +3,9 @@
  * `Deregister` and `Txn`, so that Consul's servers can follow. Plans run one at a time, while the proposals of earlier ones are
  * still in flight. A service's resource changes only that service's instances, and the nodes that they are on.
  */
-import type { Node, NodeService, RegisterRequest, ServiceRow } from '../../model/catalog.ts'
-import type { HealthCheck } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { Node, NodeService, RegisterRequest, ServiceRow } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
 import { instanceOf } from '../store/catalog/health-reads.ts'
 import { overwriteOps } from '../store/catalog/overwrite.ts'

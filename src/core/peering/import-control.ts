@@ -1,7 +1,7 @@
 /** Validates a peer's trust bundle and server addresses, and turns them into commands. */
 import { deepEqual } from '../../base/deep-equal.ts'
 import type { Command } from '../../model/command.ts'
-import type { Peering, PeeringTrustBundle } from '../../model/peering.ts'
+import type { Peering, PeeringTrustBundle } from '../../model/peering/peering.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { dials } from '../store/peering/peering.ts'

@@ -2,7 +2,7 @@
  * The importer's proposals that are not applied yet. The importer compares with the store, which does not show them, so
  * it either waits for the rows that they touch or, for nodes, which many services share, asks what they will be.
  */
-import type { Node } from '../../model/catalog.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
 import type { Command } from '../../model/command.ts'
 import { fold, nodeKey, serviceKey } from '../store/engine/tables.ts'
 

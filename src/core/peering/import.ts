@@ -4,8 +4,8 @@
  */
 import { unreachable } from '../../base/assert.ts'
 import type { Result } from '../../model/command.ts'
-import type { PeerResource } from '../../model/peer-stream.ts'
-import type { Peering, PeeringTrustBundle } from '../../model/peering.ts'
+import type { PeerResource } from '../../model/peering/peer-stream.ts'
+import type { Peering, PeeringTrustBundle } from '../../model/peering/peering.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import type { ReaderStore } from '../store/guarded-store.ts'

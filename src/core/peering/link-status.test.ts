@@ -1,7 +1,7 @@
 /** The status that a leader shows of a peering. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ACTIVE, FAILING } from '../../model/peering.ts'
+import { ACTIVE, FAILING } from '../../model/peering/peering.ts'
 import { LinkStatus } from './link-status.ts'
 
 function summary(status: LinkStatus) {

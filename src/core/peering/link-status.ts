@@ -1,7 +1,7 @@
 /** What a leader knows of a peering beyond its stored row: `ACTIVE` or `FAILING`, and the `StreamStatus`. */
 import type { WallMs } from '../../base/units.ts'
-import type { PeerMessage } from '../../model/peer-stream.ts'
-import { ACTIVE, FAILING, type ProtoTime, type StreamView } from '../../model/peering.ts'
+import type { PeerMessage } from '../../model/peering/peer-stream.ts'
+import { ACTIVE, FAILING, type ProtoTime, type StreamView } from '../../model/peering/peering.ts'
 
 /** Rejected resources that are remembered until a later version is accepted. */
 const REJECTIONS_MAX = 16

@@ -7,7 +7,7 @@ import {
   type PeerResponse,
   RESOURCE_URLS,
   UPSERT,
-} from '../../model/peer-stream.ts'
+} from '../../model/peering/peer-stream.ts'
 import {
   HELD_ACKS_MAX,
   PeerSession,

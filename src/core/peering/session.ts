@@ -16,7 +16,7 @@ import {
   RESOURCE_URLS,
   resourceTypeOf,
   UPSERT,
-} from '../../model/peer-stream.ts'
+} from '../../model/peering/peer-stream.ts'
 import { NAME_LENGTH_MAX } from '../../model/request-limits.ts'
 import { peerText, type StreamEnd } from './stream-end.ts'
 

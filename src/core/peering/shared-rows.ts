@@ -2,17 +2,17 @@
  * The form in which instances cross a peering. The exporter reduces local rows to it, and the importer reduces whatever
  * it receives to it again. Fields are copied by name, so a new field stays private until it is added here.
  */
-import type { Node, NodeService, ServiceAddress } from '../../model/catalog.ts'
-import type { Covers } from '../../model/field-tables.ts'
+import type { Node, NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
 import {
   type CheckStatus,
   type HealthCheck,
   NO_CHECK,
   NODE_MAINTENANCE,
   SERVICE_MAINTENANCE_PREFIX,
-} from '../../model/health.ts'
-import { NO_PROXY } from '../../model/proxy.ts'
-import { NO_CONNECT } from '../../model/service.ts'
+} from '../../model/catalog/health.ts'
+import { NO_CONNECT } from '../../model/catalog/service.ts'
+import type { Covers } from '../../model/field-tables.ts'
+import { NO_PROXY } from '../../model/mesh/proxy.ts'
 import { VIRTUAL_TAG } from '../store/mesh/virtual-ip.ts'
 
 const SIDECAR_SUFFIX = '-sidecar-proxy'

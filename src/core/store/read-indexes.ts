@@ -7,9 +7,9 @@
  * makes a query return once without a change.
  */
 import type { Index } from '../../base/units.ts'
-import type { AclLink } from '../../model/acl.ts'
-import type { Node, ServiceRow } from '../../model/catalog.ts'
-import type { HealthCheck } from '../../model/health.ts'
+import type { AclLink } from '../../model/acl/acl.ts'
+import type { Node, ServiceRow } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import { hashKey } from './engine/key-hash.ts'
 import type { Change, ReadTxn, TableName, Tables, WriteTxn } from './engine/rows.ts'
 import { destinationOf, fold, nodePrefix, serviceKey, serviceNamePrefix } from './engine/tables.ts'

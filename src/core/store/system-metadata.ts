@@ -1,7 +1,7 @@
 /** Applies the SystemMetadata command. Source: Consul's agent/consul/state/system_metadata.go. */
 import type { Index } from '../../base/units.ts'
+import type { SystemMetadata, SystemMetadataRequest } from '../../model/cluster/system-metadata.ts'
 import type { Result } from '../../model/command.ts'
-import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
 import type { ReadTxn, WriteTxn } from './engine/rows.ts'
 import { raiseTableIndex } from './engine/table-indexes.ts'
 import { exactKey } from './engine/tables.ts'

@@ -10,7 +10,7 @@ import {
   type TxnResponse,
 } from '../../model/txn.ts'
 import { allowAll } from '../acl/authorizer.ts'
-import { REPEATED_BYTES_MAX, ResultCollector } from '../methods/txn-results.ts'
+import { REPEATED_BYTES_MAX, ResultCollector } from '../methods/txn/results.ts'
 import { memoryRows } from './engine/memory.ts'
 import { drain } from './engine/slices.ts'
 import { TABLE_NAMES } from './engine/tables.ts'

@@ -7,10 +7,10 @@
 import { quoteGo } from '../../base/go-flags.ts'
 import type { Index } from '../../base/units.ts'
 import { uuidError } from '../../base/uuid.ts'
-import type { Node } from '../../model/catalog.ts'
+import type { Node } from '../../model/catalog/catalog.ts'
 import type { Result } from '../../model/command.ts'
-import type { IntentionRequest } from '../../model/intention.ts'
-import type { DirEntry } from '../../model/kv.ts'
+import type { DirEntry } from '../../model/kv/kv.ts'
+import type { IntentionRequest } from '../../model/mesh/intention.ts'
 import type { Imported } from '../../model/query.ts'
 import {
   type PinnedEntries,

@@ -1,5 +1,5 @@
 /** Generates the configuration of an Envoy proxy of any kind. */
-import type { ServiceKind } from '../../model/catalog.ts'
+import type { ServiceKind } from '../../model/catalog/catalog.ts'
 import { applyExtensions } from './extensions/apply.ts'
 import { generateApiGateway } from './gateways/api.ts'
 import { generateIngressGateway } from './gateways/ingress.ts'

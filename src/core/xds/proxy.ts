@@ -1,5 +1,5 @@
 /** The input and output of the generator of a proxy's configuration. */
-import type { NodeService } from '../../model/catalog.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { EnvoyExtension } from '../../model/config-entries/common.ts'
 import type {
   Cluster,

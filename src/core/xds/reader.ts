@@ -7,14 +7,14 @@
  * Results are shared between proxies: never modify them.
  */
 import type { Nanos } from '../../base/units.ts'
-import type { MeshGatewayConfig } from '../../model/catalog.ts'
-import type { ExposedCheck } from '../../model/check-settings.ts'
+import type { MeshGatewayConfig } from '../../model/catalog/catalog.ts'
+import type { ExposedCheck } from '../../model/catalog/check-settings.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { ConfigKind, EntryOf, ServiceConfigResponse } from '../../model/config-entries/config-entry.ts'
-import type { IssuedCert } from '../../model/connect-ca.ts'
-import type { CompiledDiscoveryChain } from '../../model/discovery-chain.ts'
-import type { GatewayService } from '../../model/gateway.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { Intention } from '../../model/intention.ts'
+import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
+import type { CompiledDiscoveryChain } from '../../model/mesh/discovery-chain.ts'
+import type { GatewayService } from '../../model/mesh/gateway.ts'
+import type { Intention } from '../../model/mesh/intention.ts'
 
 export type { ExposedCheck }
 

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net'
 import type { Millis } from '../../base/units.ts'
-import type { ProbeTls } from '../../model/check-settings.ts'
+import type { ProbeTls } from '../../model/catalog/check-settings.ts'
 import { dialTcp } from '../net/dial.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './proxies.ts'

@@ -5,7 +5,7 @@
 
 import { request } from 'node:http'
 import { messageOf } from '../../base/message-of.ts'
-import type { Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { hostAndPort, parseUrl } from '../http-client/url.ts'
 import { dialTcp } from '../net/dial.ts'
 import { DEFAULT_DOCKER_HOST, isWindows } from '../process/platform/os.ts'

@@ -6,7 +6,7 @@
 
 import { systemErrorMessage } from '../../base/errno.ts'
 import { quoteGo } from '../../base/go-quote.ts'
-import type { Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { openConnection } from '../http-client/open.ts'
 import { prepareRequest, requestBytes, validateHeaders, validateMethod } from '../http-client/request.ts'
 import { describeRequestError } from '../http-client/request-error.ts'

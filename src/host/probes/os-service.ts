@@ -3,7 +3,7 @@
  * transitional state is a warning. Source: Consul's documentation of OSService checks.
  */
 
-import type { Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { GOOS, isLinux, isWindows } from '../process/platform/os.ts'
 import { parseServiceQuery, serviceQuery } from '../process/platform/windows-services.ts'
 import { runScript } from './script.ts'

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import type { Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { runProbe } from './probes.ts'
 
 const NEVER = new AbortController().signal

@@ -1,6 +1,6 @@
 /** Runs one probe of any kind. Loaded lazily, by agents that have checks to run. */
 import { messageOf } from '../../base/message-of.ts'
-import type { Probe, ProbeResult } from '../../model/check-settings.ts'
+import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { probeDocker } from './docker.ts'
 import { probeHttp } from './http.ts'
 import { probeGrpc, probeH2Ping } from './http2.ts'

@@ -5,7 +5,7 @@
 import type { Socket } from 'node:net'
 import tls, { type SecureContext, type TLSSocket } from 'node:tls'
 import type { Millis } from '../../base/units.ts'
-import type { ProbeCredentials } from '../../model/check-settings.ts'
+import type { ProbeCredentials } from '../../model/catalog/check-settings.ts'
 import { dialTcp } from '../net/dial.ts'
 import { makeTrustStore, type TrustStore, trustStoreOf } from '../x509/trust-store.ts'
 import { outboundContext } from './contexts.ts'

@@ -5,7 +5,7 @@
  * Sources: Consul's agent/configentry/merge_service_config.go and agent/service_manager.go, which merge maps with
  * github.com/imdario/mergo.
  */
-import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from '../catalog.ts'
+import type { ConnectProxyConfig, ExposeConfig, NodeService, Upstream } from '../catalog/catalog.ts'
 import { omitEmpty } from '../omit-empty.ts'
 import type {
   PeeredServiceName,

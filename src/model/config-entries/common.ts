@@ -15,7 +15,7 @@ import {
   uint64,
   wireOmitEmpty,
 } from '../fields.ts'
-import * as proxy from '../proxy.ts'
+import * as proxy from '../mesh/proxy.ts'
 
 /** The `Kind` and `Name` fields of an entry. */
 export const headOf = <K extends string>(_kind: K) => ({

@@ -4,7 +4,7 @@
  * The fields of each kind are defined in proxy.ts, routing.ts, gateways.ts and intentions.ts; validation is in
  * rules.ts.
  */
-import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from '../catalog.ts'
+import type { DCSpecificRequest, ExposeConfig, MeshGatewayConfig, Untyped } from '../catalog/catalog.ts'
 import { type DeepPartial, type Field, type Infer, type WithOthers, withDefaults } from '../fields.ts'
 import type { QueryMeta, QueryOptions, RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
 import type { EnvoyExtension } from './common.ts'

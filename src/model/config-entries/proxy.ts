@@ -15,7 +15,7 @@ import {
   untyped,
   wireOmitEmpty,
 } from '../fields.ts'
-import { accessLogsConfig } from '../proxy.ts'
+import { accessLogsConfig } from '../mesh/proxy.ts'
 import {
   envoyExtension,
   expose,

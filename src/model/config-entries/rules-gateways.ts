@@ -1,6 +1,6 @@
 /** Normalizes and validates gateway, route and exported-services entries. */
 
-import { countSet, findDuplicate, firstError, isDomainName, isHttpMethod, tlsError } from '../meta-rules.ts'
+import { countSet, findDuplicate, firstError, isDomainName, isHttpMethod, tlsError } from '../catalog/meta-rules.ts'
 import type { ResourceReference } from './common.ts'
 import type {
   ApiGateway,

@@ -1,6 +1,6 @@
 /** Normalizes and validates service-defaults, proxy-defaults and mesh entries. */
 
-import { findDuplicate, firstError, isDomainName, joinErrors, tlsError } from '../meta-rules.ts'
+import { findDuplicate, firstError, isDomainName, joinErrors, tlsError } from '../catalog/meta-rules.ts'
 import type { EnvoyExtension, PassiveHealthCheck } from './common.ts'
 import type { Mesh, ProxyDefaults, ServiceDefaults, UpstreamConfig } from './proxy.ts'
 

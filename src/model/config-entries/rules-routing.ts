@@ -1,7 +1,7 @@
 /** Normalizes and validates service-router, service-splitter and service-resolver entries. */
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { bytesFromText } from '../../base/text.ts'
-import { countSet, findDuplicate, firstError, metaError, requestMatchError } from '../meta-rules.ts'
+import { countSet, findDuplicate, firstError, metaError, requestMatchError } from '../catalog/meta-rules.ts'
 import type {
   LoadBalancer,
   ResolverFailover,

@@ -5,7 +5,7 @@
  * Source: Consul's agent/structs, `Normalize` and `Validate` of each kind.
  */
 
-import { metaError } from '../meta-rules.ts'
+import { metaError } from '../catalog/meta-rules.ts'
 import { type ConfigEntry, MESH_NAME, PROXY_CONFIG_GLOBAL, WILDCARD } from './config-entry.ts'
 import {
   apiGatewayError,

@@ -1,7 +1,7 @@
 /** Records gRPC calls in the audit log, as the HTTP/2 requests that they are. */
 import { splitHostPort } from '../../base/host-port.ts'
 import type { HttpRequest } from '../../host/host.ts'
-import { ANONYMOUS_SECRET } from '../../model/acl.ts'
+import { ANONYMOUS_SECRET } from '../../model/acl/acl.ts'
 import { GRPC } from '../../wire/grpc/frames.ts'
 import { DNS_QUERY } from '../../wire/grpc/public.ts'
 import type { Auditor } from '../http/framework/audit.ts'

@@ -7,7 +7,7 @@ import { aRequest, headerOf, makeTestHttpApi, type TestHttpApi } from '../../../
 import { makeLog } from '../../base/log.ts'
 import { Registry } from '../../base/metrics.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
-import { NO_CONNECT, NO_PROXY } from '../../model/catalog.ts'
+import { NO_CONNECT, NO_PROXY } from '../../model/catalog/catalog.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { bodyBytesMax, makeHttpHandler } from './index.ts'
 import { ROUTES } from './routes.ts'

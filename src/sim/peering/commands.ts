@@ -1,16 +1,16 @@
 /** Short forms of the commands that peering tests and simulations apply. */
 import type { Store } from '../../core/store/store.ts'
 import { sampleMeshRows } from '../../core/store/testing/mesh-samples.ts'
-import type { Node, NodeService } from '../../model/catalog.ts'
+import type { Node, NodeService } from '../../model/catalog/catalog.ts'
+import { type HealthCheck, NO_CHECK } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { node as nodeStruct } from '../../model/catalog/node.ts'
+import { nodeService } from '../../model/catalog/service.ts'
+import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../model/cluster/system-metadata.ts'
 import type { Command } from '../../model/command.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { type DeepPartial, withDefaults } from '../../model/fields.ts'
-import { type HealthCheck, NO_CHECK } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import { node as nodeStruct } from '../../model/node.ts'
-import { DELETING, PENDING, type Peering } from '../../model/peering.ts'
-import { nodeService } from '../../model/service.ts'
-import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../model/system-metadata.ts'
+import { DELETING, PENDING, type Peering } from '../../model/peering/peering.ts'
 
 export const uuidOf = (n: number): string => `00000000-0000-4000-8000-${String(n).padStart(12, '0')}`
 

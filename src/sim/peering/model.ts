@@ -3,7 +3,7 @@
  * code with the exporter or the importer. Both sides are described as sorted lines, in lower case.
  */
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
-import type { Node, NodeService } from '../../model/catalog.ts'
+import type { Node, NodeService } from '../../model/catalog/catalog.ts'
 import type { ConfigKind, EntryOf } from '../../model/config-entries/config-entry.ts'
 
 const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()

@@ -18,7 +18,7 @@ import type {
   UserEvent,
   UserEvents,
 } from '../../core/gossip/messages.ts'
-import type { Coordinate } from '../../model/coordinate.ts'
+import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { encodeWith, Reader } from '../msgpack/msgpack.ts'
 import { bool, bytes, type Codec, filled, int, list, map, pointer, struct, text } from '../schema.ts'
 import { coordinate } from '../structs/coordinate.ts'

@@ -2,7 +2,13 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import { type PeerMessage, type PeerResource, RESOURCE_URLS, resourceIdOf, UPSERT } from '../../model/peer-stream.ts'
+import {
+  type PeerMessage,
+  type PeerResource,
+  RESOURCE_URLS,
+  resourceIdOf,
+  UPSERT,
+} from '../../model/peering/peer-stream.ts'
 import { bytes, decode, message, ProtobufError } from '../protobuf/protobuf.ts'
 import {
   decodeLeaderHint,

@@ -3,7 +3,7 @@
  * to an object of hundreds, so each decoder limits the number of fields as well.
  */
 import { unreachable } from '../../base/assert.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import {
   type EncodedResource,
   type PeerMessage,
@@ -14,7 +14,7 @@ import {
   type PeerResponse,
   type PeerStatus,
   RESOURCE_URLS,
-} from '../../model/peer-stream.ts'
+} from '../../model/peering/peer-stream.ts'
 import {
   bytes,
   decode,

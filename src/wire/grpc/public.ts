@@ -1,5 +1,5 @@
 /** The methods and messages of Consul's public gRPC API. Field numbers are those of its proto-public module. */
-import type { CaRoot } from '../../model/connect-ca.ts'
+import type { CaRoot } from '../../model/mesh/connect-ca.ts'
 import {
   bool,
   bytes,

@@ -17,12 +17,17 @@ import type {
   TransparentProxyConfig,
   Upstream,
   Weights,
-} from '../../model/catalog.ts'
-import type { HealthCheck, HealthCheckDefinition } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+} from '../../model/catalog/catalog.ts'
+import type { HealthCheck, HealthCheckDefinition } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import type { PeeringServiceMeta, ServicePort } from '../../model/catalog/service.ts'
+import type {
+  NamedSubject,
+  ServiceHealthUpdate,
+  SubscribeEvent,
+  SubscribeRequest,
+} from '../../model/catalog/subscribe.ts'
 import type { RaftIndex } from '../../model/query.ts'
-import type { PeeringServiceMeta, ServicePort } from '../../model/service.ts'
-import type { NamedSubject, ServiceHealthUpdate, SubscribeEvent, SubscribeRequest } from '../../model/subscribe.ts'
 import {
   bool,
   duration,

@@ -9,7 +9,7 @@ import {
   aclRole,
   aclToken,
   aclTokenListed,
-} from '../../model/acl.ts'
+} from '../../model/acl/acl.ts'
 import { always, boolean, integer, list, pointer, string, struct, time } from '../../model/fields.ts'
 import { jsonOf } from './fields.ts'
 

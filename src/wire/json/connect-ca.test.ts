@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import type { IndexedCaRoots } from '../../model/connect-ca.ts'
+import type { IndexedCaRoots } from '../../model/mesh/connect-ca.ts'
 import { ZERO_TIME } from '../../model/time.ts'
 import { caRootsJson } from './connect-ca.ts'
 import { COMPACT } from './json.ts'

@@ -1,5 +1,5 @@
 /** JSON encoders for the mesh CA, with fields in Consul's order. They never write a CA's private key. */
-import type { CaConfiguration, CaRoot, IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
+import type { CaConfiguration, CaRoot, IndexedCaRoots, IssuedCert } from '../../model/mesh/connect-ca.ts'
 import { timeJson } from './fields.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap, jsonTexts, jsonValue } from './json.ts'
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { test } from 'node:test'
 import { promisify } from 'node:util'
+import { NO_SERVICE } from '../../model/catalog/service.ts'
 import {
   always,
   boolean,
@@ -18,8 +19,7 @@ import {
   withJsonOrder,
   zeroOf,
 } from '../../model/fields.ts'
-import { NO_PROXY } from '../../model/proxy.ts'
-import { NO_SERVICE } from '../../model/service.ts'
+import { NO_PROXY } from '../../model/mesh/proxy.ts'
 import { decodeJson } from './decode.ts'
 import { decoderOf } from './decode-fields.ts'
 import { jsonOf } from './fields.ts'

@@ -8,9 +8,9 @@ import {
   ENTRY_FIELDS,
   type UnknownEntry,
 } from '../../model/config-entries/config-entry.ts'
-import { type CompiledDiscoveryChain, discoveryChain } from '../../model/discovery-chain.ts'
-import { type GatewayService, gatewayService } from '../../model/gateway.ts'
-import { type Intention, intention } from '../../model/intention.ts'
+import { type CompiledDiscoveryChain, discoveryChain } from '../../model/mesh/discovery-chain.ts'
+import { type GatewayService, gatewayService } from '../../model/mesh/gateway.ts'
+import { type Intention, intention } from '../../model/mesh/intention.ts'
 import { jsonOf } from './fields.ts'
 import { atDepth, type Depth, jsonValue } from './json.ts'
 

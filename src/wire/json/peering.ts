@@ -1,5 +1,5 @@
 /** JSON encoding of peerings, as in Consul's HTTP API (api/peering.go). */
-import { PEERING_STATES, type Peering, type ProtoTime, type StreamStatus } from '../../model/peering.ts'
+import { PEERING_STATES, type Peering, type ProtoTime, type StreamStatus } from '../../model/peering/peering.ts'
 import { timeJson } from './fields.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap, jsonTexts } from './json.ts'
 

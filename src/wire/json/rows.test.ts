@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aCheck, aService } from '../../../test/support/cluster.ts'
-import type { ConnectProxyConfig } from '../../model/catalog.ts'
+import type { ConnectProxyConfig } from '../../model/catalog/catalog.ts'
 import {
   agentServiceJson,
   checkServiceNodesJson,

@@ -4,17 +4,17 @@
  * are cached by row identity.
  */
 
-import type { Node, NodeService, ServiceNode } from '../../model/catalog.ts'
+import type { Node, NodeService, ServiceNode } from '../../model/catalog/catalog.ts'
+import { apiHealthCheck, type HealthCheck, healthCheck, NO_CHECK } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { node } from '../../model/catalog/node.ts'
+import { apiService, nodeService, serviceNode } from '../../model/catalog/service.ts'
+import { isProxyOrGateway } from '../../model/catalog/service-rules.ts'
 import { omit } from '../../model/field-tables.ts'
 import { list, plainStruct, pointer } from '../../model/fields.ts'
-import { apiHealthCheck, type HealthCheck, healthCheck, NO_CHECK } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
-import type { DirEntry } from '../../model/kv.ts'
-import { node } from '../../model/node.ts'
-import { apiProxyConfig, apiUpstream } from '../../model/proxy.ts'
-import { apiService, nodeService, serviceNode } from '../../model/service.ts'
-import { isProxyOrGateway } from '../../model/service-rules.ts'
-import type { Session } from '../../model/session.ts'
+import type { DirEntry } from '../../model/kv/kv.ts'
+import type { Session } from '../../model/kv/session.ts'
+import { apiProxyConfig, apiUpstream } from '../../model/mesh/proxy.ts'
 import { jsonOf } from './fields.ts'
 import {
   atDepth,

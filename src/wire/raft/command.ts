@@ -3,8 +3,9 @@
  * protobuf body for peerings and resources. Unknown types are preserved as raw bytes, since Consul servers in the same
  * cluster may write them.
  */
+
+import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
 import { COMMAND_NUMBERS, type Command, IGNORABLE } from '../../model/command.ts'
-import type { NodeCoordinate } from '../../model/coordinate.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { type Codec, filled, list } from '../schema.ts'
 import {

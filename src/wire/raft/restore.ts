@@ -5,7 +5,7 @@
  */
 import { COMMAND_NUMBERS, type Command, type Stamp } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { KVRestoreCommand, RestoreOp, RestoreRun } from '../../model/kv-history.ts'
+import type { KVRestoreCommand, RestoreOp, RestoreRun } from '../../model/kv/history.ts'
 import { MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
 import { bytes, int, keyOf, struct, text, textOf, u64 } from '../schema.ts'
 

@@ -5,9 +5,9 @@
  */
 
 import { formatGoDuration, parseGoDuration } from '../../base/go-duration.ts'
-import type { Empty } from '../../model/catalog.ts'
+import type { Empty } from '../../model/catalog/catalog.ts'
 import type { ErrorCode } from '../../model/errors.ts'
-import type { Peering, PeeringMethods, PeeringTrustBundle } from '../../model/peering.ts'
+import type { Peering, PeeringMethods, PeeringTrustBundle } from '../../model/peering/peering.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import { GRPC } from '../grpc/frames.ts'

@@ -8,7 +8,7 @@ import type {
   KeyAtRequest,
   KeyChangesRequest,
   KeyHistoryRequest,
-} from '../../model/kv-history.ts'
+} from '../../model/kv/history.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import { bool, int, list, sparse, struct, text } from '../schema.ts'
 import { dirEntry } from '../structs/kv.ts'

@@ -16,18 +16,22 @@ import type {
   NodeSpecificRequest,
   ServiceKind,
   ServiceSpecificRequest,
-} from '../../model/catalog.ts'
+} from '../../model/catalog/catalog.ts'
+import type { IndexedCoordinates } from '../../model/catalog/coordinate.ts'
+import type {
+  ChecksInStateRequest,
+  IndexedCheckServiceNodes,
+  IndexedHealthChecks,
+} from '../../model/catalog/health-methods.ts'
+import type { ServiceTopologyRequest } from '../../model/catalog/internal.ts'
+import type { EventFireRequest } from '../../model/cluster/event.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
 import type { ConfigEntryListAllRequest } from '../../model/config-entries/config-entry.ts'
-import type { IndexedCoordinates } from '../../model/coordinate.ts'
-import type { EventFireRequest } from '../../model/event.ts'
-import type { ChecksInStateRequest, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../model/health-methods.ts'
-import type { IntentionListRequest } from '../../model/intention.ts'
-import type { ServiceTopologyRequest } from '../../model/internal.ts'
-import type { IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest } from '../../model/kv.ts'
+import type { IndexedDirEntries, IndexedKeyList, KeyListRequest, KeyRequest } from '../../model/kv/kv.ts'
+import type { IndexedSessions, SessionSpecificRequest } from '../../model/kv/session.ts'
+import type { IntentionListRequest } from '../../model/mesh/intention.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
-import type { IndexedSessions, SessionSpecificRequest } from '../../model/session.ts'
-import type { ServerStats } from '../../model/status.ts'
 import {
   bool,
   bytes,
@@ -134,7 +138,7 @@ const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
   { ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER, Kinds: list(text) },
   ['Kinds'],
 )
-/** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/intention.ts). */
+/** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/mesh/intention.ts). */
 const intentionList = struct<IntentionListRequest>({
   ...{ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER },
   Legacy: optional(bool),

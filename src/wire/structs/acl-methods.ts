@@ -1,8 +1,8 @@
 /** Wire structs of the ACL RPC methods (docs/internals/rpc.md; newer fields follow Consul 1.16). */
 
-import type { AclToken } from '../../model/acl.ts'
-import { aclAuthMethodListed, aclPolicyListed, aclTokenListed } from '../../model/acl.ts'
-import type { AclCasMethod, AclCasObjects, AclCasRequest } from '../../model/acl-cas.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
+import { aclAuthMethodListed, aclPolicyListed, aclTokenListed } from '../../model/acl/acl.ts'
+import type { AclCasMethod, AclCasObjects, AclCasRequest } from '../../model/acl/cas.ts'
 import type {
   AclAuthorization,
   AclLoginRequest,
@@ -11,7 +11,7 @@ import type {
   AclOidcCallbackRequest,
   AclOidcMethod,
   AclReplicationStatus,
-} from '../../model/acl-methods.ts'
+} from '../../model/acl/methods.ts'
 import { time } from '../go-time.ts'
 import { bool, type Codec, filled, int, list, map, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { aclAuthMethod, aclBindingRule, aclPolicy, aclRole, aclToken } from './acl.ts'

@@ -19,8 +19,8 @@ import type {
   AclTokenBootstrapRequest,
   LegacyAcl,
   LegacyAclRequest,
-} from '../../model/acl.ts'
-import * as acl from '../../model/acl.ts'
+} from '../../model/acl/acl.ts'
+import * as acl from '../../model/acl/acl.ts'
 import { bool, type Codec, int, list, pointer, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { codecOf } from './fields.ts'
 

@@ -10,9 +10,9 @@ import type {
   AutoConfigSettings,
   AutoConfigTls,
   AutoConfigTokens,
-} from '../../model/auto-config.ts'
-import type { SignedResponse } from '../../model/auto-encrypt.ts'
-import type { CaRoot, IndexedCaRoots, IssuedCert } from '../../model/connect-ca.ts'
+} from '../../model/cluster/auto-config.ts'
+import type { SignedResponse } from '../../model/cluster/auto-encrypt.ts'
+import type { CaRoot, IndexedCaRoots, IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { RaftIndex } from '../../model/query.ts'
 import type { GoTime } from '../../model/time.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'

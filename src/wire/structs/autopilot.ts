@@ -1,5 +1,5 @@
 /** Wire structs of autopilot's configuration (docs/internals/rpc.md). */
-import type { AutopilotConfig, AutopilotSetConfigRequest } from '../../model/autopilot.ts'
+import type { AutopilotConfig, AutopilotSetConfigRequest } from '../../model/cluster/autopilot.ts'
 import { bool, int, openStruct, RAFT_INDEX, struct, text, WRITE_REQUEST } from '../schema.ts'
 
 export const autopilotConfig = openStruct<AutopilotConfig>({

@@ -1,7 +1,7 @@
 /** Wire structs of nodes and services (docs/internals/rpc.md). */
-import type { DeregisterRequest, RegisterRequest } from '../../model/catalog.ts'
-import * as nodes from '../../model/node.ts'
-import * as services from '../../model/service.ts'
+import type { DeregisterRequest, RegisterRequest } from '../../model/catalog/catalog.ts'
+import * as nodes from '../../model/catalog/node.ts'
+import * as services from '../../model/catalog/service.ts'
 import {
   bool,
   type Codec,

@@ -8,7 +8,7 @@ import type {
   CaSignRequest,
   IndexedCaRoots,
   IssuedCert,
-} from '../../model/connect-ca.ts'
+} from '../../model/mesh/connect-ca.ts'
 import { time } from '../go-time.ts'
 import {
   bool,

@@ -1,5 +1,10 @@
 /** Wire structs of network coordinates (docs/internals/rpc.md). */
-import type { Coordinate, CoordinateUpdateRequest, DatacenterMap, NodeCoordinate } from '../../model/coordinate.ts'
+import type {
+  Coordinate,
+  CoordinateUpdateRequest,
+  DatacenterMap,
+  NodeCoordinate,
+} from '../../model/catalog/coordinate.ts'
 import { float64, list, openStruct, pointer, struct, text, WRITE_REQUEST } from '../schema.ts'
 import { TO_DATACENTER } from './query.ts'
 

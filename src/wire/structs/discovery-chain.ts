@@ -1,6 +1,10 @@
 /** Wire structs of discovery chains (docs/internals/rpc.md). */
 import { meshGateway } from '../../model/config-entries/common.ts'
-import { type DiscoveryChainRequest, type DiscoveryChainResponse, discoveryChain } from '../../model/discovery-chain.ts'
+import {
+  type DiscoveryChainRequest,
+  type DiscoveryChainResponse,
+  discoveryChain,
+} from '../../model/mesh/discovery-chain.ts'
 import { int, pointer, struct, text } from '../schema.ts'
 import { codecOf } from './fields.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'

@@ -6,7 +6,7 @@ import type {
   FederationStateRequest,
   FederationStateResponse,
   IndexedFederationStates,
-} from '../../model/federation-state.ts'
+} from '../../model/mesh/federation-state.ts'
 import { time } from '../go-time.ts'
 import { int, list, map, openStruct, pointer, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { checkServiceNode } from './instances.ts'

@@ -5,7 +5,7 @@ import {
   type IndexedGatewayServices,
   type IndexedServiceDump,
   type ServiceInfo,
-} from '../../model/gateway.ts'
+} from '../../model/mesh/gateway.ts'
 import { type Codec, list, pointer, struct } from '../schema.ts'
 import { node, nodeService } from './catalog.ts'
 import { codecOf } from './fields.ts'

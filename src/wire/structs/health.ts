@@ -1,5 +1,5 @@
 /** Wire structs of health checks (docs/internals/rpc.md). */
-import * as health from '../../model/health.ts'
+import * as health from '../../model/catalog/health.ts'
 import type { Codec } from '../schema.ts'
 import { codecOf } from './fields.ts'
 

@@ -1,6 +1,6 @@
 /** Wire struct of a service instance with its node and checks (docs/internals/rpc.md). */
-import type { HealthCheck } from '../../model/health.ts'
-import type { CheckServiceNode } from '../../model/health-methods.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { type Codec, list, openStruct } from '../schema.ts'
 import { node, nodeService } from './catalog.ts'
 import { healthCheck } from './health.ts'

@@ -12,7 +12,7 @@ import {
   type IntentionQueryMatch,
   type IntentionQueryRequest,
   type IntentionRequest,
-} from '../../model/intention.ts'
+} from '../../model/mesh/intention.ts'
 import { bool, type Codec, list, pointer, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 import { codecOf, extendedStruct } from './fields.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'

@@ -1,11 +1,11 @@
 /** Wire structs of the internal methods for the web UI (docs/internals/rpc.md). */
-import type { ServiceKind } from '../../model/catalog.ts'
+import type { ServiceKind } from '../../model/catalog/catalog.ts'
 import type {
   HealthChange,
   HealthHistoryRequest,
   IndexedHealthHistory,
   TimedCheck,
-} from '../../model/health-history.ts'
+} from '../../model/catalog/health-history.ts'
 import type {
   CatalogSummary,
   HealthSummary,
@@ -17,7 +17,7 @@ import type {
   ServiceDumpRequest,
   ServiceTopology,
   TopologySource,
-} from '../../model/internal.ts'
+} from '../../model/catalog/internal.ts'
 import { bool, filled, int, list, map, pointer, sparse, struct, text, textOf } from '../schema.ts'
 import { IMPORTED, nodeService } from './catalog.ts'
 import { gatewayService } from './gateway.ts'

@@ -1,5 +1,10 @@
 /** Wire structs of keyring operations (docs/internals/rpc.md). */
-import type { KeyringOperation, KeyringRequest, KeyringResponse, KeyringResponses } from '../../model/keyring.ts'
+import type {
+  KeyringOperation,
+  KeyringRequest,
+  KeyringResponse,
+  KeyringResponses,
+} from '../../model/cluster/keyring.ts'
 import { bool, type Codec, int, list, map, pointer, struct, text, textOf } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 

@@ -10,7 +10,7 @@ import type {
   RetentionRequest,
   RetentionRule,
   RetentionStatus,
-} from '../../model/kv-history.ts'
+} from '../../model/kv/history.ts'
 import {
   bool,
   bytes,

@@ -1,5 +1,5 @@
 /** Wire structs of the methods that page and count keys (docs/internals/rpc.md). */
-import type { IndexedKeyCount, IndexedKeyPage, KeyCountRequest, KeyPageRequest } from '../../model/kv-page.ts'
+import type { IndexedKeyCount, IndexedKeyPage, KeyCountRequest, KeyPageRequest } from '../../model/kv/page.ts'
 import { bool, int, list, struct, text } from '../schema.ts'
 import { dirEntry } from './kv.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'

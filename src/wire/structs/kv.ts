@@ -1,5 +1,5 @@
 /** Wire structs of the key/value store (docs/internals/rpc.md). */
-import type { DirEntry, KVOp, KVSRequest, TombstoneRequest } from '../../model/kv.ts'
+import type { DirEntry, KVOp, KVSRequest, TombstoneRequest } from '../../model/kv/kv.ts'
 import type { Reader } from '../msgpack/msgpack.ts'
 import {
   bool,

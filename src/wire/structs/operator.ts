@@ -1,5 +1,5 @@
 /** Wire structs of the operator methods (docs/internals/rpc.md). */
-import type { BackupRecords } from '../../model/backup.ts'
+import type { BackupRecords } from '../../model/cluster/backup.ts'
 import type {
   AutopilotServer,
   AutopilotState,
@@ -12,7 +12,7 @@ import type {
   TransferLeaderRequest,
   Usage,
   UsageRequest,
-} from '../../model/operator.ts'
+} from '../../model/cluster/operator.ts'
 import { time, ZERO_TIME } from '../go-time.ts'
 import {
   bool,

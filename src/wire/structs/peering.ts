@@ -2,6 +2,8 @@
  * Wire format of stored peerings and resources. In the Raft log they are protobuf after the command type; in a
  * snapshot, protobuf inside a byte string.
  */
+
+import type { Resource, ResourceId, ResourceRequest } from '../../model/cluster/resource.ts'
 import type {
   Locality,
   Peering,
@@ -12,8 +14,7 @@ import type {
   PeeringWriteRequest,
   RemoteCluster,
   StreamStatus,
-} from '../../model/peering.ts'
-import type { Resource, ResourceId, ResourceRequest } from '../../model/resource.ts'
+} from '../../model/peering/peering.ts'
 import { MsgpackError } from '../msgpack/msgpack.ts'
 import {
   decode,

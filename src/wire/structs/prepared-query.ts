@@ -13,7 +13,7 @@ import type {
   QueryFailoverTarget,
   QueryTemplate,
   ServiceQuery,
-} from '../../model/prepared-query.ts'
+} from '../../model/catalog/prepared-query.ts'
 import {
   bool,
   int,

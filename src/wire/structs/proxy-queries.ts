@@ -1,10 +1,11 @@
 /** Wire structs of the methods from which agents configure proxies and gateways (docs/internals/rpc.md). */
-import type { IndexedResolvedExports, ResolvedExport } from '../../model/exported-services.ts'
+
 import type {
   IndexedExportedServiceList,
   IndexedPeeredServiceList,
   IndexedServiceList,
-} from '../../model/proxy-queries.ts'
+} from '../../model/mesh/proxy-queries.ts'
+import type { IndexedResolvedExports, ResolvedExport } from '../../model/peering/exported-services.ts'
 import { list, map, struct, text } from '../schema.ts'
 import { type Consistency, QUERY_META } from './query.ts'
 import { peeredServiceName } from './virtual-ip.ts'

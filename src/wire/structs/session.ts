@@ -1,5 +1,5 @@
 /** Wire structs of sessions (docs/internals/rpc.md). */
-import type { Session, SessionRequest } from '../../model/session.ts'
+import type { Session, SessionRequest } from '../../model/kv/session.ts'
 import { int, list, openStruct, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 
 const serviceCheck = openStruct<{ ID: string; Namespace: string }>({ ID: text, Namespace: text })

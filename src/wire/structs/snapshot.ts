@@ -1,6 +1,7 @@
 /** The request and response of the snapshot protocol (docs/internals/rpc.md). */
+
+import type { SnapshotRequest } from '../../model/cluster/snapshot.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import type { SnapshotRequest } from '../../model/snapshot.ts'
 import { bool, int, struct, text } from '../schema.ts'
 import { type Consistency, QUERY_META, TO_DATACENTER } from './query.ts'
 

@@ -1,5 +1,5 @@
 /** Wire structs of system metadata (docs/internals/consul-versions.md). */
-import type { SystemMetadata, SystemMetadataRequest } from '../../model/system-metadata.ts'
+import type { SystemMetadata, SystemMetadataRequest } from '../../model/cluster/system-metadata.ts'
 import { openStruct, pointer, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 
 export const systemMetadata = openStruct<SystemMetadata>({ ...RAFT_INDEX, Key: text, Value: text })

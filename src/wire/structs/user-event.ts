@@ -2,7 +2,7 @@
  * The payload of Consul's user events. It uses short field names, omits empty fields, and is Consul's only MessagePack
  * message that encodes strings and bytes as different types (docs/internals/serf.md).
  */
-import type { UserEvent } from '../../model/event.ts'
+import type { UserEvent } from '../../model/cluster/event.ts'
 import { Reader, Writer } from '../msgpack/msgpack.ts'
 import { bytes, int, struct, text } from '../schema.ts'
 

@@ -6,7 +6,7 @@ import type {
   FreeVirtualIp,
   ServiceVirtualIp,
   VirtualIpRequest,
-} from '../../model/virtual-ip.ts'
+} from '../../model/mesh/virtual-ip.ts'
 import { bool, bytes, type Codec, list, openStruct, RAFT_INDEX, sparse, struct, text } from '../schema.ts'
 import { QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 

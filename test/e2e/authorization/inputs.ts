@@ -3,10 +3,10 @@
  * stored rows.
  */
 import type { Random } from '../../../src/base/random.ts'
-import { NO_SERVICE, type NodeService, type RegisterRequest } from '../../../src/model/catalog.ts'
+import { NO_SERVICE, type NodeService, type RegisterRequest } from '../../../src/model/catalog/catalog.ts'
+import { NO_QUERY, type PreparedQuery } from '../../../src/model/catalog/prepared-query.ts'
 import { type ConfigEntry, completeEntry } from '../../../src/model/config-entries/config-entry.ts'
-import { type Intention, NO_INTENTION } from '../../../src/model/intention.ts'
-import { NO_QUERY, type PreparedQuery } from '../../../src/model/prepared-query.ts'
+import { type Intention, NO_INTENTION } from '../../../src/model/mesh/intention.ts'
 import type { TxnOp } from '../../../src/model/txn.ts'
 import { aCheck, anEntry, aService, aSession } from '../../support/cluster.ts'
 

@@ -1,8 +1,8 @@
 /** Attempts to replace or delete rows without permission, against a default-deny agent. */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, suite, test } from 'node:test'
-import { NO_INTENTION } from '../../../src/model/intention.ts'
-import { NO_QUERY } from '../../../src/model/prepared-query.ts'
+import { NO_QUERY } from '../../../src/model/catalog/prepared-query.ts'
+import { NO_INTENTION } from '../../../src/model/mesh/intention.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
 import { aCheck, aService } from '../../support/cluster.ts'

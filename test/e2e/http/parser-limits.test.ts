@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import { parseHcl } from '../../../src/base/hcl/hcl.ts'
 import { parseRules } from '../../../src/core/acl/rules.ts'
 import { readCsr } from '../../../src/host/x509/csr.ts'
-import { findDuplicate } from '../../../src/model/meta-rules.ts'
+import { findDuplicate } from '../../../src/model/catalog/meta-rules.ts'
 
 test('a 5 MB junk CSR is rejected by its length', async () => {
   const junk = `-----BEGIN CERTIFICATE REQUEST-----\n${'A'.repeat(5 << 20)}\n-----END CERTIFICATE REQUEST-----\n`

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
-import { noArchive } from '../../../src/model/snapshot.ts'
+import { noArchive } from '../../../src/model/cluster/snapshot.ts'
 import { anEntry } from '../../support/cluster.ts'
 import { type Cluster, type Member, startCluster } from '../../support/servers.ts'
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
-import type { CaConfiguration, IndexedCaRoots, IssuedCert } from '../../../src/model/connect-ca.ts'
+import type { CaConfiguration, IndexedCaRoots, IssuedCert } from '../../../src/model/mesh/connect-ca.ts'
 import { awsEnvironment, TEST_KEYS } from '../../support/aws.ts'
 import { startPrivateCa } from '../../support/aws-pca.ts'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'

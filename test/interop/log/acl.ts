@@ -7,9 +7,9 @@ import {
   type AclToken,
   ANONYMOUS_TOKEN_ID,
   MANAGEMENT_POLICY_ID,
-} from '../../../src/model/acl.ts'
-import { policyHash, roleHash, tokenHash } from '../../../src/model/acl-hash.ts'
-import { BUILTIN_POLICIES } from '../../../src/model/acl-policies.ts'
+} from '../../../src/model/acl/acl.ts'
+import { policyHash, roleHash, tokenHash } from '../../../src/model/acl/hash.ts'
+import { BUILTIN_POLICIES } from '../../../src/model/acl/policies.ts'
 import type { Command } from '../../../src/model/command.ts'
 import { ACCESSORS, type CommandGenerator, METHODS, POLICIES, ROLES, RULES, SECRETS, SERVICES } from './fixture.ts'
 

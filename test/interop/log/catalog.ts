@@ -7,9 +7,9 @@ import {
   type Node,
   type NodeService,
   type ServiceKind,
-} from '../../../src/model/catalog.ts'
+} from '../../../src/model/catalog/catalog.ts'
+import { type HealthCheck, NO_CHECK, NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import type { Command } from '../../../src/model/command.ts'
-import { type HealthCheck, NO_CHECK, NO_DEFINITION } from '../../../src/model/health.ts'
 import type { Imported } from '../../../src/model/query.ts'
 import { CHECKS, type CommandGenerator, GATEWAYS, NODE_IDS, NODES, PEERS, SERVICES } from './fixture.ts'
 

@@ -1,8 +1,9 @@
 /** Generates random commands for keys, sessions, prepared queries and transactions. */
+
+import { NO_QUERY, TEMPLATE_TYPE } from '../../../src/model/catalog/prepared-query.ts'
 import type { Command } from '../../../src/model/command.ts'
-import type { DirEntry, KVOp } from '../../../src/model/kv.ts'
-import { NO_QUERY, TEMPLATE_TYPE } from '../../../src/model/prepared-query.ts'
-import { NO_SESSION } from '../../../src/model/session.ts'
+import type { DirEntry, KVOp } from '../../../src/model/kv/kv.ts'
+import { NO_SESSION } from '../../../src/model/kv/session.ts'
 import type { TxnKVVerb, TxnOp } from '../../../src/model/txn.ts'
 import { check, node, service } from './catalog.ts'
 import { CHECKS, type CommandGenerator, NODES, QUERIES, SERVICES, SESSIONS } from './fixture.ts'

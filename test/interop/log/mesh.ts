@@ -2,9 +2,9 @@
 
 import { sourceOf } from '../../../src/core/store/mesh/service-intentions.ts'
 import type { Command } from '../../../src/model/command.ts'
-import type { CaRoot } from '../../../src/model/connect-ca.ts'
-import { type Intention, NO_INTENTION } from '../../../src/model/intention.ts'
-import { precedenceOf } from '../../../src/model/intention-rules.ts'
+import type { CaRoot } from '../../../src/model/mesh/connect-ca.ts'
+import { type Intention, NO_INTENTION } from '../../../src/model/mesh/intention.ts'
+import { precedenceOf } from '../../../src/model/mesh/intention-rules.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import { type CommandGenerator, INTENTIONS, SERVICES } from './fixture.ts'
 

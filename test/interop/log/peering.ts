@@ -1,6 +1,11 @@
 /** Generates random peering and resource commands. */
 import type { Command } from '../../../src/model/command.ts'
-import { DELETING, type Peering, type PeeringSecretsRequest, type ProtoTime } from '../../../src/model/peering.ts'
+import {
+  DELETING,
+  type Peering,
+  type PeeringSecretsRequest,
+  type ProtoTime,
+} from '../../../src/model/peering/peering.ts'
 import { type CommandGenerator, PEERS } from './fixture.ts'
 
 const id = (kind: string, n: number) => `${kind.repeat(8)}-0000-4000-8000-${String(n).padStart(12, '0')}`

@@ -1,7 +1,7 @@
 /** Random arguments for every read method, and the tokens that make the reads. */
 import { type Authorizer, allowAll } from '../../../src/core/acl/authorizer.ts'
 import { makeCompiler } from '../../../src/core/acl/compile.ts'
-import type { AclPolicy } from '../../../src/model/acl.ts'
+import type { AclPolicy } from '../../../src/model/acl/acl.ts'
 import { CONFIG_KINDS } from '../../../src/model/config-entries/config-entry.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import * as names from '../../interop/log/fixture.ts'

@@ -5,9 +5,14 @@ import { Subscriber } from '../../../src/agent/subscribe/subscriber.ts'
 import { makeTopicPublisher } from '../../../src/agent/subscribe/topic-publisher.ts'
 import { View } from '../../../src/agent/subscribe/view.ts'
 import type { Authorizer } from '../../../src/core/acl/authorizer.ts'
+import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'
+import {
+  ENTRY_TOPICS,
+  SERVICE_HEALTH,
+  SERVICE_HEALTH_CONNECT,
+  SERVICE_LIST,
+} from '../../../src/model/catalog/subscribe.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
-import type { CheckServiceNode } from '../../../src/model/health-methods.ts'
-import { ENTRY_TOPICS, SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, SERVICE_LIST } from '../../../src/model/subscribe.ts'
 import { makeUnframe } from '../../../src/wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../../src/wire/grpc/subscribe.ts'
 import { decode, message, messages, optional, text, uint } from '../../../src/wire/protobuf/protobuf.ts'

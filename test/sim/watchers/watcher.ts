@@ -7,7 +7,7 @@ import type { Change, IndexName, ReadTxn, TableName } from '../../../src/core/st
 import { INDEX_TABLES, TABLE_NAMES } from '../../../src/core/store/engine/tables.ts'
 import type { Store, WatchSet } from '../../../src/core/store/store.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
-import type { IndexedKeyChanges } from '../../../src/model/kv-history.ts'
+import type { IndexedKeyChanges } from '../../../src/model/kv/history.ts'
 import type { QueryMeta } from '../../../src/model/query.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import { seededRandom } from '../../../src/base/random.ts'
-import { NO_SERVICE } from '../../../src/model/catalog.ts'
+import { NO_SERVICE } from '../../../src/model/catalog/catalog.ts'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { type Agent, startTestAgent } from '../../../src/testing.ts'
 import {

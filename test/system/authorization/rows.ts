@@ -1,7 +1,7 @@
 /** The rows of a world as the management token sees them, each with the permission that writing it needs. */
 import { fold } from '../../../src/core/store/engine/tables.ts'
-import type { NodeService } from '../../../src/model/catalog.ts'
-import type { HealthCheck } from '../../../src/model/health.ts'
+import type { NodeService } from '../../../src/model/catalog/catalog.ts'
+import type { HealthCheck } from '../../../src/model/catalog/health.ts'
 import { LOCAL } from '../../e2e/authorization/inputs.ts'
 import type { World } from './fixture.ts'
 import type { Rules } from './rules.ts'

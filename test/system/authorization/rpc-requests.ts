@@ -1,7 +1,7 @@
 /** A generator for each method of the method table. */
 
-import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl.ts'
-import { NO_PEERING } from '../../../src/model/peering.ts'
+import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../src/model/acl/acl.ts'
+import { NO_PEERING } from '../../../src/model/peering/peering.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { ZERO_TIME } from '../../../src/model/time.ts'
 import type { TxnOp } from '../../../src/model/txn.ts'

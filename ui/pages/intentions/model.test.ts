@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Intention } from '../../../src/api/index.ts'
-import { precedenceOf as serverPrecedence } from '../../../src/model/intention-rules.ts'
+import { precedenceOf as serverPrecedence } from '../../../src/model/mesh/intention-rules.ts'
 import fc from '../../../test/support/fast-check.ts'
 import { concerns, fallbackOf, findById, idOf, type Pair, parseId, precedenceOf } from './model.ts'
 

@@ -1,7 +1,7 @@
 /** Unfolds a compiled discovery chain into the tree that the routing graph draws. */
 import type { DiscoveryChain } from '../../../src/api/index.ts'
 import type { RouteDestination } from '../../../src/model/config-entries/routing.ts'
-import type { DiscoveryTarget } from '../../../src/model/discovery-chain.ts'
+import type { DiscoveryTarget } from '../../../src/model/mesh/discovery-chain.ts'
 import type { RequestMatch } from './request-match.ts'
 
 export type Step = Router | Splitter | Resolver

@@ -1,5 +1,5 @@
 /** Configuration keys: scheduled backups on servers. The block is laid out like that of `consul snapshot agent`. */
-import { SNAPSHOT_SERVICE } from '../../../model/backup.ts'
+import { SNAPSHOT_SERVICE } from '../../../model/cluster/backup.ts'
 import { type Shape, struct } from '../shapes.ts'
 import { duration, integer, ofType, string } from './key.ts'
 

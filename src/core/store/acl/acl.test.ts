@@ -1,8 +1,8 @@
 /** Tests the effects of ACL commands on rows and table indexes, and their validation. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { AclToken, AclTokenBatchSetRequest } from '../../../model/acl.ts'
-import { MANAGEMENT_RULES, OLDER_MANAGEMENT_RULES } from '../../../model/acl-policies.ts'
+import type { AclToken, AclTokenBatchSetRequest } from '../../../model/acl/acl.ts'
+import { MANAGEMENT_RULES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
 import type { Command } from '../../../model/command.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { makeStore } from '../store.ts'

@@ -21,9 +21,9 @@ import {
   type LegacyAcl,
   type LegacyAclRequest,
   MANAGEMENT_POLICY_ID,
-} from '../../../model/acl.ts'
-import { tokenHash } from '../../../model/acl-hash.ts'
-import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl-policies.ts'
+} from '../../../model/acl/acl.ts'
+import { tokenHash } from '../../../model/acl/hash.ts'
+import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
 import type { Result } from '../../../model/command.ts'
 import { ConsulError, ERRORS } from '../../../model/errors.ts'
 import { ZERO_TIME } from '../../../model/time.ts'

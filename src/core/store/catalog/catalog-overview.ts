@@ -1,5 +1,5 @@
 /** Counts all nodes, services and checks by health status. Source: Consul's agent/consul/server_overview.go. */
-import type { CatalogSummary, HealthSummary } from '../../../model/internal.ts'
+import type { CatalogSummary, HealthSummary } from '../../../model/catalog/internal.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodePrefix, nodeServicePrefix } from '../engine/tables.ts'

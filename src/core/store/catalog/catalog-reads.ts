@@ -15,9 +15,9 @@ import type {
   NodeService,
   ServiceNode,
   ServiceRow,
-} from '../../../model/catalog.ts'
+} from '../../../model/catalog/catalog.ts'
+import { SERVICE_NODE_COLUMNS } from '../../../model/catalog/service.ts'
 import type { Found } from '../../../model/query.ts'
-import { SERVICE_NODE_COLUMNS } from '../../../model/service.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows, SliceCounter, type Slices } from '../engine/slices.ts'
 import { nodeKey, nodePrefix, serviceNamePrefix, tableIndexKey } from '../engine/tables.ts'

@@ -13,7 +13,7 @@ import {
   type TestCluster,
 } from '../../../../test/support/cluster.ts'
 import fc from '../../../../test/support/fast-check.ts'
-import type { NodeService, RegisterRequest } from '../../../model/catalog.ts'
+import type { NodeService, RegisterRequest } from '../../../model/catalog/catalog.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { checkKey, nodeKey, serviceKey, sessionKey } from '../engine/tables.ts'
 import { checkServiceNodes } from './health-reads.ts'

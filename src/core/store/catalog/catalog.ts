@@ -8,11 +8,11 @@
 
 import type { Index } from '../../../base/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
-import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../../model/catalog.ts'
+import type { DeregisterRequest, Node, NodeService, RegisterRequest } from '../../../model/catalog/catalog.ts'
+import { SERF_HEALTH } from '../../../model/catalog/health.ts'
+import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
 import type { Result } from '../../../model/command.ts'
-import { SERF_HEALTH } from '../../../model/health.ts'
 import type { Imported } from '../../../model/query.ts'
-import { withDefaultPort } from '../../../model/service-ports.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { deleteTableIndex, raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import {

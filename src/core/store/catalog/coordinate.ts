@@ -1,8 +1,8 @@
 /** Applies batches of network coordinates and reads them. Source: Consul's agent/consul/state/coordinate.go. */
 
 import type { Index } from '../../../base/units.ts'
+import type { Coordinate, IndexedCoordinates, NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { Result } from '../../../model/command.ts'
-import type { Coordinate, IndexedCoordinates, NodeCoordinate } from '../../../model/coordinate.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'

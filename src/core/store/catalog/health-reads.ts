@@ -3,9 +3,13 @@
  * checks. Rows are returned as stored; indexes follow docs/internals/fsm-and-snapshots.md.
  */
 import type { Index } from '../../../base/units.ts'
-import type { Node, ServiceRow } from '../../../model/catalog.ts'
-import type { HealthCheck } from '../../../model/health.ts'
-import type { CheckServiceNode, IndexedCheckServiceNodes, IndexedHealthChecks } from '../../../model/health-methods.ts'
+import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import type {
+  CheckServiceNode,
+  IndexedCheckServiceNodes,
+  IndexedHealthChecks,
+} from '../../../model/catalog/health-methods.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows, type Slices } from '../engine/slices.ts'

@@ -4,17 +4,17 @@ import { suite, test } from 'node:test'
 import { aCheck, aRegistration, aService, makeCluster, type TestCluster } from '../../../../test/support/cluster.ts'
 import fc from '../../../../test/support/fast-check.ts'
 import { type Random, seededRandom } from '../../../base/random.ts'
-import type { NodeService } from '../../../model/catalog.ts'
-import { completeEntry } from '../../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../../model/errors.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
+import type { NodeService } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import {
   DEREGISTER,
   type HealthTopic,
   SERVICE_HEALTH,
   SERVICE_HEALTH_CONNECT,
   type ServiceHealthUpdate,
-} from '../../../model/subscribe.ts'
+} from '../../../model/catalog/subscribe.ts'
+import { completeEntry } from '../../../model/config-entries/config-entry.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { Change, ReadTxn } from '../engine/rows.ts'
 import {
   type DeferredNode,

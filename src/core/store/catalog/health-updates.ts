@@ -4,11 +4,9 @@
  * agent/consul/state/catalog_events.go.
  */
 import type { Index } from '../../../base/units.ts'
-import type { Node, NodeService, ServiceRow } from '../../../model/catalog.ts'
-import type { GatewayService } from '../../../model/gateway.ts'
-import type { HealthCheck } from '../../../model/health.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
-import type { Imported } from '../../../model/query.ts'
+import type { Node, NodeService, ServiceRow } from '../../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import {
   DEREGISTER,
   type HealthTopic,
@@ -16,7 +14,9 @@ import {
   SERVICE_HEALTH,
   SERVICE_HEALTH_CONNECT,
   type ServiceHealthUpdate,
-} from '../../../model/subscribe.ts'
+} from '../../../model/catalog/subscribe.ts'
+import type { GatewayService } from '../../../model/mesh/gateway.ts'
+import type { Imported } from '../../../model/query.ts'
 import type { ReadTxn, TableName } from '../engine/rows.ts'
 import { destinationOf, fold, nodeKey, serviceKey, serviceNamePrefix } from '../engine/tables.ts'
 import { connectRows } from '../mesh/connect-reads.ts'

@@ -5,7 +5,7 @@
  */
 
 import type { Index } from '../../../base/units.ts'
-import type { HealthCheck } from '../../../model/health.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { checkKey, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'

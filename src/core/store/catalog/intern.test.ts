@@ -1,7 +1,7 @@
 /** Catalog rows share equal values, and are otherwise stored as given. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { NodeService } from '../../../model/catalog.ts'
+import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { sampleCheck, sampleService } from '../testing/samples.ts'
 import { RowInterner } from './intern.ts'
 

@@ -3,8 +3,14 @@
  * check definition), repeated names, tags and metadata for each row. At 100,000 instances these are two thirds of the memory and of the
  * garbage collector's work, so the engine stores equal rows built from shared values.
  */
-import { type ConnectProxyConfig, NO_CONNECT, NO_PROXY, type ServiceRow, type Weights } from '../../../model/catalog.ts'
-import { type HealthCheck, NO_DEFINITION } from '../../../model/health.ts'
+import {
+  type ConnectProxyConfig,
+  NO_CONNECT,
+  NO_PROXY,
+  type ServiceRow,
+  type Weights,
+} from '../../../model/catalog/catalog.ts'
+import { type HealthCheck, NO_DEFINITION } from '../../../model/catalog/health.ts'
 
 const DEFAULT_WEIGHTS: Weights = { Passing: 1, Warning: 1 }
 

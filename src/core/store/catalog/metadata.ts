@@ -3,7 +3,7 @@
  * result. Source: Consul's agent/structs, `ValidateServiceMetadata`.
  */
 import { bytesFromText, isAscii } from '../../../base/text.ts'
-import type { ServiceKind } from '../../../model/catalog.ts'
+import type { ServiceKind } from '../../../model/catalog/catalog.ts'
 
 const PAIRS_MAX = 64
 const KEY_BYTES_MAX = 128

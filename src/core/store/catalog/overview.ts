@@ -2,9 +2,9 @@
  * Bulk reads for the web UI: nodes with their services and checks, and all service instances. Source: Consul's
  * agent/consul/state/catalog.go.
  */
-import type { Node, ServiceKind, ServiceRow } from '../../../model/catalog.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
-import type { IndexedInstances, IndexedNodeDump, NodeInfo } from '../../../model/internal.ts'
+import type { Node, ServiceKind, ServiceRow } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import type { IndexedInstances, IndexedNodeDump, NodeInfo } from '../../../model/catalog/internal.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'

@@ -5,7 +5,7 @@
  * (same.ts). So such a registration is logged as a transaction that first writes the row with a difference
  * that they do notice. Readers see only the final row.
  */
-import type { RegisterRequest } from '../../../model/catalog.ts'
+import type { RegisterRequest } from '../../../model/catalog/catalog.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { nodeKey, serviceKey } from '../engine/tables.ts'

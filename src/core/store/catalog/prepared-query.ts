@@ -6,9 +6,13 @@
 
 import { quoteGo } from '../../../base/go-flags.ts'
 import type { Index } from '../../../base/units.ts'
+import type {
+  IndexedPreparedQueries,
+  PreparedQuery,
+  PreparedQueryRequest,
+} from '../../../model/catalog/prepared-query.ts'
 import type { Result } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { IndexedPreparedQueries, PreparedQuery, PreparedQueryRequest } from '../../../model/prepared-query.ts'
 import type { Found, QuerySource } from '../../../model/query.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'

@@ -1,7 +1,7 @@
 /** Tests template evaluation. The expected values were recorded from Consul 1.8.7. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { PreparedQuery } from '../../../model/prepared-query.ts'
+import type { PreparedQuery } from '../../../model/catalog/prepared-query.ts'
 import { sampleQuery } from '../testing/samples.ts'
 import { compileTemplate, renderTemplate } from './query-template.ts'
 

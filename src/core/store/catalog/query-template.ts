@@ -12,7 +12,7 @@ import {
   MatchMeter,
   PATTERN_LENGTH_MAX,
 } from '../../../base/go-regexp-budget.ts'
-import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/prepared-query.ts'
+import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/catalog/prepared-query.ts'
 import type { QuerySource } from '../../../model/query.ts'
 import { type Expression, evaluateHil, HilError, parseHil } from '../../hil/hil.ts'
 

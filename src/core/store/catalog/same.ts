@@ -7,11 +7,11 @@
  */
 
 import { deepEqual } from '../../../base/deep-equal.ts'
-import type { Node, NodeService, RegisterRequest, Weights } from '../../../model/catalog.ts'
+import type { Node, NodeService, RegisterRequest, Weights } from '../../../model/catalog/catalog.ts'
+import { type HealthCheck, healthCheck } from '../../../model/catalog/health.ts'
+import { node as nodeStruct } from '../../../model/catalog/node.ts'
+import { SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
 import { type Covers, equalityOf, omit } from '../../../model/field-tables.ts'
-import { type HealthCheck, healthCheck } from '../../../model/health.ts'
-import { node as nodeStruct } from '../../../model/node.ts'
-import { SERVICE_SETTINGS } from '../../../model/service.ts'
 import { nodeKey } from '../engine/tables.ts'
 
 export { deepEqual }

@@ -4,7 +4,7 @@
  */
 
 import type { Index } from '../../../base/units.ts'
-import type { NodeService, ServiceKind } from '../../../model/catalog.ts'
+import type { NodeService, ServiceKind } from '../../../model/catalog/catalog.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'
 import { readIndex } from '../read-indexes.ts'

@@ -4,8 +4,8 @@
  * per changed row.
  */
 import type { Index, WallMs } from '../../../base/units.ts'
-import type { HealthCheck } from '../../../model/health.ts'
-import type { HealthChange, TimedCheck } from '../../../model/health-history.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import type { HealthChange, TimedCheck } from '../../../model/catalog/health-history.ts'
 import { checkKey, fold } from '../engine/tables.ts'
 import type { Commit } from '../store.ts'
 

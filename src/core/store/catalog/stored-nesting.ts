@@ -2,7 +2,7 @@
  * Finds how deeply a proxy's registration may be nested because of what an earlier version has stored. An agent sends its
  * whole service with every change of a check, and merges the central defaults into it.
  */
-import type { RegisterRequest } from '../../../model/catalog.ts'
+import type { RegisterRequest } from '../../../model/catalog/catalog.ts'
 import {
   PROXY_CONFIG_GLOBAL,
   type ProxyDefaults,

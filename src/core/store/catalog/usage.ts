@@ -2,7 +2,7 @@
  * Computes catalog usage counts. Source: Consul's agent/consul/state/usage.go, which maintains them on each write
  * instead.
  */
-import type { ServiceUsage } from '../../../model/operator.ts'
+import type { ServiceUsage } from '../../../model/cluster/operator.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { readIndex } from '../read-indexes.ts'

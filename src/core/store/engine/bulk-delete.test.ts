@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../../test/support/fast-check.ts'
-import type { DirEntry } from '../../../model/kv.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 import type { BulkDeleteLimits } from '../kv/packed-entries.ts'
 import { type Change, makeStore } from '../store.ts'
 import { sampleEntry } from '../testing/samples.ts'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite } from 'node:test'
 import { seededRandom } from '../../../base/random.ts'
-import type { DirEntry } from '../../../model/kv.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 import { sampleEntry, sampleService } from '../testing/samples.ts'
 import { keysOf, putEntries, SESSION, withRows } from './rows.testing.ts'
 import type { Change, ReadTxn, WriteTxn } from './rows.ts'

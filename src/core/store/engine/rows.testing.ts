@@ -1,6 +1,6 @@
 /** Helpers for the storage engine's tests. */
 import { test } from 'node:test'
-import type { DirEntry } from '../../../model/kv.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 import { sampleEntry } from '../testing/samples.ts'
 import { memoryRows } from './memory.ts'
 import type { Rows } from './rows.ts'

@@ -6,9 +6,9 @@
  * \0, which also terminates a name in a prefix: `nodePrefix('a')` does not match rows of node "ab".
  */
 import { byteKey, fold } from '../../../base/text.ts'
-import type { NodeService } from '../../../model/catalog.ts'
-import type { Intention } from '../../../model/intention.ts'
-import type { ResourceId } from '../../../model/resource.ts'
+import type { NodeService } from '../../../model/catalog/catalog.ts'
+import type { ResourceId } from '../../../model/cluster/resource.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import type { Indexes, IndexName, TableName, Tables } from './rows.ts'
 
 export interface IndexSpec<T extends TableName> {

@@ -6,14 +6,14 @@ import { assert } from '../../../base/assert.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Command, Result, Stamp } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { DirEntry } from '../../../model/kv.ts'
 import {
   DEV_RETENTION,
   type KVHistoryCommand,
   type KVRestoreCommand,
   RETENTION_RULES_MAX,
   type RestoreOp,
-} from '../../../model/kv-history.ts'
+} from '../../../model/kv/history.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 import type { Change, ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { drain, SliceCounter, type Slices } from '../engine/slices.ts'
 import { kvKey } from '../engine/tables.ts'

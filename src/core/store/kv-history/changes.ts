@@ -1,7 +1,7 @@
 /** Lists the changes under a prefix in the order of the log, for the change feed. */
 import { textFromByteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
-import type { IndexedKeyChanges, KeyVersion } from '../../../model/kv-history.ts'
+import type { IndexedKeyChanges, KeyVersion } from '../../../model/kv/history.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'

@@ -5,8 +5,8 @@
  * Nothing here can be rolled back, so a command's changes are recorded once it has succeeded.
  */
 import type { Index, WallMs } from '../../../base/units.ts'
-import type { DirEntry } from '../../../model/kv.ts'
-import type { RetentionRule } from '../../../model/kv-history.ts'
+import type { RetentionRule } from '../../../model/kv/history.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
 import { type HistoryRecord, NONE, type Origin } from './packed-records.ts'
 import { isRecording, later, openGap, type Retention, type Rule, ruleFor, withRules } from './retention.ts'

@@ -10,7 +10,7 @@
  */
 import { Arena, classBytesUpTo } from '../../../base/arena.ts'
 import type { Index, WallMs } from '../../../base/units.ts'
-import type { DirEntry } from '../../../model/kv.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
 
 /** When and by whom a change was made. */
 export interface Origin {

@@ -4,7 +4,7 @@
  */
 import { byteKey } from '../../../base/text.ts'
 import type { Index, WallMs } from '../../../base/units.ts'
-import type { HistoryPoint, RetentionRule } from '../../../model/kv-history.ts'
+import type { HistoryPoint, RetentionRule } from '../../../model/kv/history.ts'
 
 /** A point by both index and time. */
 export interface Horizon {

@@ -1,8 +1,8 @@
 /**
- * The last reading of the expiry clock in the log (model/kv-expiry.ts). It is a row of the index table, because every
+ * The last reading of the expiry clock in the log (model/kv/expiry.ts). It is a row of the index table, because every
  * version of Consul restores any row of that table. The row exists only while keys have an expiry.
  */
-import { CLOCK_STOPPED, type ClockMs } from '../../../model/kv-expiry.ts'
+import { CLOCK_STOPPED, type ClockMs } from '../../../model/kv/expiry.ts'
 import type { Change, ReadTxn, Tables, WriteTxn } from '../engine/rows.ts'
 
 export const EXPIRY_CLOCK_KEY = 'proconsul.kv-expiry-clock'

@@ -6,7 +6,7 @@
 import { byteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVSRequest } from '../../../model/kv.ts'
+import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVSRequest } from '../../../model/kv/kv.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'
@@ -125,7 +125,7 @@ export function kvRelease(txn: WriteTxn, index: Index, existing: DirEntry): void
 
 /**
  * Writes the entry unless it is unchanged, in which case no index advances either. The expiry is replaced but is no
- * change, so that the indexes are those of a server without expiry (core/methods/kv-expiry.ts).
+ * change, so that the indexes are those of a server without expiry (core/methods/kv/expiry.ts).
  */
 function store(
   txn: WriteTxn,

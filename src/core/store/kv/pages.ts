@@ -7,8 +7,8 @@
  */
 import { byteKey, textFromByteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
-import type { DirEntry } from '../../../model/kv.ts'
-import type { IndexedKeyCount, IndexedKeyPage, KeyPageRequest, KeyRange } from '../../../model/kv-page.ts'
+import type { DirEntry } from '../../../model/kv/kv.ts'
+import type { IndexedKeyCount, IndexedKeyPage, KeyPageRequest, KeyRange } from '../../../model/kv/page.ts'
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { SliceCounter, type Slices } from '../engine/slices.ts'

@@ -2,7 +2,7 @@
  * The in-memory `tombstones` table. It remembers its latest writes, so that a blocking query that a deletion has woken
  * finds its index without scanning the tombstones of its prefix, of which expiring keys leave many.
  */
-import type { Tombstone } from '../../../model/kv.ts'
+import type { Tombstone } from '../../../model/kv/kv.ts'
 import { ObjectRows, type RowMapSnapshot } from '../engine/row-map.ts'
 import { LatestWrites } from './latest-writes.ts'
 

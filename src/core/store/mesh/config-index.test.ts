@@ -9,8 +9,8 @@ import {
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { type Intention, type IntentionMatchEntry, NO_INTENTION } from '../../../model/intention.ts'
-import { precedenceOf } from '../../../model/intention-rules.ts'
+import { type Intention, type IntentionMatchEntry, NO_INTENTION } from '../../../model/mesh/intention.ts'
+import { precedenceOf } from '../../../model/mesh/intention-rules.ts'
 import { compileChain, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { memoryRows } from '../engine/memory.ts'
 import type { ReadTxn, Rows } from '../engine/rows.ts'

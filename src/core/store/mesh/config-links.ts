@@ -11,8 +11,8 @@ import {
   type ServiceIntentions,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import type { CompiledDiscoveryChain } from '../../../model/discovery-chain.ts'
 import { ConsulError } from '../../../model/errors.ts'
+import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import { type ChainEntries, compileChain } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey } from '../engine/tables.ts'

@@ -2,7 +2,13 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import type { CaConfiguration, CaLeafRequest, CaProviderState, CaRequest, CaRoot } from '../../../model/connect-ca.ts'
+import type {
+  CaConfiguration,
+  CaLeafRequest,
+  CaProviderState,
+  CaRequest,
+  CaRoot,
+} from '../../../model/mesh/connect-ca.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { CA_CONFIG_KEY, exactKey } from '../engine/tables.ts'

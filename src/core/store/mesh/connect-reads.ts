@@ -3,9 +3,14 @@
  * Consul's agent/consul/state/catalog.go, the reads with `connect`.
  */
 import type { Index } from '../../../base/units.ts'
-import type { IndexedServiceNodes, ServiceRow } from '../../../model/catalog.ts'
-import type { GatewayService, IndexedGatewayServices, IndexedServiceDump, ServiceInfo } from '../../../model/gateway.ts'
-import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../../model/health-methods.ts'
+import type { IndexedServiceNodes, ServiceRow } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../../model/catalog/health-methods.ts'
+import type {
+  GatewayService,
+  IndexedGatewayServices,
+  IndexedServiceDump,
+  ServiceInfo,
+} from '../../../model/mesh/gateway.ts'
 import type { Found } from '../../../model/query.ts'
 import { type MetaFilters, matchesMeta, metaPairs, orNull, serviceNodeOf } from '../catalog/catalog-reads.ts'
 import { checkServiceNodes, instanceOf, instancesOf } from '../catalog/health-reads.ts'

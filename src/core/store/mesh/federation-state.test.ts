@@ -1,7 +1,7 @@
 /** Tests federation states, which a Consul leader writes soon after its election. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { FederationState } from '../../../model/federation-state.ts'
+import type { FederationState } from '../../../model/mesh/federation-state.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { makeStore } from '../store.ts'
 

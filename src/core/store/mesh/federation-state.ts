@@ -5,7 +5,7 @@
 
 import type { Index } from '../../../base/units.ts'
 import type { Result } from '../../../model/command.ts'
-import type { FederationState, FederationStateRequest } from '../../../model/federation-state.ts'
+import type { FederationState, FederationStateRequest } from '../../../model/mesh/federation-state.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold } from '../engine/tables.ts'

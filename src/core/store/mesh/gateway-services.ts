@@ -5,14 +5,14 @@
  */
 
 import type { Index } from '../../../base/units.ts'
-import type { NodeService } from '../../../model/catalog.ts'
+import type { NodeService } from '../../../model/catalog/catalog.ts'
 import {
   type IngressGateway,
   type ServiceDefaults,
   type TerminatingGateway,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import type { GatewayService } from '../../../model/gateway.ts'
+import type { GatewayService } from '../../../model/mesh/gateway.ts'
 import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex } from '../engine/table-indexes.ts'

@@ -4,7 +4,7 @@
  */
 import type { Index } from '../../../base/units.ts'
 import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
-import type { Intention } from '../../../model/intention.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import type { Slices } from '../engine/slices.ts'
 import { fold } from '../engine/tables.ts'

@@ -2,6 +2,7 @@
 
 import { byteKey } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
+import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/cluster/system-metadata.ts'
 import type { Result } from '../../../model/command.ts'
 import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
 import type {
@@ -11,9 +12,8 @@ import type {
   IntentionQueryExact,
   IntentionQueryMatch,
   IntentionRequest,
-} from '../../../model/intention.ts'
-import { precedenceOf } from '../../../model/intention-rules.ts'
-import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'
+} from '../../../model/mesh/intention.ts'
+import { precedenceOf } from '../../../model/mesh/intention-rules.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, fold, intentionEndPrefix, intentionEndsPrefix } from '../engine/tables.ts'
@@ -59,7 +59,7 @@ function applyMutation(txn: WriteTxn, index: Index, Op: IntentionRequest['Op'], 
 
 /**
  * The error for a legacy row change to a destination that has a config entry. The leader proposes such changes as
- * config entry writes instead (core/methods/intention.ts).
+ * config entry writes instead (core/methods/mesh/intention.ts).
  */
 function storedInEntryError(destination: string): string {
   return `intentions to "${destination}" are kept in their service-intentions entry`

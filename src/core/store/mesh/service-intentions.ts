@@ -13,6 +13,7 @@
 import { blake2b256 } from '../../../base/blake2b.ts'
 import { byteKey, bytesFromText } from '../../../base/text.ts'
 import type { Index } from '../../../base/units.ts'
+import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/cluster/system-metadata.ts'
 import type { Result } from '../../../model/command.ts'
 import {
   completeEntry,
@@ -23,8 +24,12 @@ import {
 import { withHash } from '../../../model/config-entries/content-hash.ts'
 import { normalizedSources, serviceIntentionsError } from '../../../model/config-entries/rules-intentions.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { type Intention, type IntentionMutation, type IntentionOp, NO_INTENTION } from '../../../model/intention.ts'
-import { CONFIG_ENTRIES, INTENTION_FORMAT } from '../../../model/system-metadata.ts'
+import {
+  type Intention,
+  type IntentionMutation,
+  type IntentionOp,
+  NO_INTENTION,
+} from '../../../model/mesh/intention.ts'
 import { type GoTime, ZERO_TIME } from '../../../model/time.ts'
 import { deepEqual } from '../catalog/same.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'

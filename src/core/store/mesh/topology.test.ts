@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { NO_SERVICE, type NodeService, type ServiceKind } from '../../../model/catalog.ts'
+import { NO_SERVICE, type NodeService, type ServiceKind } from '../../../model/catalog/catalog.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { drain } from '../engine/slices.ts'
 import { makeStore, type Store } from '../store.ts'

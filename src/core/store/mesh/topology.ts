@@ -3,16 +3,16 @@
  * that can call any other, intentions. Source: Consul's agent/consul/state/catalog.go, `ServiceTopology`.
  */
 import type { Index } from '../../../base/units.ts'
-import type { NodeService, ServiceKind } from '../../../model/catalog.ts'
+import type { NodeService, ServiceKind } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import type { IntentionDecision, ServiceTopology, TopologySource } from '../../../model/catalog/internal.ts'
 import {
   type ApiGateway,
   type BoundApiGateway,
   type IngressGateway,
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
-import type { Intention } from '../../../model/intention.ts'
-import type { IntentionDecision, ServiceTopology, TopologySource } from '../../../model/internal.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import { compileChain, DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { orNull } from '../catalog/catalog-reads.ts'
 import { checkServiceNodes } from '../catalog/health-reads.ts'

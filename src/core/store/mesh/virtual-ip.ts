@@ -4,12 +4,12 @@
  * allocation and reuse must therefore match Consul's exactly. Source: Consul's agent/consul/state/catalog.go.
  */
 import type { Index } from '../../../base/units.ts'
-import type { NodeService } from '../../../model/catalog.ts'
+import type { NodeService } from '../../../model/catalog/catalog.ts'
+import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/cluster/system-metadata.ts'
 import type { Result } from '../../../model/command.ts'
 import type { ConfigEntry, PeeredServiceName, TerminatingGateway } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../model/system-metadata.ts'
-import type { ServiceVirtualIp } from '../../../model/virtual-ip.ts'
+import type { ServiceVirtualIp } from '../../../model/mesh/virtual-ip.ts'
 import { deepEqual } from '../catalog/same.ts'
 import { raiseNodeIndexes, raiseServiceIndexes } from '../catalog/service-indexes.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'

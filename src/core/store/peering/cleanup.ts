@@ -1,9 +1,10 @@
 /** The commands that remove what an ended peering has left. Source: Consul's agent/consul/leader_peering.go. */
+
+import { node } from '../../../model/catalog/node.ts'
+import { NO_SERVICE } from '../../../model/catalog/service.ts'
 import type { Command } from '../../../model/command.ts'
 import { zeroOf } from '../../../model/fields.ts'
-import { node } from '../../../model/node.ts'
-import { type Peering, TERMINATED } from '../../../model/peering.ts'
-import { NO_SERVICE } from '../../../model/service.ts'
+import { type Peering, TERMINATED } from '../../../model/peering/peering.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import { hasCaseMismatchedCheck } from '../catalog/catalog.ts'
 import { NO_OP } from '../catalog/overwrite.ts'

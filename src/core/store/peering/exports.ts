@@ -3,7 +3,7 @@
  */
 import type { Index } from '../../../base/units.ts'
 import { WILDCARD } from '../../../model/config-entries/config-entry.ts'
-import type { PeeringTrustBundle } from '../../../model/peering.ts'
+import type { PeeringTrustBundle } from '../../../model/peering/peering.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import type { Slices } from '../engine/slices.ts'
 import { fold } from '../engine/tables.ts'

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import type { RegisterRequest } from '../../../model/catalog.ts'
+import type { RegisterRequest } from '../../../model/catalog/catalog.ts'
 import { nodes, serviceNodes, services } from '../catalog/catalog-reads.ts'
 import { checkServiceNodes, checksInState } from '../catalog/health-reads.ts'
 import { serviceUsage } from '../catalog/usage.ts'

@@ -17,7 +17,7 @@ import {
   type ProtoTime,
   type RemoteCluster,
   TERMINATED,
-} from '../../../model/peering.ts'
+} from '../../../model/peering/peering.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold } from '../engine/tables.ts'

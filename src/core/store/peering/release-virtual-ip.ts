@@ -3,10 +3,11 @@
  * destination, but Consul frees it only with the last instance of that destination, which may never have had one. All
  * servers must apply the log alike, so the leader frees it with a transaction that adds such an instance and removes it.
  */
+
+import { node } from '../../../model/catalog/node.ts'
+import { NO_SERVICE } from '../../../model/catalog/service.ts'
 import type { Command } from '../../../model/command.ts'
 import { zeroOf } from '../../../model/fields.ts'
-import { node } from '../../../model/node.ts'
-import { NO_SERVICE } from '../../../model/service.ts'
 import type { TxnOp } from '../../../model/txn.ts'
 import { NO_OP } from '../catalog/overwrite.ts'
 

@@ -3,8 +3,8 @@
  * internal/storage, the backends `raft` and `inmem`.
  */
 import type { Index } from '../../../base/units.ts'
+import type { Resource, ResourceId, ResourceRequest } from '../../../model/cluster/resource.ts'
 import type { Result } from '../../../model/command.ts'
-import type { Resource, ResourceId, ResourceRequest } from '../../../model/resource.ts'
 import type { WriteTxn } from '../engine/rows.ts'
 import { resourceKey } from '../engine/tables.ts'
 

@@ -1,9 +1,9 @@
 /** Sample rows for each mesh and ACL table, for tests that store and restore every table. */
-import type { AclLink } from '../../../model/acl.ts'
+import type { AclLink } from '../../../model/acl/acl.ts'
 import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
 import { withDefaults } from '../../../model/fields.ts'
-import { gatewayService } from '../../../model/gateway.ts'
-import { NO_INTENTION } from '../../../model/intention.ts'
+import { gatewayService } from '../../../model/mesh/gateway.ts'
+import { NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
 import type { TableName, Tables } from '../engine/rows.ts'
 

@@ -1,5 +1,5 @@
 /** Sample rows for each peering and resource table, for tests that store and restore every table. */
-import type { ProtoTime } from '../../../model/peering.ts'
+import type { ProtoTime } from '../../../model/peering/peering.ts'
 import type { TableName, Tables } from '../engine/rows.ts'
 
 const ID = 'f4f70477-4f38-be77-e129-d3cde8aecf2a'

@@ -7,7 +7,7 @@
 import type { JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import { pack } from '../../../model/envoy/any.ts'
 import type { Any, Filter, HttpFilter, Permission, Principal } from '../../../model/envoy/types.ts'
-import type { Intention } from '../../../model/intention.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import type { HttpOptions } from '../common/listeners.ts'
 import { adsSource } from '../common/values.ts'
 import { isAtLeast } from '../common/versions.ts'

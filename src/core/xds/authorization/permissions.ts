@@ -1,7 +1,7 @@
 /** Turns the ordered permissions of an intention into one condition, since RBAC rules have no order. */
 import type { IntentionPermission, JwtRequirement } from '../../../model/config-entries/intentions.ts'
 import type { Permission } from '../../../model/envoy/types.ts'
-import type { Intention } from '../../../model/intention.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import { ALWAYS, and, type Match, NEVER, not, or, regexError, UNKNOWN } from './conditions.ts'
 import { headerMatch, headerName, methodMatch } from './headers.ts'
 import { exactPath, pathPrefix, pathRegex, UNSAFE_PATH } from './paths.ts'

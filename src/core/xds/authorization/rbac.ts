@@ -1,6 +1,6 @@
 /** Resolves the precedence of a destination's intentions into Envoy's RBAC policies. */
 import type { Permission, Policy, Principal, RBAC } from '../../../model/envoy/types.ts'
-import type { Intention } from '../../../model/intention.ts'
+import type { Intention } from '../../../model/mesh/intention.ts'
 import type { Callers } from './callers.ts'
 import { ALWAYS, NEVER } from './conditions.ts'
 

@@ -1,5 +1,5 @@
 /** Converts the `AccessLogs` of `proxy-defaults` to Envoy's loggers. The bootstrap uses it too: keep its imports light. */
-import type { AccessLogsConfig } from '../../../model/catalog.ts'
+import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'
 import type { AccessLog, SubstitutionFormatString } from '../../../model/envoy/types.ts'
 
 const DEFAULT_FORMAT = {

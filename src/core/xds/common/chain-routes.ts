@@ -1,7 +1,6 @@
 /** The HTTP routes of a discovery chain: its router's matches, its splits, timeouts, retries and hash policies. */
 import { storedPatternError } from '../../../base/go-regexp.ts'
 import type { HttpMatch, LoadBalancer, RouteDestination } from '../../../model/config-entries/routing.ts'
-import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/discovery-chain.ts'
 import type {
   HeaderMatcher,
   QueryParameterMatcher,
@@ -12,6 +11,7 @@ import type {
   StringMatcher,
   VirtualHost,
 } from '../../../model/envoy/types.ts'
+import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/mesh/discovery-chain.ts'
 import { chainNode, resolverClusterName } from './chain-clusters.ts'
 import { headerMutations, isHeaderText } from './headers.ts'
 import type { Warn } from './settings.ts'

@@ -1,6 +1,6 @@
 /** The keys of `Proxy.Config` and of an upstream's `Config` that affect xDS resources. The results are plain JSON. */
 import type { Millis, Nanos } from '../../../base/units.ts'
-import type { ServiceAddress } from '../../../model/catalog.ts'
+import type { ServiceAddress } from '../../../model/catalog/catalog.ts'
 import { Settings, type Warn } from './settings.ts'
 
 export const CONNECT_TIMEOUT_MS = 5000

@@ -1,6 +1,7 @@
 /** Load assignments: the addresses, health and weights of service instances and gateways. */
+
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Address, ClusterLoadAssignment, LbEndpoint } from '../../../model/envoy/types.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
 import type { CatalogReader } from '../reader.ts'
 import { isIp, socketAddress } from './values.ts'

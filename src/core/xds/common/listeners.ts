@@ -1,6 +1,6 @@
 /** Listeners, listener filters, and the network filters that end a filter chain: TCP proxy and HTTP connection manager. */
 import type { Millis } from '../../../base/units.ts'
-import type { AccessLogsConfig } from '../../../model/catalog.ts'
+import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'
 import type {
   Filter,
   HttpConnectionManager,

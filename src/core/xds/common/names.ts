@@ -1,6 +1,6 @@
 /** The names of clusters and listeners, SNIs and identities. Dashboards and overrides depend on them. */
-import type { Upstream } from '../../../model/catalog.ts'
-import type { CompiledDiscoveryChain, DiscoveryTarget } from '../../../model/discovery-chain.ts'
+import type { Upstream } from '../../../model/catalog/catalog.ts'
+import type { CompiledDiscoveryChain, DiscoveryTarget } from '../../../model/mesh/discovery-chain.ts'
 import { meshIdText } from '../../mesh/ids.ts'
 
 export const LOCAL_APP_CLUSTER = 'local_app'

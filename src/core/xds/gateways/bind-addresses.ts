@@ -1,5 +1,5 @@
 /** The addresses that a gateway of any kind listens on. */
-import type { NodeService, ServiceAddress } from '../../../model/catalog.ts'
+import type { NodeService, ServiceAddress } from '../../../model/catalog/catalog.ts'
 import type { GatewaySettings } from '../common/config.ts'
 import type { Warn } from '../common/settings.ts'
 import { isIp } from '../common/values.ts'

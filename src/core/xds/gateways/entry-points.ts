@@ -1,6 +1,7 @@
 /** What ingress and API gateways share: listeners for clients outside the mesh, and the services behind them. */
-import type { CompiledDiscoveryChain } from '../../../model/discovery-chain.ts'
+
 import type { Filter, Listener, SdsSecretConfig, TransportSocket } from '../../../model/envoy/types.ts'
+import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import {
   addChainClusters,
   type ChainCluster,

@@ -1,6 +1,7 @@
 /** The derivations of a mesh gateway: where it finds other datacenters' gateways, the local servers and services. */
+
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { ClusterLoadAssignment, LbEndpoint } from '../../../model/envoy/types.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import { hostnameEndpoint, loadAssignment } from '../common/endpoints.ts'
 import type { CatalogReader } from '../reader.ts'
 

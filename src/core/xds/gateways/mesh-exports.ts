@@ -3,8 +3,9 @@
  * by SNI. TCP passes through encrypted. For HTTP the gateway terminates TLS, applies the service's routing entries, and
  * tells the service's proxy who called in `x-forwarded-client-cert`.
  */
-import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/discovery-chain.ts'
+
 import type { FilterChain, RouteConfiguration } from '../../../model/envoy/types.ts'
+import type { CompiledDiscoveryChain, DiscoveryNode } from '../../../model/mesh/discovery-chain.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { addChainClusters, type ChainCluster, chainClusters, resolverClusterName } from '../common/chain-clusters.ts'
 import { chainRoutes, routeConfiguration } from '../common/chain-routes.ts'

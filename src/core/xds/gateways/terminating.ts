@@ -5,7 +5,7 @@
 import { NANOS_PER_MS } from '../../../base/units.ts'
 import type { ServiceResolver } from '../../../model/config-entries/config-entry.ts'
 import type { Cluster, FilterChain, LbEndpoint, RouteAction, TransportSocket } from '../../../model/envoy/types.ts'
-import type { GatewayService } from '../../../model/gateway.ts'
+import type { GatewayService } from '../../../model/mesh/gateway.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { forwardedIdentity, httpAuthorization, networkAuthorization } from '../authorization/inbound.ts'
 import { hashPolicies, routeConfiguration } from '../common/chain-routes.ts'

@@ -3,8 +3,8 @@
  * SNI, identities and protocol to use. The peer chooses all of these, so none is used unchecked.
  */
 import type { Millis } from '../../../base/units.ts'
-import type { CompiledDiscoveryChain } from '../../../model/discovery-chain.ts'
 import type { Cluster, LbEndpoint } from '../../../model/envoy/types.ts'
+import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { edsDiscovery, hostnameDiscovery, NO_PANIC } from '../common/clusters.ts'
 import { hostnameEndpoint, type ServiceEndpoints } from '../common/endpoints.ts'

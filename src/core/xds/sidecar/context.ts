@@ -1,6 +1,6 @@
 /** What the parts of the sidecar generator pass to each other. */
 import type { Millis } from '../../../base/units.ts'
-import type { AccessLogsConfig } from '../../../model/catalog.ts'
+import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'
 import type { ProxySettings } from '../common/config.ts'
 import type { Tracing } from '../common/listeners.ts'
 import type { ProxyConfig, ProxyInput } from '../proxy.ts'

@@ -1,5 +1,5 @@
 /** Paths and checks of the application that callers outside the mesh reach without TLS and intentions. */
-import type { ExposePath } from '../../../model/catalog.ts'
+import type { ExposePath } from '../../../model/catalog/catalog.ts'
 import type { CidrRange, Listener } from '../../../model/envoy/types.ts'
 import { baseListener, httpConnectionManager } from '../common/listeners.ts'
 import { hostRange, isHttp2, isIp } from '../common/values.ts'

@@ -1,6 +1,7 @@
 /** The outbound listener of a transparent proxy, which finds a connection's upstream by its original destination. */
+
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Cluster, Filter, FilterChain, ListenerFilter } from '../../../model/envoy/types.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import { bestAddress } from '../../mesh/best-address.ts'
 import { addChainClusters } from '../common/chain-clusters.ts'
 import { CONNECT_TIMEOUT_MS } from '../common/config.ts'

@@ -4,7 +4,8 @@
  */
 import { messageOf } from '../../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../../base/units.ts'
-import type { Upstream } from '../../../model/catalog.ts'
+import type { Upstream } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type {
   Cluster,
   ClusterLoadAssignment,
@@ -13,7 +14,6 @@ import type {
   Route,
   RouteConfiguration,
 } from '../../../model/envoy/types.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
 import { isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import { type ChainCluster, chainClusters, peerCluster, resolverClusterName } from '../common/chain-clusters.ts'
 import { chainRoutes, routeConfiguration } from '../common/chain-routes.ts'

@@ -1,6 +1,6 @@
 /** Decodes the JSON bodies of `/v1/acl/…` into tokens, policies, roles, binding rules and auth methods. */
 
-import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl.ts'
+import type { AclAuthMethod, AclBindingRule, AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import {
   aclAuthMethod,
   aclBindingRule,
@@ -11,8 +11,8 @@ import {
   aclServiceIdentity,
   aclTemplateVariables,
   aclToken,
-} from '../../../model/acl.ts'
-import type { AclAuthorization } from '../../../model/acl-methods.ts'
+} from '../../../model/acl/acl.ts'
+import type { AclAuthorization } from '../../../model/acl/methods.ts'
 import { type BodyLimits, DOCUMENT_LIMITS, LONG_TEXT_LIMITS } from '../../../model/request-limits.ts'
 import { type GoTime, isZeroTime } from '../../../model/time.ts'
 import { type Decode, list, struct, text, time } from '../../../wire/json/decode.ts'

@@ -4,13 +4,13 @@
  */
 
 import { NANOS_PER_SECOND } from '../../../base/units.ts'
-import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog.ts'
-import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/health.ts'
-import { locality as localityStruct } from '../../../model/node.ts'
+import type { DeregisterRequest, RegisterRequest } from '../../../model/catalog/catalog.ts'
+import { healthCheckDefinition, healthCheck as healthCheckStruct, SERF_HEALTH } from '../../../model/catalog/health.ts'
+import { locality as localityStruct } from '../../../model/catalog/node.ts'
+import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/catalog/service.ts'
+import type { Session } from '../../../model/kv/session.ts'
 import type { RaftIndex } from '../../../model/query.ts'
 import type { BodyLimits } from '../../../model/request-limits.ts'
-import { nodeService as nodeServiceStruct, serviceConnect } from '../../../model/service.ts'
-import type { Session } from '../../../model/session.ts'
 import {
   bool,
   type Decode,

@@ -1,6 +1,7 @@
 /** Decodes the bodies of `/v1/config` and `/v1/discovery-chain` from weakly typed JSON. */
 
-import type { MeshGatewayConfig } from '../../../model/catalog.ts'
+import type { MeshGatewayConfig } from '../../../model/catalog/catalog.ts'
+import { formatMultiError } from '../../../model/catalog/service-rules.ts'
 import { meshGateway } from '../../../model/config-entries/common.ts'
 import {
   CONFIG_KINDS,
@@ -9,7 +10,6 @@ import {
   isConfigKind,
 } from '../../../model/config-entries/config-entry.ts'
 import { ENTRY_VALUES_MAX, hasMoreValuesThan } from '../../../model/request-limits.ts'
-import { formatMultiError } from '../../../model/service-rules.ts'
 import { badRequest, HttpError } from '../framework/errors.ts'
 import {
   asMap,

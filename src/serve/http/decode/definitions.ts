@@ -1,21 +1,26 @@
 /**
  * The agent's service and check definitions: decodes all spellings that Consul accepts
  * (agent/structs/{service,check}_definition.go, check_type.go), validates them with Consul's messages, and converts
- * them to registrations. Proxy and gateway rules are in model/service-rules.ts.
+ * them to registrations. Proxy and gateway rules are in model/catalog/service-rules.ts.
  */
 
 import { formatGoDuration } from '../../../base/go-duration.ts'
-import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog.ts'
-import { type CheckSettings, checkSettings } from '../../../model/check-settings.ts'
+import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog/catalog.ts'
+import { type CheckSettings, checkSettings } from '../../../model/catalog/check-settings.ts'
+import { type HealthCheck, NO_CHECK } from '../../../model/catalog/health.ts'
+import {
+  checkRunError,
+  serviceMetaError,
+  taggedAddressError,
+  weightsError,
+} from '../../../model/catalog/registration-rules.ts'
+import { SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
+import { portsError } from '../../../model/catalog/service-ports.ts'
+import { serviceError } from '../../../model/catalog/service-rules.ts'
 import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
-import { type HealthCheck, NO_CHECK } from '../../../model/health.ts'
-import { checkRunError, serviceMetaError, taggedAddressError, weightsError } from '../../../model/registration-rules.ts'
+import { expandSidecar, type PortRange } from '../../../model/mesh/sidecar.ts'
 import { COPIED_TAG_BYTES_MAX, COPIED_TAGS_PROBLEM, tagBytes } from '../../../model/request-limits.ts'
-import { SERVICE_SETTINGS } from '../../../model/service.ts'
-import { portsError } from '../../../model/service-ports.ts'
-import { serviceError } from '../../../model/service-rules.ts'
-import { expandSidecar, type PortRange } from '../../../model/sidecar.ts'
 import { bool, type Decode, type Fields, list, struct, text, textOf, texts } from '../../../wire/json/decode.ts'
 import { type Decoding, decodingOf } from '../../../wire/json/decode-fields.ts'
 import type { CheckRegistration, ServiceRegistration } from '../../backend.ts'

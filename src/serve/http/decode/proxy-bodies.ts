@@ -1,8 +1,8 @@
 /**
- * Decodes the proxy configuration of catalog and agent registrations. The fields come from model/proxy.ts; this file adds
+ * Decodes the proxy configuration of catalog and agent registrations. The fields come from model/mesh/proxy.ts; this file adds
  * the snake case aliases that Consul accepts (agent/structs/connect_proxy_config.go).
  */
-import * as tables from '../../../model/proxy.ts'
+import * as tables from '../../../model/mesh/proxy.ts'
 import { type Decode, list } from '../../../wire/json/decode.ts'
 import { decoderOf, orZero } from '../../../wire/json/decode-fields.ts'
 

@@ -2,8 +2,7 @@
  * Decodes the nodes, services and checks of transactions. Consul decodes them into the types of its Go API client
  * (`api.*`) and then copies only some of their fields (agent/txn_endpoint.go).
  */
-import { omit } from '../../../model/field-tables.ts'
-import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'
+
 import {
   type HealthCheck,
   type HealthCheckDefinition,
@@ -11,9 +10,11 @@ import {
   healthCheckDefinition,
   NO_CHECK,
   NO_DEFINITION,
-} from '../../../model/health.ts'
-import { type Node, node } from '../../../model/node.ts'
-import { NO_CONNECT, NO_SERVICE, type NodeService, nodeService, weights } from '../../../model/service.ts'
+} from '../../../model/catalog/health.ts'
+import { type Node, node } from '../../../model/catalog/node.ts'
+import { NO_CONNECT, NO_SERVICE, type NodeService, nodeService, weights } from '../../../model/catalog/service.ts'
+import { omit } from '../../../model/field-tables.ts'
+import { nanos, plainStruct, zeroOf } from '../../../model/fields.ts'
 import { type Decode, text, textOf } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { proxy } from './proxy-bodies.ts'

@@ -5,7 +5,7 @@
 import { currentActivity } from '../../../base/activity.ts'
 import type { Nanos } from '../../../base/units.ts'
 import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
-import { isAuthenticated } from '../../../model/acl.ts'
+import { isAuthenticated } from '../../../model/acl/acl.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
 import type { Backend } from '../../backend.ts'

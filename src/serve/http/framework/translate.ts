@@ -2,8 +2,8 @@
  * Implements translate_wan_addrs: replaces the addresses in results from other datacenters with their `wan` tagged
  * addresses. Rows are shared, so changed rows are copied. Source: agent/translate_addr.go.
  */
-import type { Node, NodeService, ServiceAddress, ServiceNode } from '../../../model/catalog.ts'
-import type { CheckServiceNode } from '../../../model/health-methods.ts'
+import type { Node, NodeService, ServiceAddress, ServiceNode } from '../../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Exchange } from './exchange.ts'
 
 /** Whether results from `datacenter` must be translated. */

@@ -4,7 +4,7 @@
 import { quoteGo } from '../../../../base/go-quote.ts'
 import { parseAccess } from '../../../../core/acl/authorizer.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { AclCasMethod } from '../../../../model/acl-cas.ts'
+import type { AclCasMethod } from '../../../../model/acl/cas.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { type QueryMeta, UNKNOWN_AGE } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'

@@ -1,6 +1,6 @@
 /** `?cas=INDEX` on the writes of tokens, policies, roles, binding rules and auth methods: a Proconsul extension. */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { ACL_CAS_RESULTS, type AclCasMethod } from '../../../../model/acl-cas.ts'
+import { ACL_CAS_RESULTS, type AclCasMethod } from '../../../../model/acl/cas.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
 import { confirmFeature } from '../../framework/confirm.ts'

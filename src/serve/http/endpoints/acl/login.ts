@@ -2,7 +2,7 @@
  * `/v1/acl/login`, `/v1/acl/logout` and `/v1/acl/oidc/…`, which issue and revoke tokens through auth methods. Logging
  * in requires no token (agent/acl_endpoint.go; the OIDC types are those of api/acl.go).
  */
-import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } from '../../../../model/acl-methods.ts'
+import type { AclLoginRequest, AclOidcAuthUrlRequest, AclOidcCallbackRequest } from '../../../../model/acl/methods.ts'
 import { aclTokenJson } from '../../../../wire/json/acl.ts'
 import { type Decode, struct, text, textMap } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'

@@ -9,10 +9,10 @@ import {
   selectLazily,
 } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { NodeService } from '../../../../model/catalog.ts'
+import type { NodeService } from '../../../../model/catalog/catalog.ts'
+import { isProxyOrGateway } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
-import { isProxyOrGateway } from '../../../../model/service-rules.ts'
 import { type Decode, struct, text } from '../../../../wire/json/decode.ts'
 import { jsonMap, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
 import { agentServiceJson, healthCheckJson } from '../../../../wire/json/rows.ts'

@@ -4,7 +4,7 @@
  */
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { UserEvent } from '../../../../model/event.ts'
+import type { UserEvent } from '../../../../model/cluster/event.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { jsonBytes, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'

@@ -4,7 +4,7 @@
  */
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/health.ts'
+import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
 import { token } from '../../framework/options.ts'

@@ -9,14 +9,14 @@ import { fold } from '../../../../base/text.ts'
 import type { Authorizer } from '../../../../core/acl/authorizer.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import { authorizeOverrides, proxyOverrides } from '../../../../core/acl/envoy-overrides.ts'
-import type { NodeService } from '../../../../model/catalog.ts'
+import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import {
   type HealthCheck,
   NODE_MAINTENANCE,
   SERF_HEALTH,
   SERVICE_MAINTENANCE_PREFIX,
   serviceCheckId,
-} from '../../../../model/health.ts'
+} from '../../../../model/catalog/health.ts'
 import type { Self, ServiceRegistration } from '../../../backend.ts'
 
 const CONSUL_SERVICE = 'consul'

@@ -2,10 +2,11 @@
  * The content hash of a service, computed over the response struct exactly as Consul does, so that a proxy's hash stays
  * valid across agents. Source: `AgentService` in github.com/hashicorp/consul/api.
  */
+
+import { apiService } from '../../../../model/catalog/service.ts'
 import { hashOf } from '../../../../model/config-entries/content-hash.ts'
 import { omit } from '../../../../model/field-tables.ts'
 import { plainStruct } from '../../../../model/fields.ts'
-import { apiService } from '../../../../model/service.ts'
 
 /** Consul's `AgentService` struct without the fields tagged `hash:"ignore"`. */
 const HASHED = omit(apiService.fields, 'Namespace', 'Partition', 'Datacenter', 'Locality')

@@ -5,7 +5,7 @@
 import { NANOS_PER_MS } from '../../../../base/units.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { NodeService } from '../../../../model/catalog.ts'
+import type { NodeService } from '../../../../model/catalog/catalog.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { agentServiceJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'

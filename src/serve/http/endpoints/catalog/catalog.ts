@@ -5,7 +5,7 @@ import type {
   IndexedNodeServices,
   IndexedServiceNodes,
   IndexedServices,
-} from '../../../../model/catalog.ts'
+} from '../../../../model/catalog/catalog.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import {
   atDepth,

@@ -6,7 +6,7 @@ import type {
   CoordinateUpdateRequest,
   DatacenterMap,
   NodeCoordinate,
-} from '../../../../model/coordinate.ts'
+} from '../../../../model/catalog/coordinate.ts'
 import { type Decode, float, list, struct, text } from '../../../../wire/json/decode.ts'
 import { atDepth, jsonText } from '../../../../wire/json/json.ts'
 import { decodeBody } from '../../decode/bodies.ts'

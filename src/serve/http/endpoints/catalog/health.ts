@@ -4,7 +4,7 @@ import type {
   CheckServiceNode,
   IndexedCheckServiceNodes,
   IndexedHealthChecks,
-} from '../../../../model/health-methods.ts'
+} from '../../../../model/catalog/health-methods.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
 import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'

@@ -1,7 +1,6 @@
 /** `/v1/query…`: prepared queries (agent/prepared_query_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { ConsulError } from '../../../../model/errors.ts'
-import type { CheckServiceNode } from '../../../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import {
   type IndexedPreparedQueries,
   NO_QUERY,
@@ -13,7 +12,8 @@ import {
   type QueryFailoverTarget,
   type QueryTemplate,
   type ServiceQuery,
-} from '../../../../model/prepared-query.ts'
+} from '../../../../model/catalog/prepared-query.ts'
+import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import {
   bool,

@@ -7,7 +7,7 @@
 import { bytesFromText, textFromBytes } from '../../../../base/text.ts'
 import { NANOS_PER_SECOND, type Nanos } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { HistoryGone, IndexedKeyChanges, KeyChangesRequest } from '../../../../model/kv-history.ts'
+import type { HistoryGone, IndexedKeyChanges, KeyChangesRequest } from '../../../../model/kv/history.ts'
 import { COMPACT } from '../../../../wire/json/json.ts'
 import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'

@@ -2,7 +2,7 @@
 import { parseGoDuration } from '../../../../base/go-duration.ts'
 import type { Nanos } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../../../model/kv-expiry.ts'
+import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../../../model/kv/expiry.ts'
 import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 

@@ -4,7 +4,7 @@
  */
 import type { Index } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { FENCING_HEADER } from '../../../../model/kv.ts'
+import { FENCING_HEADER } from '../../../../model/kv/kv.ts'
 
 /** @param index of the write; anything else if it failed, or if an older server did not report it */
 export function withFencingToken(response: HttpResponse, index: Index | boolean | undefined): HttpResponse {

@@ -5,7 +5,6 @@
 import { formatGoDuration, parseGoDuration } from '../../../../base/go-duration.ts'
 import { NANOS_PER_MS, type WallMs } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { IndexedDirEntries, IndexedKeyList } from '../../../../model/kv.ts'
 import {
   type HistoryGone,
   type IndexedKeyVersions,
@@ -13,7 +12,8 @@ import {
   type PointRequest,
   type RetentionStatus,
   retentionError,
-} from '../../../../model/kv-history.ts'
+} from '../../../../model/kv/history.ts'
+import type { IndexedDirEntries, IndexedKeyList } from '../../../../model/kv/kv.ts'
 import { msOf, timeOf } from '../../../../model/time.ts'
 import { time } from '../../../../wire/json/decode.ts'
 import { timeJson } from '../../../../wire/json/fields.ts'

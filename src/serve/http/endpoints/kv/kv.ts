@@ -2,7 +2,7 @@
 
 import type { Nanos } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVOp } from '../../../../model/kv.ts'
+import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVOp } from '../../../../model/kv/kv.ts'
 import { jsonText, lineBreak } from '../../../../wire/json/json.ts'
 import { kvJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'

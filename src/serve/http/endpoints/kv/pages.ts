@@ -1,6 +1,6 @@
 /** `GET /v1/kv/…` with `page-size`, `after` or `count`. See docs/reference/kv.md. */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { type IndexedKeyCount, type IndexedKeyPage, NEXT_AFTER_HEADER } from '../../../../model/kv-page.ts'
+import { type IndexedKeyCount, type IndexedKeyPage, NEXT_AFTER_HEADER } from '../../../../model/kv/page.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
 import { kvJson } from '../../../../wire/json/rows.ts'
 import { confirmFeature } from '../../framework/confirm.ts'

@@ -1,6 +1,6 @@
 /** `/v1/session/…` (agent/session_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { type IndexedSessions, NO_SESSION, type Session } from '../../../../model/session.ts'
+import { type IndexedSessions, NO_SESSION, type Session } from '../../../../model/kv/session.ts'
 import { inside, jsonArray, jsonText } from '../../../../wire/json/json.ts'
 import { sessionJson } from '../../../../wire/json/rows.ts'
 import { decodeSession } from '../../decode/bodies.ts'

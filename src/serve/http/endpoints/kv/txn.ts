@@ -5,9 +5,9 @@
 
 import { quoteGo } from '../../../../base/go-flags.ts'
 import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
-import type { Node, NodeService } from '../../../../model/catalog.ts'
-import type { HealthCheck } from '../../../../model/health.ts'
-import { isPut } from '../../../../model/kv-expiry.ts'
+import type { Node, NodeService } from '../../../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../../../model/catalog/health.ts'
+import { isPut } from '../../../../model/kv/expiry.ts'
 import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
 import {
   NO_TXN_OP,

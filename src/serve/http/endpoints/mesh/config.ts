@@ -1,10 +1,10 @@
 /** `/v1/config…` and `/v1/discovery-chain/…` (agent/config_endpoint.go, agent/discovery_chain_endpoint.go). */
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { MeshGatewayConfig } from '../../../../model/catalog.ts'
+import type { MeshGatewayConfig } from '../../../../model/catalog/catalog.ts'
 import { type ConfigEntry, isConfigKind } from '../../../../model/config-entries/config-entry.ts'
-import type { DiscoveryChainResponse } from '../../../../model/discovery-chain.ts'
 import { ConsulError } from '../../../../model/errors.ts'
+import type { DiscoveryChainResponse } from '../../../../model/mesh/discovery-chain.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { DOCUMENT_LIMITS } from '../../../../model/request-limits.ts'
 import { type Decode, untyped, untypedMap } from '../../../../wire/json/decode.ts'

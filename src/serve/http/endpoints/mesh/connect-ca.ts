@@ -4,8 +4,8 @@
  */
 import { parseGoBool } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { CaConfiguration, IndexedCaRoots } from '../../../../model/connect-ca.ts'
 import { ConsulError } from '../../../../model/errors.ts'
+import type { CaConfiguration, IndexedCaRoots } from '../../../../model/mesh/connect-ca.ts'
 import { caConfigurationJson, caRootsJson } from '../../../../wire/json/connect-ca.ts'
 import { bool, map, struct, text, textMap, uint64, untyped } from '../../../../wire/json/decode.ts'
 import { readJson } from '../../decode/json-body.ts'

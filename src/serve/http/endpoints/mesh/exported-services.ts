@@ -3,7 +3,11 @@
 import { compileFilter, EXPORTED_SERVICE_FIELDS } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import { exportsWildcard, type IndexedResolvedExports, resolveExports } from '../../../../model/exported-services.ts'
+import {
+  exportsWildcard,
+  type IndexedResolvedExports,
+  resolveExports,
+} from '../../../../model/peering/exported-services.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { atDepth } from '../../../../wire/json/json.ts'
 import { type Exchange, refusePartition } from '../../framework/exchange.ts'

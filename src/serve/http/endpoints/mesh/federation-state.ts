@@ -3,8 +3,8 @@
  * (agent/federation_state_endpoint.go).
  */
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { FederationState } from '../../../../model/federation-state.ts'
-import type { CheckServiceNode } from '../../../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
+import type { FederationState } from '../../../../model/mesh/federation-state.ts'
 import { timeJson } from '../../../../wire/json/fields.ts'
 import { atDepth, type Depth, jsonMap, jsonText } from '../../../../wire/json/json.ts'
 import { bareInstanceJson } from '../../../../wire/json/rows.ts'

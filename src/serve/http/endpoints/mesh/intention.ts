@@ -13,8 +13,8 @@ import {
   type IntentionQueryMatch,
   type IntentionQueryRequest,
   NO_INTENTION,
-} from '../../../../model/intention.ts'
-import { isDefaultNamespace, NO_NAMESPACES } from '../../../../model/intention-rules.ts'
+} from '../../../../model/mesh/intention.ts'
+import { isDefaultNamespace, NO_NAMESPACES } from '../../../../model/mesh/intention-rules.ts'
 import { type Decode, int, struct, text, textMap, textOf, uint64, untyped } from '../../../../wire/json/decode.ts'
 import { inside, jsonArray, jsonObject, jsonText } from '../../../../wire/json/json.ts'
 import { intentionJson } from '../../../../wire/json/mesh.ts'

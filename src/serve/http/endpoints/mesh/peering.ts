@@ -3,7 +3,7 @@
 import { type Millis, NANOS_PER_MS } from '../../../../base/units.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import { DELETING, type EstablishRequest, type GenerateTokenRequest } from '../../../../model/peering.ts'
+import { DELETING, type EstablishRequest, type GenerateTokenRequest } from '../../../../model/peering/peering.ts'
 import type { QueryOptions, WriteRequest } from '../../../../model/query.ts'
 import { type Decode, struct, text, textMap, texts } from '../../../../wire/json/decode.ts'
 import { peeringJson } from '../../../../wire/json/peering.ts'

@@ -2,8 +2,13 @@
 import { formatGoDuration, goDurationError, parseGoDuration } from '../../../../base/go-duration.ts'
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { AUTOPILOT_DEFAULTS, type AutopilotConfig } from '../../../../model/autopilot.ts'
-import type { AutopilotServer, AutopilotState, OperatorHealthReply, ServerHealth } from '../../../../model/operator.ts'
+import { AUTOPILOT_DEFAULTS, type AutopilotConfig } from '../../../../model/cluster/autopilot.ts'
+import type {
+  AutopilotServer,
+  AutopilotState,
+  OperatorHealthReply,
+  ServerHealth,
+} from '../../../../model/cluster/operator.ts'
 import { ZERO_TIME } from '../../../../model/time.ts'
 import { bool, type Decode, JsonError, JsonNumber, struct, text, uint, uint64 } from '../../../../wire/json/decode.ts'
 import { timeJson } from '../../../../wire/json/fields.ts'

@@ -1,7 +1,7 @@
 /** `/v1/operator/backups`: the status of scheduled backups. Consul does not have it. */
 import { backupStatus } from '../../../../core/backup/status.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import { type BackupSource, parseBackupRecord } from '../../../../model/backup.ts'
+import { type BackupSource, parseBackupRecord } from '../../../../model/cluster/backup.ts'
 import { type Exchange, jsonCompact, pushMeta } from '../../framework/exchange.ts'
 import { consistencyOf, readOptions } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'

@@ -1,7 +1,7 @@
 /** `/v1/operator/keyring`: lists and changes the gossip encryption keys on all members (agent/operator_endpoint.go). */
 import { parseGoBool, quoteGo } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { KeyringOperation, KeyringResponse } from '../../../../model/keyring.ts'
+import type { KeyringOperation, KeyringResponse } from '../../../../model/cluster/keyring.ts'
 import { bool, struct, text, uint } from '../../../../wire/json/decode.ts'
 import { jsonMap, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'
 import { readJson } from '../../decode/json-body.ts'

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { headerOf, makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import { DELETING, NO_PEERING } from '../../../../model/peering.ts'
+import { DELETING, NO_PEERING } from '../../../../model/peering/peering.ts'
 
 suite('operator endpoints', () => {
   test('returns the agent version', async () => {

@@ -3,7 +3,7 @@
  * autopilot.ts.
  */
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { RaftServer, ServiceUsage, Usage } from '../../../../model/operator.ts'
+import type { RaftServer, ServiceUsage, Usage } from '../../../../model/cluster/operator.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { jsonMap, jsonText, jsonValue } from '../../../../wire/json/json.ts'
 import { badRequest } from '../../framework/errors.ts'

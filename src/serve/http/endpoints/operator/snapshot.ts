@@ -1,6 +1,6 @@
 /** `/v1/snapshot`: saves and restores the cluster state as an archive (agent/snapshot_endpoint.go). */
 import type { HttpResponse } from '../../../../host/host.ts'
-import { noArchive } from '../../../../model/snapshot.ts'
+import { noArchive } from '../../../../model/cluster/snapshot.ts'
 import { done, type Exchange, pushMeta } from '../../framework/exchange.ts'
 import { datacenter, token } from '../../framework/options.ts'
 

@@ -1,6 +1,6 @@
 /** `/v1/internal/ui/health-history`: what is failing and since when. Consul does not have it. */
 import type { HttpResponse } from '../../../../host/host.ts'
-import type { HealthHistory } from '../../../../model/health-history.ts'
+import type { HealthHistory } from '../../../../model/catalog/health-history.ts'
 import { type Exchange, jsonCompact, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { readOptions } from '../../framework/options.ts'
 import { callWithStaleFallback } from './ui.ts'

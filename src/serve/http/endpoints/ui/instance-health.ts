@@ -1,5 +1,5 @@
 /** Counts the instances of each service by health, for `/v1/internal/ui/services?instance-health`. */
-import type { CheckServiceNode } from '../../../../model/health-methods.ts'
+import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 
 /** Best first. Maintenance covers the checks of an instance that was stopped for it, but not a dead agent. */
 const STATES = ['Passing', 'Warning', 'Critical', 'Maintenance', 'Unreachable'] as const

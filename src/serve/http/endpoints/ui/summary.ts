@@ -1,9 +1,9 @@
 /** Summarizes the instances of a service for the web UI's lists (agent/ui_endpoint.go, `summarizeServices`). */
 
 import { byteKey } from '../../../../base/text.ts'
-import type { GatewayService } from '../../../../model/gateway.ts'
-import type { CheckStatus } from '../../../../model/health.ts'
-import type { CheckServiceNode } from '../../../../model/health-methods.ts'
+import type { CheckStatus } from '../../../../model/catalog/health.ts'
+import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
+import type { GatewayService } from '../../../../model/mesh/gateway.ts'
 import { atDepth, type Depth, jsonText, jsonTexts } from '../../../../wire/json/json.ts'
 import type { InstanceHealth } from './instance-health.ts'
 

@@ -3,8 +3,8 @@
  */
 
 import type { HttpResponse } from '../../../../host/host.ts'
+import type { NodeInfo } from '../../../../model/catalog/internal.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import type { NodeInfo } from '../../../../model/internal.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import type { Args, Reply } from '../../../../model/rpc.ts'
 import { atDepth, type Depth, jsonText, jsonTextMap } from '../../../../wire/json/json.ts'

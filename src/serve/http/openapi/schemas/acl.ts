@@ -7,7 +7,7 @@ import {
   aclPolicyListed,
   aclRole,
   aclToken,
-} from '../../../../model/acl.ts'
+} from '../../../../model/acl/acl.ts'
 import { legacyAcl } from '../../../../wire/structs/acl.ts'
 import {
   anyOf,

@@ -1,10 +1,10 @@
 /** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
-import { checkSettings } from '../../../../model/check-settings.ts'
+import { checkSettings } from '../../../../model/catalog/check-settings.ts'
+import { apiHealthCheck } from '../../../../model/catalog/health.ts'
+import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/catalog/service.ts'
 import { omit } from '../../../../model/field-tables.ts'
 import { type Infer, plainStruct } from '../../../../model/fields.ts'
-import { apiHealthCheck } from '../../../../model/health.ts'
-import { apiProxyConfig, apiUpstream } from '../../../../model/proxy.ts'
-import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/service.ts'
+import { apiProxyConfig, apiUpstream } from '../../../../model/mesh/proxy.ts'
 import { coordinate } from '../../../../wire/structs/coordinate.ts'
 import { bodyOf, responseOf } from './fields.ts'
 import {

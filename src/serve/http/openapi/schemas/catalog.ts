@@ -1,9 +1,15 @@
 /** Schemas of nodes, services, checks and instances in the catalog and UI APIs. */
 
-import { healthCheck, healthCheckDefinition } from '../../../../model/health.ts'
-import { locality, node } from '../../../../model/node.ts'
-import { connectProxyConfig, exposeConfig, exposePath, meshGatewayConfig, upstream } from '../../../../model/proxy.ts'
-import { nodeService, serviceAddress, serviceNode, weights } from '../../../../model/service.ts'
+import { healthCheck, healthCheckDefinition } from '../../../../model/catalog/health.ts'
+import { locality, node } from '../../../../model/catalog/node.ts'
+import { nodeService, serviceAddress, serviceNode, weights } from '../../../../model/catalog/service.ts'
+import {
+  connectProxyConfig,
+  exposeConfig,
+  exposePath,
+  meshGatewayConfig,
+  upstream,
+} from '../../../../model/mesh/proxy.ts'
 import { deregisterRequest, registerRequest } from '../../../../wire/structs/catalog.ts'
 import { gatewayService } from '../../../../wire/structs/gateway.ts'
 import { checkServiceNode } from '../../../../wire/structs/instances.ts'

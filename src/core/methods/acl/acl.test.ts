@@ -1,0 +1,129 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import { makeCluster } from '../../../../test/support/cluster.ts'
+import type { AclPolicy, AclToken } from '../../../model/acl/acl.ts'
+import { ZERO_TIME } from '../../../model/time.ts'
+import { allowAll } from '../../acl/authorizer.ts'
+import { makeCompiler } from '../../acl/compile.ts'
+import { tokenReadMethods } from './token.ts'
+
+const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
+const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
+const POLICY = { ID: '', Name: 'p', Description: '', Syntax: 0, Datacenters: null, Hash: null, ...INDEXES }
+const TOKEN: AclToken = {
+  ...{ AccessorID: '', SecretID: '', Description: '', ...NO_LINKS, Type: '', Rules: '', Local: false, AuthMethod: '' },
+  ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, ...INDEXES },
+}
+
+suite('tokens and policies', () => {
+  test('a byte order mark is stripped from the rules', () => {
+    const { call } = makeCluster()
+    const { Rules } = call('ACL.PolicySet', { Policy: { ...POLICY, Rules: '\ufeffacl = "read"' } })
+    assert.equal(Rules, 'acl = "read"')
+  })
+
+  test('a conditional write validates the rules too', () => {
+    const Policy = { ...POLICY, Rules: 'acl = "all"' }
+    const write = () => makeCluster().call('ACL.CheckAndSet', { Method: 'ACL.PolicySet', Index: 0, Policy })
+    assert.throws(write, /Invalid acl policy/)
+  })
+
+  test('new rules that give a key different values are rejected', () => {
+    const { call } = makeCluster()
+    const set = (Rules: string) => call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+    for (const rules of [
+      'acl = "read"\nacl = "write"',
+      'acl = "read"\nacl = "read"\nacl = "write"',
+      'operator = "deny"\n"OPERATOR" = "write"',
+      'key "a" { policy = "deny" Policy = "write" }',
+      'service "a" { policy = "read" intentions = "deny" intentions = "write" }',
+      '{"acl": "read", "acl": "write"}',
+      '{"key": {"a": {"policy": "deny", "policy": "write"}}}',
+      '{"key": [{"a": [{"policy": "deny", "policy": "write"}]}]}',
+    ]) {
+      assert.throws(() => set(rules), /At \d+:\d+: "\w+" is set twice/, rules)
+    }
+    // Repeated blocks merge by precedence, as those of several policies do.
+    assert.ok(set('key "a" { policy = "deny" }  key "a" { policy = "write" }  key "b" { policy = "read" }').ID)
+  })
+
+  test('a key may be repeated with the same value, as in the connect-inject policy of the Helm chart', () => {
+    for (const Rules of [
+      'operator = "write"\nacl = "write"\nnode_prefix "" { policy = "write" }\nacl = "write"',
+      'acl = "write"\nkey "a" { policy = "read" Policy = "read" }',
+      '{"acl": "write", "acl": "write"}',
+    ]) {
+      const policy = makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+      assert.equal(policy.Rules, Rules)
+      assert.ok(makeCompiler('deny', assert.fail)([policy], '').allowed('acl', 'write', ''))
+    }
+  })
+
+  test('stored or replicated rules that repeat a key keep working, with a warning', () => {
+    const { call, apply, env } = makeCluster()
+    const warnings: string[] = []
+    env.warn = (message) => warnings.push(message)
+    const stored = { ...POLICY, ID: '10000000-0000-0000-0000-000000000000', Rules: 'acl = "read"\nacl = "write"' }
+    assert.notEqual(apply({ type: 'ACLPolicySet', body: { Policies: [stored] } }).result.kind, 'failed')
+    const compile = makeCompiler('deny', env.warn)
+    for (const accessor of ['a', 'b']) assert.ok(compile([stored], accessor).allowed('acl', 'write', ''))
+    assert.equal(call('ACL.PolicySet', { Policy: { ...stored, Name: 'renamed' } }).Rules, stored.Rules)
+    assert.throws(() => call('ACL.PolicySet', { Policy: { ...stored, Rules: `${stored.Rules}\n` } }), /set twice/)
+    assert.deepEqual(
+      warnings.map((message) => /^ACL policy "(\w+)" repeats a key \(At 2:1: "acl"/.exec(message)?.[1]),
+      ['p', 'renamed'],
+    )
+  })
+
+  test('new rules are rejected if a comment that ends in CR alone hides some of them', () => {
+    for (const Rules of [
+      '# secrets\rkey "a" { policy = "write" }\r',
+      'key_prefix "" { policy = "write" }\n// secrets\rkey "a" { policy = "deny" }\n',
+      'key "a" { # secrets\r policy = "deny"\r}\r',
+      '# one\r# two\racl = "read"',
+    ]) {
+      const set = () => makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } })
+      assert.throws(set, /At \d+:\d+: .*carriage return \(CR\)/, Rules)
+    }
+  })
+
+  test('a CR that hides nothing is accepted, and stored as it is', () => {
+    for (const Rules of [
+      '# one\r\nacl = "read"\r\n',
+      'acl = "read"\roperator = "read"\r# end\r',
+      '# one\r# two\r\r\nacl = "read"',
+      '/* one\r */ key "#a\rb" { policy = "read" }',
+      '{"acl": "read",\r"key": {"#": {"policy": "read"}}\r}',
+    ]) {
+      assert.equal(makeCluster().call('ACL.PolicySet', { Policy: { ...POLICY, Rules } }).Rules, Rules)
+    }
+  })
+
+  test('stored rules keep their meaning where a comment ends in CR alone, also when the policy is renamed', () => {
+    const { call, apply } = makeCluster()
+    const Rules = '# secrets\rkey "a" { policy = "write" }\r'
+    const stored = { ...POLICY, ID: '10000000-0000-0000-0000-000000000000', Rules }
+    apply({ type: 'ACLPolicySet', body: { Policies: [stored] } })
+    const renamed: AclPolicy = call('ACL.PolicySet', { Policy: { ...stored, Name: 'renamed' } })
+    assert.equal(renamed.Rules, Rules)
+    assert.equal(makeCompiler('deny')([renamed], '').allowed('key', 'write', 'a'), false)
+  })
+
+  test('expired tokens are not returned, even before they are deleted', () => {
+    const { call, store } = makeCluster()
+    const minute = 60e9
+    const { AccessorID } = call('ACL.TokenSet', { ACLToken: { ...TOKEN, ExpirationTTL: minute } })
+    call('ACL.TokenSet', { ACLToken: TOKEN })
+    const readAt = (now: number) => {
+      const server = { defaultPolicy: 'deny', downPolicy: 'deny', nodeName: 'n', datacenter: 'dc1', now: () => now }
+      const { 'ACL.TokenList': list, 'ACL.TokenRead': read } = tokenReadMethods(server)
+      const all = store.read((txn) => list.run(txn, { IncludeLocal: true, IncludeGlobal: true }, allowAll))
+      const one = () => store.read((txn) => read.run(txn, { TokenID: AccessorID, TokenIDType: 'accessor' }, allowAll))
+      return { count: all.Tokens!.length, one }
+    }
+    assert.equal(readAt(59_999).count, 2)
+    assert.equal(readAt(59_999).one().Token!.AccessorID, AccessorID)
+    assert.equal(readAt(60_000).count, 1)
+    assert.throws(readAt(60_000).one, /token has expired: ACL not found/)
+  })
+})

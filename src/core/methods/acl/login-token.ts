@@ -1,0 +1,58 @@
+/**
+ * Builds the token for a successful login. Its permissions come only from the auth method's binding rules that match
+ * the identity.
+ */
+
+import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../model/acl/acl.ts'
+import type { Command } from '../../../model/command.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import { ZERO_TIME } from '../../../model/time.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { bindingsFor, matchingRules } from '../../login/bindings.ts'
+import type { Identity } from '../../login/identity.ts'
+import { policyByName, roleByName } from '../../store/acl/acl-reads.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import type { Slices } from '../../store/engine/slices.ts'
+import { fold } from '../../store/engine/tables.ts'
+import { requireFeature } from '../errors.ts'
+import { tokenUse } from '../feature-uses.ts'
+import type { Env } from '../table.ts'
+import { newToken } from './token.ts'
+
+/** The caller of a login has no token yet. */
+const NO_PERMISSIONS: Authorizer = { all: false, allowed: () => false }
+
+/** Selects the binding rules for `loginCommand`. */
+export function loginRules(txn: ReadTxn, method: AclAuthMethod, identity: Identity): Slices<AclBindingRule[]> {
+  const all = [...txn.prefix('acl-binding-rules', '')]
+  const rules = all.filter(({ AuthMethod }) => fold(AuthMethod) === fold(method.Name))
+  return matchingRules(rules, identity)
+}
+
+/** @throws ConsulError permission-denied if the rules bind nothing */
+export function loginCommand(
+  txn: ReadTxn,
+  method: AclAuthMethod,
+  identity: Identity,
+  rules: readonly AclBindingRule[],
+  Description: string,
+  env: Env,
+): Command {
+  const bindings = bindingsFor(
+    rules,
+    identity,
+    env.datacenter,
+    (kind, name) => (kind === 'role' ? roleByName : policyByName)(txn, name)?.ID,
+  )
+  if (Object.values(bindings).every(({ length }) => length === 0)) throw new ConsulError('permission-denied')
+  const draft: AclToken = {
+    ...{ AccessorID: '', SecretID: '', Description, ...bindings, Type: '', Rules: '' },
+    ...{ Local: method.TokenLocality !== 'global', AuthMethod: method.Name },
+    ...{ ExpirationTime: null, ExpirationTTL: method.MaxTokenTTL, CreateTime: ZERO_TIME, Hash: null },
+    ...{ CreateIndex: 0, ModifyIndex: 0 },
+  }
+  requireFeature(env, tokenUse(draft), NO_PERMISSIONS)
+  // A role or policy may be deleted before the command is applied. A token left without any permission is rejected.
+  const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: true, FromReplication: false }
+  return { type: 'ACLTokenSet', body: { ...options, Tokens: [newToken(txn, draft, env)] } }
+}

@@ -1,0 +1,339 @@
+/**
+ * RPC methods for ACL tokens. Those that need more than the state (bootstrap, login, token resolution) are handlers in
+ * the agent. Source: Consul's agent/consul/acl_endpoint.go and auth/token_writer.go.
+ */
+
+import { formatGoDuration } from '../../../base/go-duration.ts'
+import { quoteGo } from '../../../base/go-quote.ts'
+import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/units.ts'
+import { uuidError } from '../../../base/uuid.ts'
+import { type AclToken, ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
+import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
+import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
+import { variableOf } from '../../../model/acl/templates.ts'
+import type { Command } from '../../../model/command.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import { type GoTime, msOf, timeOf } from '../../../model/time.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { untracked } from '../../acl/denial-tracker.ts'
+import { policiesOf } from '../../acl/grants.ts'
+import { withNormalizedTemplates } from '../../acl/templated.ts'
+import { tokenByAccessor } from '../../store/acl/acl.ts'
+import { linksIndex, roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../../store/acl/acl-reads.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { SliceCounter } from '../../store/engine/slices.ts'
+import { fold } from '../../store/engine/tables.ts'
+import type { Store } from '../../store/store.ts'
+import { refused, requireFeature, requirePermission } from '../errors.ts'
+import { tokenUse } from '../feature-uses.ts'
+import { type Env, type MethodTable, type Read, sliced } from '../table.ts'
+import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
+import { vetId } from './ids.ts'
+
+/** Prefix of the IDs reserved for Consul's built-in tokens. */
+const RESERVED = '00000000-0000-0000-0000-0000000000'
+export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
+/** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
+export const HIDDEN = '<hidden>'
+/** Names of Consul's root authorizers, which cannot be used as token secrets. */
+export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
+
+export const aclTokenMethods = {
+  'ACL.BootstrapTokens': { kind: 'handler' },
+  ...tokenReadMethods({ defaultPolicy: '', downPolicy: '', nodeName: '', datacenter: '', now: () => 0 }),
+
+  'ACL.TokenSet': {
+    kind: 'write',
+    serialized: true,
+    errorPrefix: 'Failed to apply token write request: ',
+    propose(txn, { ACLToken, Create }, authorizer, env) {
+      requirePermission(authorizer, 'acl', 'write', '')
+      const isNew = ACLToken.AccessorID === '' || Create === true
+      if (isNew && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
+      const token = isNew ? newToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
+      return { command: tokenWrite(token) }
+    },
+    reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
+  },
+
+  'ACL.TokenClone': {
+    kind: 'write',
+    serialized: true,
+    errorPrefix: 'Failed to apply token write request: ',
+    propose(txn, { ACLToken: requested }, authorizer, env) {
+      requirePermission(authorizer, 'acl', 'write', '')
+      vetId('token', requested.AccessorID)
+      const token = tokenByAccessor(txn, requested.AccessorID)
+      if (token === undefined) throw notFound('token does not exist')
+      if (isExpired(token, env.now)) throw notFound('token is expired')
+      if (token.AuthMethod !== '') throw refused('Cannot clone a token created from an auth method')
+      requireFeature(env, tokenUse(token), authorizer)
+      const Description = requested.Description === '' ? token.Description : requested.Description
+      const clone = { ...token, AccessorID: '', SecretID: '', Description, Hash: null, Type: '', Rules: '' }
+      return { command: tokenWrite(newToken(txn, clone, env)) }
+    },
+    reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
+  },
+
+  'ACL.TokenDelete': {
+    kind: 'write',
+    errorPrefix: 'Failed to apply token delete request: ',
+    propose(txn, { TokenID, Token }, authorizer) {
+      requirePermission(authorizer, 'acl', 'write', '')
+      if (uuidError(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
+      if (TokenID === ANONYMOUS_TOKEN_ID) throw refused('Delete operation not permitted on the anonymous token')
+      const token = tokenByAccessor(txn, TokenID)
+      if (token === undefined) throw notFound('token does not exist')
+      if (Token === token.SecretID) {
+        throw refused("Deletion of the request's authorization token is not permitted")
+      }
+      return { command: { type: 'ACLTokenDelete', body: { TokenIDs: [token.AccessorID] } }, done: token.AccessorID }
+    },
+    reply: () => '',
+  },
+
+  'ACL.TokenBatchRead': {
+    kind: 'read',
+    run(txn, { AccessorIDs }, authorizer) {
+      const found = (AccessorIDs ?? []).flatMap((id) => tokenByAccessor(txn, id) ?? [])
+      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, found))
+      if (!authorizer.allowed('acl', 'read', ''))
+        return { Index, Tokens: [], Redacted: false, Removed: found.length > 0 }
+      const Tokens = found.map((token) => visibleToken(tokenWithCurrentLinks(txn, token), authorizer))
+      return { Index, Tokens, Redacted: Tokens.some(({ SecretID }) => SecretID === HIDDEN), Removed: false }
+    },
+  },
+} satisfies Partial<MethodTable>
+
+/** Server settings that are included in an expanded token response. */
+export interface TokenReadContext {
+  defaultPolicy: string
+  downPolicy: string
+  nodeName: string
+  datacenter: string
+  /** Wall clock, used to hide expired tokens. */
+  now(): WallMs
+}
+
+/** The token read methods that depend on server settings. */
+export function tokenReadMethods(server: TokenReadContext) {
+  return { 'ACL.TokenRead': tokenRead(server), 'ACL.TokenList': tokenList(server) }
+}
+
+function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
+  return sliced(function* (txn, args, authorizer) {
+    requirePermission(authorizer, 'acl', 'read', '')
+    const showSecrets = untracked(authorizer).allowed('acl', 'write', '')
+    const matches = filterOf(args)
+    const date = now()
+    let Index = txn.tableIndex('acl-tokens')
+    const Tokens: AclTokenListed[] = []
+    const slice = new SliceCounter()
+    for (const token of txn.prefix('acl-tokens', '')) {
+      if (matches(token) && !isExpired(token, date)) {
+        Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
+        Index = Math.max(Index, linksIndex(txn, [token]))
+      }
+      if (slice.full()) yield
+    }
+    return { Index, Tokens }
+  })
+}
+
+/** Reading a token by its secret requires no permission. */
+function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
+  return {
+    kind: 'read',
+    run(txn, { TokenID, TokenIDType, Expanded }, authorizer) {
+      const byAccessor = TokenIDType === 'accessor'
+      if (byAccessor) {
+        requirePermission(authorizer, 'acl', 'read', '')
+        vetId('token', TokenID)
+      }
+      const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
+      if (found === undefined) throw notFound('token does not exist')
+      if (isExpired(found, server.now())) throw notFound('token has expired')
+      const shown = tokenWithCurrentLinks(txn, found)
+      const Token = byAccessor ? visibleToken(shown, authorizer) : shown
+      const Redacted = Token.SecretID === HIDDEN
+      const expansion = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
+      const expandedAt = Expanded === true ? Math.max(txn.tableIndex('acl-policies'), txn.tableIndex('acl-roles')) : 0
+      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, [found]), expandedAt)
+      return { Index, Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
+    },
+  }
+}
+
+const NOT_EXPANDED: ExpandedToken = {
+  ...{ ExpandedPolicies: null, ExpandedRoles: null },
+  ...{ NamespaceDefaultPolicyIDs: null, NamespaceDefaultRoleIDs: null },
+  ...{ AgentACLDefaultPolicy: '', AgentACLDownPolicy: '', ResolvedByAgent: '' },
+}
+
+/**
+ * Returns a token's policies and roles for an expanded read, including policies that are scoped to other datacenters.
+ */
+function expanded(txn: ReadTxn, token: AclToken, server: TokenReadContext): ExpandedToken {
+  const role = (id: string) => txn.get('acl-roles', fold(id))
+  const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => roleWithCurrentLinks(txn, each))
+  const policies = policiesOf(token, { policy: (id) => txn.get('acl-policies', fold(id)), role })
+  // The synthetic policies of identities are not stored, so they have no hash yet.
+  const hashed = policies.map((policy) => ({ ...policy, Hash: policy.Hash ?? policyHash(policy) }))
+  return {
+    ExpandedPolicies: hashed.length === 0 ? null : hashed,
+    ExpandedRoles: roles.length === 0 ? null : roles,
+    NamespaceDefaultPolicyIDs: null,
+    NamespaceDefaultRoleIDs: null,
+    AgentACLDefaultPolicy: server.defaultPolicy,
+    AgentACLDownPolicy: server.downPolicy,
+    ResolvedByAgent: server.nodeName,
+  }
+}
+
+export function notFound(what: string): ConsulError {
+  return new ConsulError('acl-not-found', `${what}: ACL not found`)
+}
+
+/** @param now wall clock time */
+export function isExpired({ ExpirationTime }: AclToken, now: number): boolean {
+  return ExpirationTime !== null && msOf(ExpirationTime) <= now
+}
+
+export function visibleToken(token: AclToken, authorizer: Authorizer): AclToken {
+  return untracked(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
+}
+
+function tokenWrite(token: AclToken): Command {
+  const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
+  return { type: 'ACLTokenSet', body: { ...options, Tokens: [token] } }
+}
+
+/** Reads back the token that an applied command has written. */
+export function writtenToken(state: Pick<Store, 'read'>, command: Command): AclToken {
+  const secret = command.type === 'ACLTokenSet' ? (command.body.Tokens?.[0]?.SecretID ?? '') : ''
+  const token = state.read((txn) => {
+    const row = tokenBySecret(txn, secret)
+    return row === undefined ? undefined : tokenWithCurrentLinks(txn, row)
+  })
+  if (token === undefined) throw refused('Failed to retrieve token after insertion')
+  return token
+}
+
+/**
+ * Validates and completes a new token, generating the IDs that are not set.
+ * @throws ConsulError refused
+ */
+export function newToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+  requireWritableHere(requested, env)
+  const AccessorID = unusedId(txn, requested.AccessorID, 'AccessorID', env)
+  const SecretID = unusedId(txn, requested.SecretID, 'SecretID', env)
+  const ExpirationTime = expiration(requested, env.now)
+  return normalizeToken(txn, {
+    ...requested,
+    AccessorID,
+    SecretID,
+    CreateTime: timeOf(env.now),
+    ExpirationTime,
+    ExpirationTTL: 0,
+  })
+}
+
+function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
+  requireWritableHere(requested, env)
+  const { AccessorID } = requested
+  if (uuidError(AccessorID) !== undefined) throw refused('AccessorID is not a valid UUID')
+  if (ROOT_SECRETS.has(requested.SecretID)) {
+    throw new ConsulError('permission-denied', 'Permission denied: Cannot modify root ACL')
+  }
+  const before = tokenByAccessor(txn, AccessorID)
+  if (before === undefined || isExpired(before, env.now)) throw refused(`Cannot find token ${quoteGo(AccessorID)}`)
+  if (requested.SecretID !== '' && requested.SecretID !== before.SecretID) {
+    throw refused("Changing a token's SecretID is not permitted")
+  }
+  if (requested.Local !== before.Local) throw refused(`Cannot toggle local mode of ${AccessorID}`)
+  if (requested.AuthMethod !== '' && requested.AuthMethod !== before.AuthMethod) {
+    throw refused(`Cannot change AuthMethod of ${AccessorID}`)
+  }
+  if (
+    requested.ExpirationTTL !== 0 ||
+    !sameTime(requested.ExpirationTime ?? before.ExpirationTime, before.ExpirationTime)
+  ) {
+    throw refused(`Cannot change expiration time of ${AccessorID}`)
+  }
+  const { SecretID, AuthMethod, ExpirationTime, CreateTime } = before
+  return normalizeToken(txn, { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime })
+}
+
+function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
+  const normalized = {
+    ...withNormalizedTemplates(token),
+    Roles: normalizeLinks(txn, 'role', token.Roles, 'token'),
+    Policies: normalizeLinks(txn, 'policy', token.Policies, 'token'),
+    ServiceIdentities: normalizeServiceIdentities(token.ServiceIdentities, 'token', token.Local),
+    NodeIdentities: normalizeNodeIdentities(token.NodeIdentities, 'token'),
+  }
+  return { ...normalized, Hash: tokenHash(normalized) }
+}
+
+function requireWritableHere({ Local }: AclToken, { tokens = 'all' }: Env): void {
+  if (tokens === 'none') throw refused('Cannot upsert tokens within this datacenter')
+  if (tokens === 'local' && !Local) throw refused('Cannot upsert global tokens within this datacenter')
+}
+
+function unusedId(txn: ReadTxn, given: string, name: 'AccessorID' | 'SecretID', env: Env): string {
+  const inUse = (id: string) => tokenByAccessor(txn, id) !== undefined || tokenBySecret(txn, id) !== undefined
+  if (given === '') {
+    let id = env.uuid()
+    while (inUse(id)) id = env.uuid()
+    return id
+  }
+  if (given.startsWith(RESERVED)) {
+    throw refused(`Invalid Token: ${name} - UUIDs with the prefix ${quoteGo(RESERVED)} are reserved`)
+  }
+  if (uuidError(given) !== undefined) throw refused(`Invalid Token: ${name} - not a valid UUID`)
+  if (inUse(given)) throw refused(`Invalid Token: ${name} is already in use`)
+  return given
+}
+
+function expiration({ ExpirationTTL: ttl, ExpirationTime: time }: AclToken, now: number): GoTime | null {
+  if (ttl < 0) throw refused(`Token Expiration TTL '${formatGoDuration(ttl)}' should be > 0`)
+  if (ttl > 0 && time !== null) throw refused('Token Expiration TTL and Expiration Time cannot both be set')
+  if (ttl === 0 && time === null) return null
+  const inNanos = time === null ? ttl : Math.round((msOf(time) - now) * NANOS_PER_MS)
+  if (inNanos < 0) throw refused('ExpirationTime cannot be before CreateTime')
+  if (inNanos < TOKEN_TTL_MIN) {
+    const [least, given] = [formatGoDuration(TOKEN_TTL_MIN), formatGoDuration(inNanos)]
+    throw refused(`ExpirationTime cannot be less than ${least} in the future (was ${given})`)
+  }
+  return time ?? timeOf(now + ttl / NANOS_PER_MS)
+}
+
+function sameTime(one: GoTime | null, other: GoTime | null): boolean {
+  return one?.seconds === other?.seconds && one?.nanos === other?.nanos
+}
+
+/** @throws ConsulError refused if more than one filter is set, or an ID is malformed */
+function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
+  const { Policy = '', Role = '', AuthMethod = '', ServiceName = '', IncludeLocal, IncludeGlobal } = args
+  if ([Policy, Role, AuthMethod, ServiceName].filter((text) => text !== '').length > 1) {
+    throw refused('can only filter by one of policy, role, serviceName, or methodName at a time')
+  }
+  for (const id of [Policy, Role]) if (id !== '') vetId('token', id)
+  const has = (links: { ID: string }[] | null, id: string) => links?.some(({ ID }) => fold(ID) === fold(id)) === true
+  const serves = ({ ServiceIdentities, TemplatedPolicies }: AclToken) =>
+    ServiceIdentities?.some((each) => fold(each.ServiceName) === fold(ServiceName)) === true ||
+    TemplatedPolicies?.some(
+      (each) => each.TemplateName === 'builtin/service' && fold(variableOf(each)) === fold(ServiceName),
+    ) === true
+  return (token) =>
+    (IncludeLocal === IncludeGlobal || token.Local === IncludeLocal) &&
+    (Policy === '' || has(token.Policies, Policy)) &&
+    (Role === '' || has(token.Roles, Role)) &&
+    (AuthMethod === '' || token.AuthMethod === AuthMethod) &&
+    (ServiceName === '' || serves(token))
+}
+
+function tokenListEntry(token: AclToken, showSecrets: boolean): AclTokenListed {
+  const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, ...rest } = token
+  return showSecrets ? rest : { ...rest, SecretID: HIDDEN }
+}

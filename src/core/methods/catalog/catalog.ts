@@ -1,0 +1,296 @@
+/**
+ * Catalog RPC methods: validation and defaults of a registration before it is proposed, and the reads. Source: Consul's
+ * agent/consul/catalog_endpoint.go, and agent/consul/acl.go for authorization.
+ */
+import { uuidError } from '../../../base/uuid.ts'
+import type {
+  DeregisterRequest,
+  Empty,
+  IndexedServices,
+  Node,
+  NodeService,
+  NodeSpecificRequest,
+  RegisterRequest,
+  ServiceNode,
+} from '../../../model/catalog/catalog.ts'
+import { checkType } from '../../../model/catalog/check-settings.ts'
+import type { HealthCheck } from '../../../model/catalog/health.ts'
+import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
+import { serviceError } from '../../../model/catalog/service-rules.ts'
+import type { Found } from '../../../model/query.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { untracked } from '../../acl/denial-tracker.ts'
+import {
+  compileFilter,
+  type Filter,
+  NODE_FIELDS,
+  NODE_SERVICE_FIELDS,
+  SERVICE_NODE_FIELDS,
+} from '../../filter/filter.ts'
+import {
+  addressNodes,
+  type MetaFilters,
+  matchesMeta,
+  metaPairs,
+  nodeServiceList,
+  nodeServices,
+  nodes,
+  serviceNodes,
+  services,
+} from '../../store/catalog/catalog-reads.ts'
+import { overwriteOps } from '../../store/catalog/overwrite.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import type { Slices } from '../../store/engine/slices.ts'
+import { connectNodes, gatewayServices } from '../../store/mesh/connect-reads.ts'
+import { refused, requirePermission } from '../errors.ts'
+import { authorizeServiceRead } from '../mesh/stored-names.ts'
+import { type MethodTable, sliced } from '../table.ts'
+import { authorizeProxyOverrides, vetDeregistration, vetRegistration } from './acl.ts'
+import { wantedTags } from './health.ts'
+import { withPeerReads } from './imported.ts'
+import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
+import { sortByDistance } from './near.ts'
+import { limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
+import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './visibility.ts'
+
+const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
+const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
+const DONE: Empty = {}
+
+export const catalogMethods = withPeerReads({
+  'Catalog.Register': {
+    kind: 'write',
+    propose(txn, args, authorizer, env) {
+      const body = registration(args, authorizer, env.datacenter)
+      vetRegistration(txn, authorizer, body)
+      limitRepetition(txn, body)
+      if (body.Service && !env.envoyOverridesUnrestricted)
+        authorizeProxyOverrides(txn, authorizer, body.Node, body.Service)
+      const Ops = overwriteOps(txn, body)
+      if (Ops !== undefined) return { command: { type: 'Txn', body: { Datacenter: body.Datacenter, Ops } } }
+      return { command: { type: 'Register', body } }
+    },
+    reply(result) {
+      const error = result.kind === 'txn' ? result.response.Errors?.[0] : undefined
+      if (error !== undefined) throw refused(error.What)
+      return DONE
+    },
+  },
+
+  'Catalog.Deregister': {
+    kind: 'write',
+    propose(txn, args, authorizer, env) {
+      if (!args.Node) throw refused('Must provide node')
+      vetDeregistration(txn, authorizer, args)
+      const body: DeregisterRequest = args.Datacenter ? args : { ...args, Datacenter: env.datacenter }
+      return { command: { type: 'Deregister', body } }
+    },
+    reply: () => DONE,
+  },
+
+  'Catalog.ListDatacenters': { kind: 'handler' },
+
+  'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, authorizer) {
+    const filter = compileFilter(args.Filter, NODE_FIELDS)
+    const found = yield* nodes(txn, args.NodeMetaFilters)
+    const mayRead = (node: Node) => authorizer.allowed('node', 'read', node.Node)
+    if (hasMeta(args) && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
+    if (found.Nodes === null) return found
+    if (!authorizer.all) found.Nodes = found.Nodes.filter(mayRead)
+    if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
+    sortByDistance(txn, args, found.Nodes, (node) => node.Node)
+    return found
+  }),
+
+  'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
+    if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
+    const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
+    if (authorizer.all) return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
+    if (filter !== undefined || hasMeta(args))
+      return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
+    const found = yield* services(txn)
+    const visibleRows: Record<string, string[]> = Object.create(null)
+    for (const [name, tags] of Object.entries(found.Services)) {
+      if (authorizer.allowed('service', 'read', name)) visibleRows[name] = tags
+    }
+    return { Index: found.Index, Services: visibleRows }
+  }),
+
+  'Catalog.ServiceNodes': sliced<'Catalog.ServiceNodes'>(function* (txn, args, authorizer) {
+    if (!args.ServiceName && !args.ServiceAddress) throw refused('Must provide service name')
+    if (args.Connect && !untracked(authorizer).allowed('service', 'read', args.ServiceName)) {
+      return { Index: 0, ServiceNodes: null }
+    }
+    const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
+    const meta = args.NodeMetaFilters
+    const found = args.Connect
+      ? connectNodes(txn, args.ServiceName, meta)
+      : args.ServiceAddress
+        ? addressNodes(txn, args.ServiceAddress, { meta })
+        : yield* serviceNodes(txn, args.ServiceName, { tags: wantedTags(args), meta })
+    const byAddress = !args.Connect && args.ServiceAddress
+    if (byAddress || args.TagFilter || hasMeta(args)) {
+      const candidates = () =>
+        byAddress ? txn.prefix('services', '') : instanceRows(txn, args.ServiceName, args.Connect)
+      if (yield* flagHidden(authorizer, candidates, serviceRowReader(txn, authorizer))) found.ServiceNodes ??= []
+    }
+    if (found.ServiceNodes === null) return found
+    if (!authorizer.all) {
+      const mayReadNode = nodeReader(txn, authorizer)
+      found.ServiceNodes = found.ServiceNodes.filter(
+        ({ Node, ServiceName }) => mayReadNode(Node) && authorizer.allowed('service', 'read', ServiceName),
+      )
+    }
+    if (args.MergeCentralConfig) {
+      found.Index = mergedIndex(txn, found.Index)
+      found.ServiceNodes = mergedServiceNodes(txn, found.ServiceNodes)
+    }
+    if (filter !== undefined) found.ServiceNodes = yield* filter.select(found.ServiceNodes)
+    sortByDistance(txn, args, found.ServiceNodes, (instance) => instance.Node)
+    return found
+  }),
+
+  'Catalog.NodeServices': sliced<'Catalog.NodeServices'>(function* (txn, args, authorizer) {
+    const filter = nodeFilter(args)
+    const found = nodeServices(txn, args.Node)
+    if ((authorizer.all && filter === undefined) || found.NodeServices === null) return found
+    const { Node, Services } = found.NodeServices
+    if (!authorizer.allowed('node', 'read', Node.Node)) return { Index: found.Index, NodeServices: null }
+    const shown = new Set(yield* visibleServices(Object.values(Services), authorizer, filter))
+    for (const [id, service] of Object.entries(Services)) if (!shown.has(service)) delete Services[id]
+    return found
+  }),
+
+  'Catalog.GatewayServices': {
+    kind: 'read',
+    run(txn, args, authorizer) {
+      authorizeServiceRead(txn, authorizer, args.ServiceName)
+      const found = gatewayServices(txn, args.ServiceName)
+      // Consul agents pass this list on to HTTP clients, which never get null.
+      const Services = found.Services ?? []
+      if (authorizer.all) return { ...found, Services }
+      return {
+        ...found,
+        Services: Services.filter(({ Service }) => authorizer.allowed('service', 'read', Service.Name)),
+      }
+    },
+  },
+
+  'Catalog.NodeServiceList': sliced<'Catalog.NodeServiceList'>(function* (txn, args, authorizer) {
+    const filter = nodeFilter(args)
+    const found = nodeServiceList(txn, args.Node)
+    if (args.MergeCentralConfig && found.NodeServices.Services !== null) {
+      found.Index = mergedIndex(txn, found.Index)
+      found.NodeServices.Services = mergedServices(txn, found.NodeServices.Services)
+    }
+    const { Node, Services } = found.NodeServices
+    if ((authorizer.all && filter === undefined) || Node === null) return found
+    if (!authorizer.allowed('node', 'read', Node.Node)) {
+      return { Index: found.Index, NodeServices: { Node: null, Services: null } }
+    }
+    const shown = Services && (yield* visibleServices(Services, authorizer, filter))
+    return { Index: found.Index, NodeServices: { Node, Services: shown } }
+  }),
+} satisfies Partial<MethodTable>)
+
+function* visibleServices(
+  all: readonly NodeService[],
+  authorizer: Authorizer,
+  filter: Filter | undefined,
+): Slices<NodeService[]> {
+  const readable = all.filter(({ Service }) => authorizer.allowed('service', 'read', Service))
+  return filter === undefined ? readable : yield* filter.select(readable)
+}
+
+function nodeFilter(args: NodeSpecificRequest): Filter | undefined {
+  if (!args.Node) throw refused('Must provide node')
+  return compileFilter(args.Filter, NODE_SERVICE_FIELDS)
+}
+
+/**
+ * Lists the services that match the node meta and the filter. Listing a service needs no permission for its nodes, so
+ * the fields of a node that the token may not read are blanked, except its name, before matching.
+ */
+function* selectedServices(
+  txn: ReadTxn,
+  authorizer: Authorizer,
+  meta: MetaFilters,
+  filter: Filter | undefined,
+): Slices<Found<IndexedServices>> {
+  const required = metaPairs(meta)
+  const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : untracked(authorizer))
+  return yield* services(txn, null, function* (instances) {
+    const candidates = instances
+      .filter(({ ServiceName }) => authorizer.allowed('service', 'read', ServiceName))
+      .map((instance) => (mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }))
+      .filter(({ NodeMeta }) => matchesMeta(NodeMeta, required))
+    return filter === undefined ? candidates : yield* filter.select(candidates)
+  })
+}
+
+/** Validates a registration, fills in its defaults and merges `Check` into `Checks`, as the log stores it. */
+function registration(args: RegisterRequest, authorizer: Authorizer, datacenter: string): RegisterRequest {
+  const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
+  if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
+  if (!args.Node) throw refused('Must provide node')
+  limitName('Node name', args.Node)
+  const idError = args.ID ? uuidError(args.ID) : undefined
+  if (idError !== undefined) throw refused(`Bad node ID: ${idError}`)
+  if (!args.Address && !args.SkipNodeUpdate) throw refused('Must provide address if SkipNodeUpdate is not set')
+  const service = args.Service ? authorizeService(args.Service, authorizer) : null
+  const checks = args.Check ? [...(args.Checks ?? []), args.Check] : (args.Checks ?? null)
+  return {
+    ...args,
+    Datacenter: args.Datacenter || datacenter,
+    Service: service,
+    Check: null,
+    Checks: checks === null ? null : checks.map((check) => checkOf(check, args.Node)),
+  }
+}
+
+function limitRepetition(txn: ReadTxn, { Node, Service, Checks }: RegisterRequest): void {
+  const growth = new NodeGrowth(txn)
+  if (Service) growth.setService(Node, Service)
+  for (const check of Checks ?? []) growth.setCheck(check)
+  growth.limit()
+  if (!Checks?.length) return
+  const copies = new TagCopies(txn, 'Registration')
+  if (Service) copies.setService(Node, Service)
+  for (const check of Checks) copies.setCheck(check)
+}
+
+/**
+ * Validates and authorizes a service. A proxy also needs write access to its destination, because it is discovered as
+ * an instance of that service.
+ * @throws ConsulError
+ */
+export function authorizeService(requested: NodeService, authorizer: Authorizer): NodeService {
+  const service = vetService(requested)
+  requirePermission(authorizer, 'service', 'write', service.Service)
+  if (service.Kind === 'connect-proxy')
+    requirePermission(authorizer, 'service', 'write', service.Proxy.DestinationServiceName)
+  return service
+}
+
+/**
+ * Validates a service and defaults its ID to its name and its port to the default of its named ports.
+ * @throws ConsulError refused
+ */
+export function vetService(given: NodeService): NodeService {
+  const problem = serviceError(given)
+  if (problem !== undefined) throw refused(problem)
+  const requested = withDefaultPort(given)
+  const service = requested.ID === '' && requested.Service !== '' ? { ...requested, ID: requested.Service } : requested
+  if (service.ID !== '' && service.Service === '') throw refused('Must provide service name with ID')
+  if (ANY_ADDRESS.has(service.Address)) throw refused('Invalid service address')
+  return service
+}
+
+function checkOf(requested: HealthCheck, node: string): HealthCheck {
+  return {
+    ...requested,
+    Node: requested.Node || node,
+    CheckID: requested.CheckID || requested.Name,
+    Type: requested.Type || checkType(requested.Definition),
+  }
+}

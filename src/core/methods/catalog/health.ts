@@ -1,0 +1,158 @@
+/** Health RPC methods. Source: Consul's agent/consul/health_endpoint.go. */
+import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
+import type {
+  CheckServiceNode,
+  IndexedCheckServiceNodes,
+  IndexedHealthChecks,
+} from '../../../model/catalog/health-methods.ts'
+import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../../model/query.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import {
+  CHECK_SERVICE_NODE_FIELDS,
+  compileFilter,
+  compileStreamFilter,
+  type Filter,
+  HEALTH_CHECK_FIELDS,
+} from '../../filter/filter.ts'
+import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/catalog-reads.ts'
+import { checkServiceNodes, checksInState, nodeChecks, serviceChecks } from '../../store/catalog/health-reads.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { drain, type Slices } from '../../store/engine/slices.ts'
+import { configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
+import { connectInstances, ingressInstances } from '../../store/mesh/connect-reads.ts'
+import { refused, requirePermission } from '../errors.ts'
+import { type MethodTable, sliced } from '../table.ts'
+import { withPeerReads } from './imported.ts'
+import { mergedIndex, mergedInstances } from './merge-central.ts'
+import { sortByDistance } from './near.ts'
+import { checkReader, flagHidden, hasMeta, nodeReaderIndex } from './visibility.ts'
+
+export const healthMethods = withPeerReads({
+  'Health.ChecksInState': sliced<'Health.ChecksInState'>(function* (txn, args, authorizer) {
+    const filter = checkFilter(args)
+    const found = yield* checksInState(txn, args.State, args.NodeMetaFilters)
+    if (args.State !== 'any' || hasMeta(args)) {
+      if (yield* flagHidden(authorizer, () => txn.prefix('checks', ''), checkReader(txn, authorizer)))
+        found.HealthChecks ??= []
+    }
+    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
+  }),
+
+  'Health.NodeChecks': sliced<'Health.NodeChecks'>(function* (txn, args, authorizer) {
+    const filter = checkFilter(args)
+    return yield* visible(txn, nodeChecks(txn, args.Node), authorizer, filter)
+  }),
+
+  'Health.ServiceChecks': sliced<'Health.ServiceChecks'>(function* (txn, args, authorizer) {
+    if (args.TagFilter) throw refused('Tag filtering is not supported')
+    const filter = checkFilter(args)
+    const found = yield* serviceChecks(txn, args.ServiceName, args.NodeMetaFilters)
+    if (hasMeta(args)) {
+      const candidates = () => txn.by('checks-by-service', serviceNamePrefix(args.ServiceName))
+      if (yield* flagHidden(authorizer, candidates, checkReader(txn, authorizer))) found.HealthChecks ??= []
+    }
+    return sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
+  }),
+
+  'Health.ServiceNodes': sliced<'Health.ServiceNodes'>(function* (txn, args, authorizer) {
+    if (args.ServiceName === '') throw refused('Must provide service name')
+    if (args.Connect === true || args.Ingress === true)
+      requirePermission(authorizer, 'service', 'read', args.ServiceName)
+    const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
+    const found = instancesFor(txn, args)
+    if (args.TagFilter || hasMeta(args)) {
+      const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
+      const candidates = () => instancesFor(txn, unfiltered).Nodes ?? []
+      if (drain(flagHidden(authorizer, candidates, (instance) => mayReadInstance(authorizer, instance))))
+        found.Nodes ??= []
+    }
+    if (found.Nodes === null) return found
+    if (!authorizer.all) found.Nodes = found.Nodes.filter((instance) => mayReadInstance(authorizer, instance))
+    if (args.MergeCentralConfig) {
+      found.Index = mergedIndex(txn, found.Index)
+      found.Nodes = mergedInstances(txn, found.Nodes)
+    }
+    if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
+    sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
+    return found
+  }),
+} satisfies Partial<MethodTable>)
+
+/** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */
+function instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Found<IndexedCheckServiceNodes> {
+  const { ServiceName: name, NodeMetaFilters: meta } = args
+  if (args.Connect) return connectInstances(txn, name, meta)
+  if (args.Ingress && !args.TagFilter) return ingressInstances(txn, name, meta)
+  return checkServiceNodes(txn, name, { tags: wantedTags(args), meta })
+}
+
+/** Proxies send a subset's filter like any other. It stays valid, whichever release has stored it. */
+function isSubsetFilter(txn: ReadTxn, { ServiceName, Filter }: ServiceSpecificRequest): boolean {
+  const entry = txn.get('config-entries', configKey('service-resolver', ServiceName))
+  return entry?.Kind === 'service-resolver' && Object.values(entry.Subsets ?? {}).some((each) => each.Filter === Filter)
+}
+
+export interface Selection {
+  select(instances: readonly CheckServiceNode[]): Slices<CheckServiceNode[]>
+  /** @returns undefined if it exceeds the match budget; the selection must then not be used again */
+  selectNow(instances: readonly CheckServiceNode[]): CheckServiceNode[] | undefined
+}
+
+/**
+ * The request's filters, for callers that hold all instances of the service. Throws the same errors as the method, and
+ * also for a filter that needs time slices to compile.
+ */
+export function selectionOf(args: ServiceSpecificRequest): Selection {
+  const filter = compileStreamFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS)
+  const meta = metaPairs(args.NodeMetaFilters)
+  const tags = args.Connect ? [] : foldTags(wantedTags(args) ?? [])
+  const candidates = (instances: readonly CheckServiceNode[]) =>
+    meta.length === 0 && tags.length === 0
+      ? instances.slice()
+      : instances.filter(({ Service, Node }) => hasTags(Service, tags) && matchesMeta(Node.Meta, meta))
+  return {
+    *select(instances) {
+      return filter === undefined ? candidates(instances) : yield* filter.select(candidates(instances))
+    },
+    selectNow: (instances) => (filter === undefined ? candidates(instances) : filter.selectNow(candidates(instances))),
+  }
+}
+
+/** The tags that an instance must have. Clients before 1.3 send a single `ServiceTag`. */
+export function wantedTags(args: ServiceSpecificRequest): string[] | undefined {
+  if (!args.TagFilter) return undefined
+  return args.ServiceTag ? [args.ServiceTag] : (args.ServiceTags ?? [])
+}
+
+export function mayReadInstance(authorizer: Authorizer, instance: CheckServiceNode): boolean {
+  return (
+    authorizer.allowed('node', 'read', instance.Node.Node) &&
+    authorizer.allowed('service', 'read', instance.Service.Service)
+  )
+}
+
+function checkFilter(args: QueryOptions): Filter | undefined {
+  return compileFilter(args.Filter, HEALTH_CHECK_FIELDS)
+}
+
+function* visible(
+  txn: ReadTxn,
+  found: Found<IndexedHealthChecks>,
+  authorizer: Authorizer,
+  filter: Filter | undefined,
+): Slices<Found<IndexedHealthChecks>> {
+  if (authorizer.all && filter === undefined) return found
+  const Index = Math.max(found.Index, nodeReaderIndex(txn, authorizer))
+  if (found.HealthChecks === null) return { Index, HealthChecks: null }
+  const readable = found.HealthChecks.filter(checkReader(txn, authorizer))
+  return { Index, HealthChecks: filter === undefined ? readable : yield* filter.select(readable) }
+}
+
+function sortChecks(
+  txn: ReadTxn,
+  args: ToDatacenter & { Source?: QuerySource },
+  found: Found<IndexedHealthChecks>,
+): Found<IndexedHealthChecks> {
+  if (found.HealthChecks !== null) sortByDistance(txn, args, found.HealthChecks, (check) => check.Node)
+  return found
+}

@@ -1,0 +1,59 @@
+/**
+ * Adds `PeerName` support to catalog reads: the same read runs against the catalog imported from that peer, with
+ * different permission rules. Source: `PeerName` in Consul's agent/consul/catalog_endpoint.go and health_endpoint.go.
+ */
+import type { Imported } from '../../../model/query.ts'
+import type { Args, Method } from '../../../model/rpc.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { trackVisibility } from '../../acl/denial-tracker.ts'
+import { catalogOf } from '../../store/peering/imported.ts'
+import type { MethodTable, Read } from '../table.ts'
+
+/** Adds `PeerName` support to every read method of a table. */
+export function withPeerReads<T extends Partial<MethodTable>>(table: T): T {
+  const entries = Object.entries(table).map(([name, method]) => [
+    name,
+    method.kind === 'read' ? withPeerRead(method as Read<Method>) : method,
+  ])
+  return Object.fromEntries(entries) as T
+}
+
+function withPeerRead<M extends Method>(read: Read<M>): Read<M> {
+  const peerOf = (args: Args<M>) => (args as Imported).PeerName
+  const { run, slices } = read
+  return {
+    ...read,
+    run(txn, args, authorizer) {
+      const peer = peerOf(args)
+      return peer ? run(catalogOf(txn, peer), args, importedAuthorizer(authorizer)) : run(txn, args, authorizer)
+    },
+    ...(slices && {
+      slices(txn, args, authorizer) {
+        const peer = peerOf(args)
+        return peer ? slices(catalogOf(txn, peer), args, importedAuthorizer(authorizer)) : slices(txn, args, authorizer)
+      },
+    }),
+  }
+}
+
+/**
+ * ACL rules cannot name imported nodes or services. Reading them requires write access to any local service (which
+ * every mesh service has), or read access to all local nodes or services respectively.
+ */
+export function importedAuthorizer(authorizer: Authorizer): Authorizer {
+  if (authorizer.all) return authorizer
+  return {
+    all: false,
+    ...(authorizer.accessor !== undefined && { accessor: authorizer.accessor }),
+    ...(authorizer.intentionDefaultAllow !== undefined && { intentionDefaultAllow: authorizer.intentionDefaultAllow }),
+    allowed(resource, access, segment) {
+      if (access !== 'read' || (resource !== 'node' && resource !== 'service')) {
+        return authorizer.allowed(resource, access, segment)
+      }
+      return trackVisibility(
+        authorizer,
+        (each) => each.allowed('service', 'write-any', '') || each.allowed(resource, 'read-all', ''),
+      )
+    },
+  }
+}

@@ -1,0 +1,341 @@
+/**
+ * RPC methods for prepared queries: validation, authorization and execution. If the local datacenter has no healthy
+ * instance, the failover targets are tried in order. Source: Consul's agent/consul/prepared_query_endpoint.go.
+ */
+
+import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
+import { shuffle } from '../../../base/random.ts'
+import { isAuthenticated } from '../../../model/acl/acl.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import type {
+  PreparedQuery,
+  PreparedQueryExecuteRequest,
+  PreparedQueryRequest,
+  QueryFailoverTarget,
+  ServiceQuery,
+} from '../../../model/catalog/prepared-query.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import type { QueryOptions, QuerySource } from '../../../model/query.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { DenialTracker, untracked } from '../../acl/denial-tracker.ts'
+import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/catalog-reads.ts'
+import { checkServiceNodes } from '../../store/catalog/health-reads.ts'
+import { metadataError } from '../../store/catalog/metadata.ts'
+import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
+import { templateBudgetError } from '../../store/catalog/query-template.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { connectInstances } from '../../store/mesh/connect-reads.ts'
+import { catalogOf } from '../../store/peering/imported.ts'
+import { refused, requirePermission } from '../errors.ts'
+import type { Env, FoundOnce, MethodTable, QueryContext, Failover as QueryFailover } from '../table.ts'
+import { importedAuthorizer } from './imported.ts'
+import { sortByDistance } from './near.ts'
+
+const REDACTED_TOKEN = '<hidden>'
+/** The source node is moved to the front if it is among this many nearest results. */
+const SOURCE_NODE_DEPTH = 10
+
+type ExecuteResult = FoundOnce<'PreparedQuery.Execute'>
+
+export const preparedQueryMethods = {
+  'PreparedQuery.Apply': {
+    kind: 'write',
+    errorPrefix: 'raft apply failed: ',
+    propose: (txn, args, authorizer, env) => ({
+      command: { type: 'PreparedQuery', body: validateRequest(txn, args, authorizer, env) },
+    }),
+    reply: (_result, command) => (command.type === 'PreparedQuery' ? (command.body.Query?.ID ?? '') : ''),
+  },
+
+  'PreparedQuery.Get': {
+    kind: 'read',
+    run(txn, args, authorizer) {
+      const found = queryGet(txn, args.QueryID)
+      const query = found.Queries?.[0]
+      if (query === undefined) throw new ConsulError('query-not-found')
+      if (authorizer.all) return found
+      // An unnamed query is readable by anyone who knows its ID.
+      const visibleRows = prefixOf(query) === undefined ? [redacted(query, authorizer)] : visible([query], authorizer)
+      if (visibleRows.length === 0) throw new ConsulError('permission-denied')
+      return { Index: found.Index, Queries: visibleRows }
+    },
+  },
+
+  'PreparedQuery.List': {
+    kind: 'read',
+    run(txn, _args, authorizer) {
+      const found = queryList(txn)
+      if (authorizer.all || found.Queries === null) return found
+      return { Index: found.Index, Queries: visible(found.Queries, authorizer) }
+    },
+  },
+
+  'PreparedQuery.Explain': {
+    kind: 'once',
+    run(txn, args, authorizer) {
+      const query = requireQuery(txn, args)
+      const [visibleRows] = authorizer.all ? [query] : visible([query], authorizer)
+      if (visibleRows === undefined) throw new ConsulError('permission-denied')
+      return { Query: visibleRows }
+    },
+  },
+
+  'PreparedQuery.Execute': {
+    kind: 'once',
+    skipToken: true,
+    run(txn, args, _authorizer, context) {
+      const query = requireQuery(txn, args)
+      const found = search(txn, query, args, context)
+      sortNearest(txn, query, args, found, context)
+      if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
+      return found.Nodes.length > 0 ? found : failover(query, args, found, context)
+    },
+  },
+
+  'PreparedQuery.ExecuteRemote': {
+    kind: 'once',
+    skipToken: true,
+    run(txn, args, _authorizer, context) {
+      const found = search(txn, args.Query, args, context)
+      if (args.Limit && args.Limit > 0) found.Nodes = found.Nodes.slice(0, args.Limit)
+      return found
+    },
+  },
+} satisfies Partial<MethodTable>
+
+function validateRequest(
+  txn: ReadTxn,
+  args: PreparedQueryRequest,
+  authorizer: Authorizer,
+  env: Env,
+): PreparedQueryRequest {
+  if (args.Query === null) throw refused('Must provide a query')
+  let query = args.Query
+  if (args.Op === 'create') {
+    if (query.ID !== '') throw refused('ID must be empty when creating a new prepared query')
+    query = { ...query, ID: unusedId(txn, env) }
+  }
+  demandWrite(query, authorizer)
+  if (args.Op !== 'create') {
+    const existing = existingQuery(txn, query.ID)
+    if (existing === undefined) throw refused(`Cannot modify non-existent prepared query: '${query.ID}'`)
+    demandWrite(existing, authorizer)
+  }
+  switch (args.Op) {
+    case 'create':
+    case 'update': {
+      const problem = queryError(query) ?? templateBudgetError(query)
+      if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`)
+      break
+    }
+    case 'delete':
+      break
+    default:
+      throw refused(`Unknown prepared query operation: ${String(args.Op)}`)
+  }
+  return { ...args, Query: query }
+}
+
+function unusedId(txn: ReadTxn, env: Env): string {
+  let id = env.uuid()
+  while (queryGet(txn, id).Queries !== null) id = env.uuid()
+  return id
+}
+
+function existingQuery(txn: ReadTxn, id: string): PreparedQuery | undefined {
+  try {
+    return queryGet(txn, id).Queries?.[0]
+  } catch (error) {
+    if (error instanceof ConsulError) throw refused(`Prepared Query lookup failed: ${error.message}`)
+    throw error
+  }
+}
+
+/** The name that `query` rules are matched against; undefined for a query that is only reachable by ID. */
+function prefixOf({ Name, Template }: PreparedQuery): string | undefined {
+  return Name !== '' || Template.Type !== '' ? Name : undefined
+}
+
+function demandWrite(query: PreparedQuery, authorizer: Authorizer): void {
+  const prefix = prefixOf(query)
+  if (prefix !== undefined) requirePermission(authorizer, 'query', 'write', prefix)
+}
+
+function visible(queries: readonly PreparedQuery[], authorizer: Authorizer): PreparedQuery[] {
+  if (managesTokens(authorizer)) return [...queries]
+  const visibleRows = queries.filter((query) => {
+    const prefix = prefixOf(query)
+    return prefix !== undefined && authorizer.allowed('query', 'read', prefix)
+  })
+  return visibleRows.map((query) => redacted(query, authorizer))
+}
+
+function managesTokens(authorizer: Authorizer): boolean {
+  return untracked(authorizer).allowed('acl', 'write', '')
+}
+
+/** Redacts the query's token unless the caller has `acl:write`. */
+function redacted(query: PreparedQuery, authorizer: Authorizer): PreparedQuery {
+  return query.Token === '' || managesTokens(authorizer) ? query : { ...query, Token: REDACTED_TOKEN }
+}
+
+function queryError({ Name, Template, Session, Token, Service, DNS }: PreparedQuery): string | undefined {
+  if (Name === '' && Template.Type === '' && Session === '') return 'Must be bound to a session'
+  if (Token === REDACTED_TOKEN) {
+    return `Bad Token '${Token}', it looks like a query definition with a redacted token was submitted`
+  }
+  if (Service.Service === '') return 'Must provide a Service name to query'
+  const { NearestN, Datacenters, Targets } = Service.Failover
+  if (NearestN < 0) return `Bad NearestN '${NearestN}', must be >= 0`
+  if (Targets?.length && (NearestN !== 0 || Datacenters?.length)) {
+    return 'Targets cannot be populated with NearestN or Datacenters'
+  }
+  if (Service.SamenessGroup) return 'Sameness groups are a Consul Enterprise feature'
+  return metadataError('', Service.NodeMeta, { reserved: true }) ?? ttlError(DNS.TTL)
+}
+
+function ttlError(text: string): string | undefined {
+  if (text === '') return undefined
+  const ttl = parseGoDuration(text)
+  if (ttl === undefined) return `Bad DNS TTL '${text}': ${goDurationError(text)}`
+  return ttl < 0 ? `DNS TTL '${ttl}', must be >=0` : undefined
+}
+
+/** @throws ConsulError query-not-found */
+function requireQuery(txn: ReadTxn, args: PreparedQueryExecuteRequest): PreparedQuery {
+  const query = resolveQuery(txn, args.QueryIDOrName, args.Agent ?? {})
+  if (query === undefined) throw new ConsulError('query-not-found')
+  return query
+}
+
+/** A result whose instance list is non-null and may be modified. */
+type LocalResult = ExecuteResult & { Nodes: CheckServiceNode[] }
+
+/**
+ * Finds the healthy instances that match the query, in random order. The query's own token, if set, takes precedence
+ * over the caller's.
+ */
+function search(
+  state: ReadTxn,
+  query: PreparedQuery,
+  { Connect: connect, Token: callerToken }: QueryOptions & { Connect?: boolean },
+  { datacenter, random, authorize }: QueryContext,
+): LocalResult {
+  const { Service: serviceQuery, DNS } = query
+  const { Peer } = serviceQuery
+  const txn = catalogOf(state, Peer)
+  const token = query.Token || callerToken || ''
+  const tokenAuthorizer = authorize(token)
+  const reader = new DenialTracker(Peer ? importedAuthorizer(tokenAuthorizer) : tokenAuthorizer)
+  const matches = instanceFilter(serviceQuery)
+  const inMesh = serviceQuery.Connect || connect
+  const all = inMesh ? connectInstances(txn, serviceQuery.Service) : checkServiceNodes(txn, serviceQuery.Service)
+  const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && matches(instance))
+  const found = {
+    ...{ Service: serviceQuery.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
+    ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
+  }
+  return reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found
+}
+
+function mayRead(authorizer: Authorizer, { Node, Service }: CheckServiceNode): boolean {
+  return authorizer.allowed('node', 'read', Node.Node) && authorizer.allowed('service', 'read', Service.Service)
+}
+
+function instanceFilter(serviceQuery: ServiceQuery): (instance: CheckServiceNode) => boolean {
+  const ignored = new Set(serviceQuery.IgnoreCheckIDs ?? [])
+  const nodeMeta = metaPairs(serviceQuery.NodeMeta)
+  const serviceMeta = metaPairs(serviceQuery.ServiceMeta)
+  const tags = foldTags(serviceQuery.Tags ?? [])
+  const requiredTags = tags.filter((tag) => !tag.startsWith('!'))
+  const excludedTags = new Set(tags.filter((tag) => tag.startsWith('!')).map((tag) => tag.slice(1)))
+  return ({ Node, Service, Checks }) =>
+    Checks.every(
+      ({ CheckID, Status }) =>
+        ignored.has(CheckID) || (Status !== 'critical' && (Status === 'passing' || !serviceQuery.OnlyPassing)),
+    ) &&
+    matchesMeta(Node.Meta, nodeMeta) &&
+    matchesMeta(Service.Meta, serviceMeta) &&
+    hasTags(Service, requiredTags) &&
+    !(excludedTags.size > 0 && Service.Tags?.some((tag) => excludedTags.has(tag.toLowerCase())))
+}
+
+/** Sorts by distance if the request or the query names a source node. That node itself comes first. */
+function sortNearest(
+  txn: ReadTxn,
+  query: PreparedQuery,
+  args: PreparedQueryExecuteRequest,
+  found: LocalResult,
+  { datacenter }: QueryContext,
+): void {
+  const source: QuerySource = { ...args.Source, Datacenter: args.Source?.Datacenter || args.Agent?.Datacenter || '' }
+  source.Node = nearNode(txn, source.Node || query.Service.Near, args)
+  if (!source.Node) return
+  sortByDistance(txn, { Datacenter: datacenter, Source: source }, found.Nodes, ({ Node }) => Node.Node)
+  if (found.Datacenter !== source.Datacenter) return
+  const position = found.Nodes.slice(0, SOURCE_NODE_DEPTH).findIndex(({ Node }) => Node.Node === source.Node)
+  if (position > 0) {
+    const first = found.Nodes[0]!
+    found.Nodes[0] = found.Nodes[position]!
+    found.Nodes[position] = first
+  }
+}
+
+/** `_agent` is the agent that received the request, and `_ip` the node with the client's address. */
+function nearNode(txn: ReadTxn, near: string, { Agent, Source }: PreparedQueryExecuteRequest): string {
+  if (near === '_agent') return Agent?.Node ?? ''
+  if (near !== '_ip') return near
+  if (!Source?.Ip) return ''
+  for (const node of txn.prefix('nodes', '')) if (node.Address === Source.Ip) return node.Node
+  return ''
+}
+
+/** Failover targets: the `NearestN` nearest datacenters, then the listed ones. Unknown datacenters are skipped. */
+function candidates({ Failover }: ServiceQuery, others: readonly string[]): QueryFailoverTarget[] {
+  const within = (Datacenter: string) => ({ Peer: '', Datacenter })
+  const nearest = others.slice(0, Math.max(0, Failover.NearestN))
+  const configured = Failover.Datacenters?.length ? Failover.Datacenters.map(within) : (Failover.Targets ?? [])
+  const listed = configured.filter(({ Peer, Datacenter }) => {
+    return Datacenter === '' ? Peer !== '' : others.includes(Datacenter) && !nearest.includes(Datacenter)
+  })
+  return [...nearest.map(within), ...listed]
+}
+
+function failover(
+  query: PreparedQuery,
+  args: PreparedQueryExecuteRequest,
+  found: LocalResult,
+  { datacenter, datacenters }: QueryContext,
+): ExecuteResult | QueryFailover<'PreparedQuery.Execute'> {
+  const { Failover } = query.Service
+  if (Failover.NearestN <= 0 && !Failover.Datacenters?.length && !Failover.Targets?.length) return found
+  const others = datacenters().filter((name) => name !== datacenter)
+  const targets = candidates(query.Service, others)
+  // A peer's imported data is stored in the local datacenter.
+  return queryTargets(
+    query,
+    args,
+    found,
+    targets.map((each) => (each.Peer ? { ...each, Datacenter: datacenter } : each)),
+  )
+}
+
+function queryTargets(
+  query: PreparedQuery,
+  args: PreparedQueryExecuteRequest,
+  found: LocalResult,
+  others: readonly QueryFailoverTarget[],
+): QueryFailover<'PreparedQuery.Execute'> {
+  const { QueryIDOrName: _name, Source: _source, Agent: _agent, ...rest } = args
+  return {
+    failoverTargets: others.map(({ Peer, Datacenter }) => {
+      const Query = Peer || query.Service.Peer ? { ...query, Service: { ...query.Service, Peer } } : query
+      return { ...rest, Datacenter, Query }
+    }),
+    isFinal: ({ Nodes }) => Nodes !== null && Nodes.length > 0,
+    result: (replies) => ({
+      ...(replies.findLast((reply) => reply !== undefined) ?? found),
+      Failovers: replies.length,
+    }),
+  }
+}

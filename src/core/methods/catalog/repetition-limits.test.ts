@@ -1,0 +1,186 @@
+/** Small writes that the state would repeat many times are refused before they are proposed, and never when applied. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { aCheck, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
+import { type ConfigEntry, completeEntry } from '../../../model/config-entries/config-entry.ts'
+import { NO_INTENTION } from '../../../model/mesh/intention.ts'
+import { NO_PROXY } from '../../../model/mesh/proxy.ts'
+import type { TxnOp } from '../../../model/txn.ts'
+import { nodeOf } from '../../store/catalog/same.ts'
+
+const LONGEST = 'a'.repeat(1024)
+const LONG = `${LONGEST}a`
+const TOO_LONG = /is longer than 1024 characters/
+const EXPANDS = /discovery chain "web" would expand to more than/
+const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+
+const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i))
+
+function mesh() {
+  const cluster = makeCluster()
+  const set = (Entry: ConfigEntry) => cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry })
+  set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } }))
+  return { ...cluster, set }
+}
+
+const router = (Name: string, destinations: { Service?: string; ServiceSubset?: string }[]) =>
+  completeEntry({ Kind: 'service-router', Name, Routes: destinations.map((Destination) => ({ Destination })) })
+
+const splitter = (Name: string, count: number, headers = 0) =>
+  completeEntry({
+    Kind: 'service-splitter',
+    Name,
+    Splits: times(count, (i) => ({
+      Weight: 100 / count,
+      Service: `${Name}-${i}`,
+      RequestHeaders: { Set: Object.fromEntries(times(headers, (j) => [`x-${j}`, 'on'])) },
+    })),
+  })
+
+const resolver = (Name: string, subsets: number, datacenters: number) =>
+  completeEntry({
+    Kind: 'service-resolver',
+    Name,
+    Subsets: Object.fromEntries(times(subsets, (i) => [`v${i}`, {}])),
+    Failover: { '*': { Datacenters: times(datacenters, (i) => `dc${i}`) } },
+  })
+
+test('long names of nodes and services are refused', () => {
+  const { call } = makeCluster()
+  const services = [
+    aService({ ID: 'web', Service: LONG }),
+    aService({ ID: LONG, Service: 'web' }),
+    aService({ Kind: 'connect-proxy', Service: 'p', Port: 1, Proxy: { ...NO_PROXY, DestinationServiceName: LONG } }),
+  ]
+  for (const Service of services)
+    assert.throws(() => call('Catalog.Register', aRegistration({ Node: 'n', Service })), TOO_LONG)
+  const node = aRegistration({ Node: LONG })
+  assert.throws(() => call('Catalog.Register', node), TOO_LONG)
+  const { Errors } = call('Txn.Apply', { Ops: [{ ...NO_OP, Node: { Verb: 'set', Node: nodeOf(node, undefined) } }] })
+  assert.match(Errors?.[0]?.What ?? '', TOO_LONG)
+  call('Catalog.Register', aRegistration({ Node: LONGEST, Service: aService({ ID: LONGEST, Service: LONGEST }) }))
+})
+
+test('long names of config entries and of destinations are refused', () => {
+  const { call, set } = mesh()
+  assert.throws(() => set(completeEntry({ Kind: 'service-defaults', Name: LONG })), TOO_LONG)
+  const Intention = { ...NO_INTENTION, SourceName: 'web', DestinationName: LONG, Action: 'allow' as const }
+  assert.throws(() => call('Intention.Apply', { Op: 'create', Intention }), TOO_LONG)
+  assert.throws(() => call('DiscoveryChain.Get', { Name: 'web', EvaluateInDatacenter: LONG }), TOO_LONG)
+})
+
+test('long protocols and gateway modes, which each upstream repeats, are refused', () => {
+  const { call, set } = mesh()
+  const MeshGateway = { Mode: LONG }
+  for (const settings of [{ Protocol: LONG }, { MeshGateway }]) {
+    const defaults = { Kind: 'service-defaults', Name: 'web' } as const
+    assert.throws(() => set(completeEntry({ ...defaults, ...settings })), TOO_LONG)
+    assert.throws(() => set(completeEntry({ ...defaults, UpstreamConfig: { Defaults: settings } })), TOO_LONG)
+  }
+  const Service = aService({ Service: 'web', Proxy: { ...NO_PROXY, MeshGateway } })
+  assert.throws(() => call('Catalog.Register', aRegistration({ Node: 'n', Service })), TOO_LONG)
+  assert.throws(() => call('ConfigEntry.ResolveServiceConfig', { Name: 'web', MeshGateway }), TOO_LONG)
+  assert.throws(() => call('DiscoveryChain.Get', { Name: 'web', OverrideMeshGateway: MeshGateway }), TOO_LONG)
+})
+
+test('a long name in the log is applied, served, and can be removed', () => {
+  const { call, apply } = makeCluster()
+  apply({ type: 'Register', body: aRegistration({ Node: LONG, Service: aService({ ID: LONG, Service: LONG }) }) })
+  assert.equal(call('Health.ServiceNodes', { ServiceName: LONG }).Nodes?.length, 1)
+  call('Catalog.Deregister', { Datacenter: 'dc1', Node: LONG, ServiceID: '', CheckID: '' })
+  assert.equal(call('Health.ServiceNodes', { ServiceName: LONG }).Nodes, null)
+})
+
+test('a transaction may copy no more tags into checks than a registration', () => {
+  const { call } = makeCluster()
+  const Service = aService({ ID: 'web', Service: 'web', Tags: ['t'.repeat(1 << 20)] })
+  const service: TxnOp = { ...NO_OP, Service: { Verb: 'set', Node: 'n', Service } }
+  const checks = times<TxnOp>(20, (i) => ({
+    ...NO_OP,
+    Check: { Verb: 'set', Check: aCheck({ Node: 'n', CheckID: `c${i}`, ServiceID: 'web', ServiceName: 'web' }) },
+  }))
+  call('Catalog.Register', aRegistration({ Node: 'n' }))
+  assert.throws(() => call('Txn.Apply', { Ops: [service, ...checks] }), /Transaction too large/)
+  assert.equal(call('Txn.Apply', { Ops: [service, ...checks.slice(10)] }).Errors, null)
+  assert.throws(() => call('Txn.Apply', { Ops: checks }), /Transaction too large/)
+})
+
+test("a node's instances times its own checks are limited, and its existing rows stay writable", () => {
+  const { call, apply } = makeCluster()
+  const check = (CheckID: string, more = {}) => aCheck({ Node: 'n', CheckID, ...more })
+  const instance = (ID: string) => aService({ ID, Service: 'web' })
+  const setInstance = (ID: string): TxnOp => ({ ...NO_OP, Service: { Verb: 'set', Node: 'n', Service: instance(ID) } })
+  const register = (more: object) => call('Catalog.Register', aRegistration({ Node: 'n', ...more }))
+  const tooLarge = /Node "n" too large/
+  register({ Checks: times(500, (i) => check(`c${i}`)) })
+  assert.throws(() => call('Txn.Apply', { Ops: times(201, (i) => setInstance(`w${i}`)) }), tooLarge)
+  assert.equal(call('Txn.Apply', { Ops: times(200, (i) => setInstance(`w${i}`)) }).Errors, null)
+  assert.throws(() => register({ Service: instance('more') }), tooLarge)
+  assert.throws(() => register({ Check: check('more') }), tooLarge)
+  assert.throws(
+    () => call('Txn.Apply', { Ops: [{ ...NO_OP, Check: { Verb: 'set', Check: check('more') } }] }),
+    tooLarge,
+  )
+
+  const { result } = apply({ type: 'Register', body: aRegistration({ Node: 'n', Service: instance('stored') }) })
+  assert.notEqual(result.kind, 'failed')
+  register({ Service: instance('stored'), Check: check('c0', { Status: 'warning' }) })
+  register({ Check: check('own', { ServiceID: 'w0' }) })
+  assert.throws(() => register({ Check: check('own') }), tooLarge)
+})
+
+test('a failover is counted for each subset that it applies to', () => {
+  const { set, apply } = mesh()
+  const subsets = (count: number) => times(count, (i) => ({ ServiceSubset: `v${i}` }))
+  set(resolver('web', 200, 100))
+  set(router('web', subsets(50)))
+  const Entry = router('web', subsets(200))
+  assert.throws(() => set(Entry), EXPANDS)
+  const { result } = apply({ type: 'ConfigEntry', body: { Datacenter: 'dc1', Op: 'upsert', Entry } })
+  assert.notEqual(result.kind, 'failed')
+  assert.equal(set(resolver('web', 200, 5)), true)
+})
+
+test('the headers of a split are counted for each split that it leads to', () => {
+  const { set } = mesh()
+  set(splitter('web-0', 500, 1))
+  set(splitter('web', 1, 20))
+  assert.throws(() => set(splitter('web', 1, 1000)), EXPANDS)
+})
+
+test('splits are counted for each route, also in a chain that reaches the entry indirectly', () => {
+  const { set } = mesh()
+  set(splitter('api', 1))
+  set(router('web', Array(500).fill({ Service: 'api' })))
+  set(splitter('api-0', 10))
+  assert.throws(() => set(splitter('api-0', 200)), EXPANDS)
+})
+
+test('the chains that a write affects have a budget together', () => {
+  const { set } = mesh()
+  for (let i = 0; i < 20; i++) set(router(`web${i}`, Array(100).fill({ Service: 'api' })))
+  assert.throws(() => set(splitter('api', 100)), /the affected discovery chains would expand/)
+})
+
+test("an instance's tags are read a few times, however many a request wants", () => {
+  const { call, apply, store } = makeCluster()
+  const names = times(200, (i) => `t${i}`)
+  let reads = 0
+  apply({
+    type: 'Register',
+    body: aRegistration({ Node: 'n', Service: aService({ ID: 'w', Service: 'w', Tags: names }) }),
+  })
+  const [row] = store.read((txn) => [...txn.prefix('services', '')])
+  row!.Service.Tags = new Proxy(names, {
+    get(target, key) {
+      reads++
+      return Reflect.get(target, key)
+    },
+  })
+  for (const ServiceTags of [names.map((name) => name.toUpperCase()), Array(200).fill('t199')]) {
+    const args = { ServiceName: 'w', TagFilter: true, ServiceTags }
+    assert.equal(call('Health.ServiceNodes', args).Nodes?.length, 1)
+    assert.equal(call('Catalog.ServiceNodes', args).ServiceNodes?.length, 1)
+  }
+  assert.ok(reads > 0 && reads < 10 * names.length, `${reads} reads`)
+})

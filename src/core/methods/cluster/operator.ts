@@ -1,0 +1,51 @@
+/**
+ * Operator RPC methods that read or write the replicated state. Those about Raft membership and server health are
+ * handlers in agent/dispatch/operator.ts. Source: Consul's agent/consul/operator_*_endpoint.go.
+ */
+
+import { BACKUP_RECORD_KEY, parseBackupRecord, SNAPSHOT_LOCK_KEY } from '../../../model/cluster/backup.ts'
+import { serviceUsage } from '../../store/catalog/usage.ts'
+import { kvGet } from '../../store/kv/kv.ts'
+import { systemMetadata, systemMetadataIndex } from '../../store/system-metadata.ts'
+import { requirePermission } from '../errors.ts'
+import { type MethodTable, sliced } from '../table.ts'
+
+export const operatorMethods = {
+  'Operator.RaftGetConfiguration': { kind: 'handler' },
+  'Operator.RaftRemovePeerByAddress': { kind: 'handler' },
+  'Operator.RaftRemovePeerByID': { kind: 'handler' },
+  'Operator.AutopilotGetConfiguration': { kind: 'handler' },
+  'Operator.AutopilotSetConfiguration': {
+    kind: 'write',
+    errorPrefix: 'raft apply failed: ',
+    propose(_txn, args, authorizer) {
+      requirePermission(authorizer, 'operator', 'write', '')
+      return { command: { type: 'Autopilot', body: args } }
+    },
+    // Only a CAS update returns true.
+    reply: (result) => result.kind === 'bool' && result.value,
+  },
+  'Operator.ServerHealth': { kind: 'handler' },
+  'Operator.AutopilotState': { kind: 'handler' },
+  'Operator.TransferLeader': { kind: 'handler' },
+  'Operator.Backups': {
+    kind: 'read',
+    run(txn, _args, authorizer) {
+      requirePermission(authorizer, 'operator', 'read', '')
+      const lock = kvGet(txn, SNAPSHOT_LOCK_KEY)
+      const ofAgent = parseBackupRecord(lock.Entries?.[0]?.Value)
+      const isShown = ofAgent !== undefined && authorizer.allowed('key', 'read', SNAPSHOT_LOCK_KEY)
+      return {
+        Index: Math.max(systemMetadataIndex(txn), lock.Index),
+        Servers: systemMetadata(txn, BACKUP_RECORD_KEY) ?? '',
+        SnapshotAgent: isShown ? JSON.stringify(ofAgent) : '',
+      }
+    },
+  },
+  // Usage of this datacenter only. The dispatcher queries the others.
+  'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
+    requirePermission(authorizer, 'operator', 'read', '')
+    const { index, usage } = yield* serviceUsage(txn)
+    return { Index: index, Usage: { [args.Datacenter ?? '']: usage } }
+  }),
+} satisfies Partial<MethodTable>

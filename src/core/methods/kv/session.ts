@@ -1,0 +1,112 @@
+/**
+ * RPC methods for sessions. The session ID is generated here, before proposing, so that applying the log stays
+ * deterministic. Source: Consul's agent/consul/session_endpoint.go.
+ */
+
+import { formatGoDuration, goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
+import { quoteGo } from '../../../base/go-quote.ts'
+import { NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
+import type { IndexedSessions, Session, SessionRequest, SessionSpecificRequest } from '../../../model/kv/session.ts'
+import type { Found } from '../../../model/query.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { requireStoredPermission } from '../../acl/denied.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { nodeSessions, sessionGet, sessionList } from '../../store/kv/session.ts'
+import { storedNodeName } from '../catalog/acl.ts'
+import { refused, requirePermission } from '../errors.ts'
+import type { Env, MethodTable } from '../table.ts'
+
+/** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */
+const TTL_MIN_NANOS = 10 * NANOS_PER_SECOND
+const TTL_MAX_NANOS = 24 * 3600 * NANOS_PER_SECOND
+
+export const sessionMethods = {
+  'Session.Apply': {
+    kind: 'write',
+    errorPrefix: 'apply failed: ',
+    propose(txn, args, authorizer, env) {
+      switch (args.Op) {
+        case 'create':
+          return { command: { type: 'Session', body: creation(txn, args, authorizer, env) } }
+        case 'destroy': {
+          const { ID } = args.Session
+          if (ID === '') throw refused('Must provide ID')
+          if (!authorizer.all) {
+            const session = sessionGet(txn, ID).Sessions?.[0]
+            if (session === undefined) return { response: '' }
+            requirePermission(authorizer, 'session', 'write', session.Node)
+          }
+          return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
+        }
+        default:
+          throw refused(`Invalid Session operation '${String((args as { Op: unknown }).Op)}'`)
+      }
+    },
+    reply: (result) => (result.kind === 'text' ? result.value : ''),
+  },
+
+  'Session.Get': {
+    kind: 'read',
+    run: (txn, args, authorizer) => visible(sessionGet(txn, args.SessionID || args.Session || ''), authorizer),
+  },
+  'Session.List': { kind: 'read', run: (txn, _args, authorizer) => visible(sessionList(txn), authorizer) },
+  'Session.NodeSessions': {
+    kind: 'read',
+    run: (txn, args, authorizer) => visible(nodeSessions(txn, args.Node), authorizer),
+  },
+  'Session.Renew': { kind: 'handler' },
+} satisfies Partial<MethodTable>
+
+/**
+ * The state lookup of `Session.Renew`: returns the session whose timer the leader must reset, if it exists.
+ * @throws ConsulError permission-denied, refused
+ */
+export function renewal(txn: ReadTxn, args: SessionSpecificRequest, authorizer: Authorizer): Found<IndexedSessions> {
+  const found = sessionGet(txn, args.SessionID || args.Session || '')
+  for (const session of found.Sessions ?? []) requirePermission(authorizer, 'session', 'write', session.Node)
+  return found
+}
+
+function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, env: Env): SessionRequest {
+  if (args.Session.Node === '') throw refused('Must provide Node')
+  requirePermission(authorizer, 'session', 'write', args.Session.Node)
+  requireStoredPermission(
+    authorizer,
+    'session',
+    'write',
+    storedNodeName(txn, args.Session.Node),
+    `node name ${quoteGo(args.Session.Node)}`,
+  )
+  const session = withBehavior(args.Session)
+  if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
+  let id = env.uuid()
+  while (sessionGet(txn, id).Sessions !== null) id = env.uuid()
+  return { ...args, Session: { ...session, ID: id } }
+}
+
+function withBehavior(session: Session): Session {
+  switch (session.Behavior) {
+    case 'release':
+    case 'delete':
+      return session
+    case '':
+      return { ...session, Behavior: 'release' }
+    default:
+      throw refused(`Invalid Behavior setting '${session.Behavior}'`)
+  }
+}
+
+function checkTtl(text: string, min: Nanos): void {
+  const ttl = parseGoDuration(text)
+  if (ttl === undefined) throw refused(`Session TTL '${text}' invalid: ${goDurationError(text)}`)
+  if (ttl !== 0 && (ttl < min || ttl > TTL_MAX_NANOS)) {
+    const bounds = `${formatGoDuration(min)}=${formatGoDuration(TTL_MAX_NANOS)}`
+    throw refused(`Invalid Session TTL '${ttl}', must be between [${bounds}]`)
+  }
+}
+
+function visible(found: Found<IndexedSessions>, authorizer: Authorizer): Found<IndexedSessions> {
+  if (authorizer.all || found.Sessions === null) return found
+  const Sessions = found.Sessions.filter((session) => authorizer.allowed('session', 'read', session.Node))
+  return { Index: found.Index, Sessions }
+}

@@ -1,0 +1,60 @@
+/** RPC method for discovery chains. Source: Consul's agent/consul/discovery_chain_endpoint.go. */
+
+import { compileChain, DEFAULT_NAMESPACE } from '../../discovery-chain/discovery-chain.ts'
+import { CA_CONFIG_KEY } from '../../store/engine/tables.ts'
+import { watchOnlyEntriesRead } from '../../store/engine/watch.ts'
+import { chainEntries } from '../../store/mesh/chain-entries.ts'
+import { CONFIG_INDEX_KEY } from '../../store/mesh/config-entry.ts'
+import { addressOf, virtualIp } from '../../store/mesh/virtual-ip.ts'
+import { readIndex } from '../../store/read-indexes.ts'
+import { limitName } from '../catalog/repetition-limits.ts'
+import { refused } from '../errors.ts'
+import type { MethodTable } from '../table.ts'
+import { authorizeServiceRead } from './stored-names.ts'
+
+/**
+ * Placeholder cluster ID until the CA is initialized. Target names derived from it cannot be dialed, but the chain can
+ * be inspected.
+ */
+const NO_CLUSTER_ID = '00000000-0000-0000-0000-000000000000'
+
+/**
+ * Used if the request names no datacenter. Otherwise the request's datacenter is the server's own, since a server
+ * executes no other requests.
+ */
+const DEFAULT_DATACENTER = 'dc1'
+
+export const discoveryChainMethods = {
+  'DiscoveryChain.Get': {
+    kind: 'read',
+    run(txn, args, authorizer) {
+      watchOnlyEntriesRead(txn)
+      authorizeServiceRead(txn, authorizer, args.Name)
+      if (args.Name === '') throw refused('Must provide service name')
+      limitName('Datacenter', args.EvaluateInDatacenter ?? '')
+      limitName('OverrideMeshGateway.Mode', args.OverrideMeshGateway?.Mode ?? '')
+      const Index = Math.max(
+        txn.tableIndex(CONFIG_INDEX_KEY),
+        readIndex(txn, 'virtual IP', args.Name),
+        readIndex(txn, 'trust domain', ''),
+      )
+      const datacenter = args.Datacenter || DEFAULT_DATACENTER
+      const clusterId = txn.get('ca-config', CA_CONFIG_KEY)?.ClusterID || NO_CLUSTER_ID
+      const request = {
+        service: args.Name,
+        namespace: DEFAULT_NAMESPACE,
+        datacenter: args.EvaluateInDatacenter || datacenter,
+        useInDatacenter: datacenter,
+        trustDomain: `${clusterId}.consul`.toLowerCase(),
+        overrideMeshGateway: args.OverrideMeshGateway,
+        overrideProtocol: args.OverrideProtocol,
+        overrideConnectTimeout: args.OverrideConnectTimeout,
+      }
+      const Chain = compileChain(request, chainEntries(txn, args.Name))
+      const row = virtualIp(txn, args.Name)
+      if (row === undefined) return { Index, Chain }
+      const ManualVirtualIPs = row.ManualIPs ?? []
+      return { Index, Chain: { ...Chain, AutoVirtualIPs: [addressOf(row)], ManualVirtualIPs } }
+    },
+  },
+} satisfies Partial<MethodTable>

@@ -1,0 +1,57 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { anEntry, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
+import { NO_TXN_OP, TXN_OPS_MAX, type TxnKVVerb, type TxnOp } from '../../../model/txn.ts'
+
+test('get-or-empty can be combined with writes only if every server supports it', () => {
+  const { call, env } = makeCluster()
+  const nothing = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
+  const op = (Verb: TxnKVVerb, Key: string) => ({ ...nothing, KV: { Verb, DirEnt: anEntry({ Key }) } })
+  const Ops = [op('set', 'a'), op('get-or-empty', 'b')]
+  env.olderServer = () => 'old-1'
+  assert.throws(() => call('Txn.Apply', { Ops }), /get-or-empty must wait until server "old-1"/)
+  env.olderServer = () => undefined
+  assert.deepEqual(
+    call('Txn.Apply', { Ops }).Results?.map(({ KV }) => KV?.Key),
+    ['a', 'b'],
+  )
+})
+
+const kv = (Verb: TxnKVVerb, Key: string): TxnOp => ({ ...NO_TXN_OP, KV: { Verb, DirEnt: anEntry({ Key }) } })
+const TREES: TxnOp[] = Array(TXN_OPS_MAX - 1).fill(kv('get-tree', 'big/'))
+
+function clusterWithValues(count: number) {
+  const cluster = makeCluster()
+  const Value = new Uint8Array(500_000)
+  for (let n = 0; n < count; n++) cluster.call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key: `big/${n}`, Value }) })
+  return cluster
+}
+
+test('reads check each unreadable key about once, and return nothing of it', (t) => {
+  const { call } = clusterWithValues(20)
+  const allowed = t.mock.fn((_resource: string, _access: string, key: string) => key === 'own')
+  const narrow = { all: false, allowed }
+  const read = call('Txn.Read', { Token: 'narrow', Ops: TREES }, narrow)
+  assert.deepEqual([read.Results, read.ResultsFilteredByACLs, allowed.mock.callCount()], [[], true, 20])
+  const { Results } = call('Txn.Apply', { Ops: [kv('set', 'own'), ...TREES] }, narrow)
+  assert.deepEqual([Results?.length, Results?.[0]?.KV?.Key], [1, 'own'])
+})
+
+test('only repeated results are limited, and a write is refused before it is committed', () => {
+  const { call, store } = clusterWithValues(40)
+  assert.equal(call('Txn.Apply', { Ops: [kv('set', 'a'), TREES[0]!, kv('get', 'big/1')] }).Results?.length, 42)
+  const { applied } = store
+  assert.throws(() => call('Txn.Read', { Ops: TREES }), { code: 'too-large' })
+  assert.throws(() => call('Txn.Apply', { Ops: [kv('set', 'b'), ...TREES] }), { code: 'too-large' })
+  assert.equal(store.applied, applied)
+})
+
+test('repeated catalog rows and the number of operations are limited', () => {
+  const { call } = makeCluster()
+  const Service = aService({ ID: 'web', Service: 'web', Tags: ['x'.repeat(500_000)] })
+  call('Catalog.Register', aRegistration({ Node: 'n', Service }))
+  const gets = (count: number) => Array(count).fill({ ...NO_TXN_OP, Service: { Verb: 'get', Node: 'n', Service } })
+  assert.equal(call('Txn.Read', { Ops: gets(3) }).Results?.length, 3)
+  assert.throws(() => call('Txn.Read', { Ops: gets(TXN_OPS_MAX) }), /repeatedly/)
+  assert.throws(() => call('Txn.Read', { Ops: gets(TXN_OPS_MAX + 1) }), /too many operations/)
+})

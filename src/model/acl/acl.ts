@@ -1,0 +1,232 @@
+/**
+ * ACL rows (tokens, policies, roles, binding rules and auth methods) and the commands that change them. Authorization
+ * is in core/acl.
+ */
+import type { Index } from '../../base/units.ts'
+import { RAFT_INDEX_FIELDS } from '../catalog/node.ts'
+import { omit } from '../field-tables.ts'
+import {
+  always,
+  boolean,
+  bytes,
+  duration,
+  type Infer,
+  integer,
+  list,
+  map,
+  nanos,
+  plainStruct,
+  pointer,
+  skipJson,
+  sparse,
+  string,
+  time,
+  untyped,
+  withJsonOrder,
+} from '../fields.ts'
+import type { RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
+
+/** Accessor ID of the anonymous token, which is used for requests without a token and cannot be deleted. */
+export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
+export const ANONYMOUS_SECRET = 'anonymous'
+
+/** Whether the request has a token other than the anonymous one. */
+export function isAuthenticated(secret = ''): boolean {
+  return secret !== '' && secret !== ANONYMOUS_SECRET
+}
+
+/** The global-management policy. It can be renamed, but not otherwise changed or deleted. */
+export const MANAGEMENT_POLICY_ID = '00000000-0000-0000-0000-000000000001'
+
+export const aclLink = plainStruct('ACLLink', { ID: always(string), Name: always(string) })
+/**
+ * A reference to a policy or role. The ID is authoritative; `Name` is the name that the target had when the link was
+ * created.
+ */
+export interface AclLink extends Infer<typeof aclLink> {}
+
+export const aclServiceIdentity = plainStruct('ACLServiceIdentity', {
+  ServiceName: always(string),
+  Datacenters: list(string),
+})
+export interface AclServiceIdentity extends Infer<typeof aclServiceIdentity> {}
+
+export const aclNodeIdentity = plainStruct('ACLNodeIdentity', { NodeName: always(string), Datacenter: always(string) })
+export interface AclNodeIdentity extends Infer<typeof aclNodeIdentity> {}
+
+export const aclTemplateVariables = plainStruct('ACLTemplatedPolicyVariables', { Name: string })
+export interface AclTemplateVariables extends Infer<typeof aclTemplateVariables> {}
+
+export const aclTemplatedPolicy = plainStruct('ACLTemplatedPolicy', {
+  /** Set by the servers, and not used: the name selects the template (acl-templates.ts). */
+  TemplateID: string,
+  TemplateName: string,
+  TemplateVariables: pointer(aclTemplateVariables),
+  Datacenters: list(string),
+})
+export interface AclTemplatedPolicy extends Infer<typeof aclTemplatedPolicy> {}
+
+/** The grants that generate synthetic policies. */
+const IDENTITIES = {
+  ServiceIdentities: list(aclServiceIdentity),
+  NodeIdentities: list(aclNodeIdentity),
+  TemplatedPolicies: sparse(list(aclTemplatedPolicy)),
+}
+
+export const aclToken = plainStruct('ACLToken', {
+  /** The UUID that identifies the token; "" for a legacy token. */
+  AccessorID: always(string),
+  /** The bearer secret, and the key of the row. */
+  SecretID: always(string),
+  Description: always(string),
+  Policies: list(aclLink),
+  Roles: list(aclLink),
+  ...IDENTITIES,
+  /** Legacy tokens only: "client" or "management". */
+  Type: skipJson(string),
+  /** Legacy tokens only. */
+  Rules: skipJson(string),
+  Local: always(boolean),
+  AuthMethod: string,
+  ExpirationTime: pointer(time),
+  ExpirationTTL: nanos,
+  CreateTime: always(time),
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclToken extends Infer<typeof aclToken> {}
+
+export const aclTokenListed = plainStruct('ACLTokenListStub', omit(aclToken.fields, 'Type', 'Rules', 'ExpirationTTL'))
+
+export const aclPolicy = plainStruct('ACLPolicy', {
+  ID: always(string),
+  Name: always(string),
+  Description: always(string),
+  Rules: always(string),
+  /** The version of the rule syntax; 0 for the current one. */
+  Syntax: skipJson(integer),
+  Datacenters: list(string),
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclPolicy extends Infer<typeof aclPolicy> {}
+
+export const aclPolicyListed = plainStruct('ACLPolicyListStub', {
+  ...omit(aclPolicy.fields, 'Rules', 'Syntax'),
+  Datacenters: always(list(string)),
+})
+
+export const aclRole = plainStruct('ACLRole', {
+  ID: always(string),
+  Name: always(string),
+  Description: always(string),
+  Policies: list(aclLink),
+  ...IDENTITIES,
+  Hash: always(bytes),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclRole extends Infer<typeof aclRole> {}
+
+export const aclBindingRule = plainStruct('ACLBindingRule', {
+  ID: always(string),
+  Description: always(string),
+  AuthMethod: always(string),
+  Selector: always(string),
+  BindType: always(string),
+  BindName: always(string),
+  /** Only for the type `templated-policy`. */
+  BindVars: sparse(pointer(aclTemplateVariables)),
+  ...RAFT_INDEX_FIELDS,
+})
+export interface AclBindingRule extends Infer<typeof aclBindingRule> {}
+
+export const aclAuthMethod = withJsonOrder(
+  plainStruct('ACLAuthMethod', {
+    Name: always(string),
+    Type: always(string),
+    DisplayName: string,
+    Description: string,
+    MaxTokenTTL: duration,
+    TokenLocality: string,
+    Config: always(map(untyped)),
+    ...RAFT_INDEX_FIELDS,
+  }),
+  ['MaxTokenTTL'],
+)
+export interface AclAuthMethod extends Infer<typeof aclAuthMethod> {}
+
+export const aclAuthMethodListed = withJsonOrder(
+  plainStruct('ACLAuthMethodListStub', {
+    ...omit(aclAuthMethod.fields, 'Config'),
+    // Consul 1.8 omits these two fields when it lists auth methods.
+    MaxTokenTTL: sparse(duration),
+    TokenLocality: sparse(string),
+  }),
+  ['MaxTokenTTL'],
+)
+
+/** A token of the legacy ACL system, as stored in its commands and in old snapshots. */
+export interface LegacyAcl extends RaftIndex {
+  ID: string
+  Name: string
+  Type: string
+  Rules: string
+}
+
+export interface LegacyAclRequest extends WriteRequest, ToDatacenter {
+  Op: 'set' | 'force-set' | 'delete' | 'bootstrap-init' | 'bootstrap-now'
+  ACL: LegacyAcl
+}
+
+export interface AclTokenBatchSetRequest {
+  Tokens: (AclToken | null)[] | null
+  /** Skips tokens whose `ModifyIndex` differs from the stored one. */
+  CAS: boolean
+  AllowMissingLinks: boolean
+  ProhibitUnprivileged: boolean
+  FromReplication: boolean
+}
+
+export interface AclTokenBatchDeleteRequest {
+  /** Accessor IDs. */
+  TokenIDs: string[] | null
+}
+
+export interface AclTokenBootstrapRequest {
+  Token: AclToken
+  /** Index of the previous bootstrap when resetting it; 0 for the first. */
+  ResetIndex: Index
+}
+
+export interface AclPolicyBatchSetRequest {
+  Policies: (AclPolicy | null)[] | null
+}
+
+export interface AclPolicyBatchDeleteRequest {
+  PolicyIDs: string[] | null
+}
+
+export interface AclRoleBatchSetRequest {
+  Roles: (AclRole | null)[] | null
+  AllowMissingLinks: boolean
+}
+
+export interface AclRoleBatchDeleteRequest {
+  RoleIDs: string[] | null
+}
+
+export interface AclBindingRuleBatchSetRequest {
+  BindingRules: (AclBindingRule | null)[] | null
+}
+
+export interface AclBindingRuleBatchDeleteRequest {
+  BindingRuleIDs: string[] | null
+}
+
+export interface AclAuthMethodBatchSetRequest {
+  AuthMethods: (AclAuthMethod | null)[] | null
+}
+
+export interface AclAuthMethodBatchDeleteRequest {
+  AuthMethodNames: string[] | null
+}

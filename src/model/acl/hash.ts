@@ -1,0 +1,49 @@
+/**
+ * Hashes of the user-settable fields of tokens, policies and roles. Replication compares these hashes, so they must
+ * match Consul's.
+ */
+
+import { blake2b256 } from '../../base/blake2b.ts'
+import { bytesFromText } from '../../base/text.ts'
+import type { Covers } from '../field-tables.ts'
+import type { AclPolicy, AclRole, AclToken } from './acl.ts'
+import { variableOf } from './templates.ts'
+
+const hashOf = (parts: readonly string[]): Uint8Array => blake2b256(parts.map(bytesFromText))
+
+type Grants = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
+
+function identityParts({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Grants): string[] {
+  return [
+    ...(ServiceIdentities ?? []).flatMap((each) => [each.ServiceName, ...(each.Datacenters ?? [])]),
+    ...(NodeIdentities ?? []).flatMap((each) => [each.NodeName, each.Datacenter]),
+    // Consul's input for these is not documented. It need not match: secondaries store the hash that the primary computed.
+    ...(TemplatedPolicies ?? []).map((each) => JSON.stringify([each.TemplateName, variableOf(each), each.Datacenters])),
+  ]
+}
+
+const ids = (links: { ID: string }[] | null): string[] => (links ?? []).map(({ ID }) => ID)
+
+export function tokenHash(token: AclToken): Uint8Array {
+  const own = [token.Description, token.Type, token.Rules, token.Local ? 'local' : 'global']
+  return hashOf([...own, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)])
+}
+
+export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy): Uint8Array {
+  return hashOf([Name, Description, Rules, ...(Datacenters ?? [])])
+}
+
+export function roleHash(role: AclRole): Uint8Array {
+  return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
+}
+
+// Compile-time check that no field is overlooked. A new field must be hashed above as Consul hashes it, or be excluded
+// on purpose; either way, list it below.
+type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
+type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
+true satisfies Covers<
+  AclToken,
+  'Description' | 'Type' | 'Rules' | 'Local' | 'Roles' | keyof Grants | TokenIdentity | NotHashed
+>
+true satisfies Covers<AclPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters' | 'Syntax' | NotHashed>
+true satisfies Covers<AclRole, 'Name' | 'Description' | keyof Grants | NotHashed>

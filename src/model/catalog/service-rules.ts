@@ -1,0 +1,158 @@
+/**
+ * Validates service definitions. Rejects proxies without a destination or with conflicting upstreams, gateways with
+ * proxy settings, and nested sidecars, and reports all errors together.
+ *
+ * Source: Consul's agent/structs, `NodeService.Validate`. Since 1.9 Consul also rejects native services without a port;
+ * they are accepted here so that 1.8 definitions keep working.
+ */
+import { joinHostPort } from '../../base/host-port.ts'
+import { LISTED_PROBLEMS_MAX, nameLengthError } from '../request-limits.ts'
+import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
+import { portsError, withDefaultPort } from './service-ports.ts'
+
+const PORT_MAX = 65535
+const GATEWAYS = new Set<ServiceKind>(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
+const EXPOSE_PROTOCOLS = ['http', 'http2']
+const DESTINATION_TYPES = new Set(['', 'service', 'prepared_query'])
+const WILDCARD = '*'
+const UPSTREAM_ADDRESS = '127.0.0.1'
+
+/** An agent shows a service's proxy settings only for these kinds. Consul accepts any other string as a kind. */
+export function isProxyOrGateway(kind: ServiceKind): boolean {
+  return kind === 'connect-proxy' || GATEWAYS.has(kind)
+}
+
+/** @returns all validation errors in Consul's multierror format, or undefined */
+export function serviceError(given: NodeService): string | undefined {
+  const errors = [
+    nameLengthError('Service name', given.Service),
+    nameLengthError('Service ID', given.ID),
+    nameLengthError('Proxy.DestinationServiceName', given.Proxy.DestinationServiceName),
+    nameLengthError('Proxy.MeshGateway.Mode', given.Proxy.MeshGateway.Mode),
+    portsError(given),
+  ].filter((error) => error !== undefined)
+  const service = withDefaultPort(given)
+  if (service.Kind === 'connect-proxy') validateProxy(service, errors)
+  if (GATEWAYS.has(service.Kind)) validateGateway(service, errors)
+  validateSidecar(service.Connect.SidecarService, errors)
+  return errors.length === 0 ? undefined : formatMultiError(errors)
+}
+
+function isReachable({ Port, SocketPath = '' }: NodeService): boolean {
+  return Port !== 0 || SocketPath !== ''
+}
+
+/** Formats several errors as HashiCorp's go-multierror does. */
+export function formatMultiError(errors: string[], describe = (error: string) => error): string {
+  const head = errors.length === 1 ? '1 error occurred:' : `${errors.length} errors occurred:`
+  return `${head}\n\t* ${errors.slice(0, LISTED_PROBLEMS_MAX).map(describe).join('\n\t* ')}\n\n`
+}
+
+function validateProxy(service: NodeService, errors: string[]): void {
+  if (!isReachable(service)) errors.push('Port or SocketPath must be set for a connect-proxy')
+  if (service.Proxy.DestinationServiceName.trim() === '') {
+    errors.push('Proxy.DestinationServiceName must be non-empty for Connect proxy services')
+  }
+  if (service.Proxy.DestinationServiceName === WILDCARD) {
+    errors.push('Proxy.DestinationServiceName must not be a wildcard for Connect proxy services')
+  }
+  if (service.Connect.Native) errors.push('A Proxy cannot also be Connect Native, only typical services')
+  validateUpstreams(service.Proxy.Upstreams ?? [], errors)
+  validateExposePaths(service.Proxy.Expose.Paths ?? [], errors)
+}
+
+function validateUpstreams(upstreams: Upstream[], errors: string[]): void {
+  const destinations = new Set<string>()
+  const binds = new Set<string>()
+  for (const upstream of upstreams) {
+    const error = upstreamError(upstream)
+    if (error !== undefined) {
+      errors.push(error)
+      continue
+    }
+    const destination =
+      `[type="${upstream.DestinationType}", name="${upstream.DestinationName}", partition="${upstream.DestinationPartition ?? ''}", ` +
+      `namespace="${upstream.DestinationNamespace}", peer="${upstream.DestinationPeer ?? ''}", datacenter="${upstream.Datacenter}"]`
+    if (destinations.has(destination)) {
+      errors.push(`upstreams cannot contain duplicates of ${destination}`)
+      continue
+    }
+    destinations.add(destination)
+    const host = upstream.LocalBindAddress || UPSTREAM_ADDRESS
+    const bind = upstream.LocalBindSocketPath || joinHostPort(host, upstream.LocalBindPort)
+    if (binds.has(bind) && !upstream.CentrallyConfigured) {
+      errors.push(
+        `upstreams cannot contain duplicates by local bind address and port or unix path; "${bind}" is specified twice`,
+      )
+      continue
+    }
+    binds.add(bind)
+  }
+}
+
+function upstreamError(upstream: Upstream): string | undefined {
+  if (!DESTINATION_TYPES.has(upstream.DestinationType)) {
+    return `unknown upstream destination type: "${upstream.DestinationType}"`
+  }
+  if (upstream.DestinationName === '') return 'upstream destination name cannot be empty'
+  if (upstream.CentrallyConfigured) return undefined
+  if (upstream.DestinationName === WILDCARD) return 'upstream destination name cannot be a wildcard'
+  if (upstream.DestinationPeer && upstream.Datacenter !== '') {
+    return 'upstream cannot specify both destination peer and datacenter'
+  }
+  const [port, path] = [upstream.LocalBindPort !== 0, Boolean(upstream.LocalBindSocketPath)]
+  if (!port && !path) return 'upstream local bind port or local socket path must be defined and nonzero'
+  return port && path
+    ? 'only one of upstream local bind port or local socket path can be defined and nonzero'
+    : undefined
+}
+
+function validateExposePaths(paths: ExposePath[], errors: string[]): void {
+  const listeners = new Set<number>()
+  for (const path of paths) {
+    if (path.Path === '') errors.push('expose.paths: empty path exposed')
+    if (listeners.has(path.ListenerPort)) errors.push('expose.paths: duplicate listener ports exposed')
+    listeners.add(path.ListenerPort)
+    if (path.ListenerPort <= 0 || path.ListenerPort > PORT_MAX) {
+      errors.push(`expose.paths: invalid listener port: ${path.ListenerPort}`)
+    }
+    const protocol = path.Protocol.toLowerCase()
+    if (protocol !== '' && !EXPOSE_PROTOCOLS.includes(protocol)) {
+      const allowed = EXPOSE_PROTOCOLS.join(' ')
+      errors.push(`protocol '${protocol}' not supported for path: ${path.Path}, must be in: [${allowed}]`)
+    }
+  }
+}
+
+function validateGateway(service: NodeService, errors: string[]): void {
+  const { Kind, Proxy: proxy } = service
+  if (service.Port === 0 && Kind !== 'ingress-gateway' && Kind !== 'api-gateway')
+    errors.push(`Port must be non-zero for a ${Kind}`)
+  if (service.Connect.SidecarService !== null) errors.push(`A ${Kind} cannot have a sidecar service defined`)
+  const set: [name: string, isSet: boolean][] = [
+    ['DestinationServiceName', proxy.DestinationServiceName !== ''],
+    ['DestinationServiceID', proxy.DestinationServiceID !== ''],
+    ['LocalServiceAddress', proxy.LocalServiceAddress !== ''],
+    ['LocalServicePort', proxy.LocalServicePort !== 0],
+    ['LocalServiceSocketPath', Boolean(proxy.LocalServiceSocketPath)],
+    ['Upstreams', (proxy.Upstreams?.length ?? 0) > 0],
+  ]
+  for (const [name, isSet] of set) {
+    if (isSet) errors.push(`The Proxy.${name} configuration is invalid for a ${Kind}`)
+  }
+}
+
+/** A sidecar is a nested service definition; only `ID` and `Connect.SidecarService` are validated here. */
+function validateSidecar(sidecar: unknown, errors: string[]): void {
+  if (!isObject(sidecar)) return
+  if (typeof sidecar.ID === 'string' && sidecar.ID !== '') {
+    errors.push('A SidecarService cannot specify an ID as this is managed by the agent')
+  }
+  if (isObject(sidecar.Connect) && isObject(sidecar.Connect.SidecarService)) {
+    errors.push('A SidecarService cannot have a nested SidecarService')
+  }
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null
+}

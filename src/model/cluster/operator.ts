@@ -1,0 +1,131 @@
+/** The operator RPC methods: Raft configuration, server health, autopilot and usage. */
+
+import type { Index, Nanos, Term } from '../../base/units.ts'
+import type { DCSpecificRequest } from '../catalog/catalog.ts'
+import type { FederationState } from '../mesh/federation-state.ts'
+import type { QueryMeta, ToDatacenter, WriteRequest } from '../query.ts'
+import type { AutopilotConfig, AutopilotSetConfigRequest } from './autopilot.ts'
+import type { BackupRecords } from './backup.ts'
+
+export interface RaftServer {
+  ID: string
+  /** Its node name, or "(unknown)" if it is not a gossip member. */
+  Node: string
+  Address: string
+  Leader: boolean
+  /** From its gossip tag, or "unknown" if it is not a gossip member. */
+  ProtocolVersion: string
+  Voter: boolean
+  /** Its last log index as last seen by autopilot. Absent on followers and at the start of a term. */
+  LastIndex?: Index
+}
+
+export interface RaftConfigurationResponse {
+  Servers: RaftServer[] | null
+  /** The Raft index of the configuration. Always 0 in Consul 1.8.7. */
+  Index: Index
+}
+
+/** Set either the address or the ID. */
+export interface RaftRemovePeerRequest extends WriteRequest, ToDatacenter {
+  Address: string
+  ID: string
+}
+
+export interface ServerHealth {
+  ID: string
+  Name: string
+  Address: string
+  /** Serf's member status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
+  SerfStatus: number
+  /** From its build tag, such as "1.8.7"; "" if it is not a gossip member. */
+  Version: string
+  Leader: boolean
+  /** -1 if it has never heard from a leader or did not respond. */
+  LastContact: Nanos
+  LastTerm: Term
+  LastIndex: Index
+  Healthy: boolean
+  Voter: boolean
+  /** When `Healthy` last changed. Null is Go's zero time, for a server that did not respond. */
+  StableSince: FederationState['UpdatedAt'] | null
+}
+
+export interface OperatorHealthReply {
+  Healthy: boolean
+  /** Number of healthy voters that can fail without losing quorum. */
+  FailureTolerance: number
+  Servers: ServerHealth[] | null
+}
+
+/** Autopilot's view of a server, with the field names of github.com/hashicorp/raft-autopilot. */
+export interface AutopilotServer {
+  Server: {
+    ID: string
+    Name: string
+    Address: string
+    /** Its gossip status: unknown, alive, failed or left. */
+    NodeStatus: string
+    Version: string
+    /** Its node metadata in the catalog. */
+    Meta: Record<string, string> | null
+    RaftVersion: number
+    IsLeader: boolean
+    NodeType: string
+  }
+  /** none, leader, voter, non-voter or staging. */
+  State: string
+  Stats: Pick<ServerHealth, 'LastContact' | 'LastTerm' | 'LastIndex'>
+  Health: Pick<ServerHealth, 'Healthy' | 'StableSince'>
+}
+
+export interface AutopilotState {
+  Healthy: boolean
+  FailureTolerance: number
+  /** By ID. */
+  Servers: Record<string, AutopilotServer> | null
+  /** ID of the leader. */
+  Leader: string
+  /** Voter IDs: the leader first, then healthy servers, then by longest stable time. */
+  Voters: string[] | null
+}
+
+export interface TransferLeaderRequest extends WriteRequest, ToDatacenter {
+  /** The target server; "" for the most up-to-date one. */
+  ID: string
+}
+
+export interface UsageRequest extends DCSpecificRequest {
+  /** Collects the usage of every datacenter. */
+  Global?: boolean
+}
+
+export interface ServiceUsage {
+  /** Number of distinct service names. */
+  Services: number
+  ServiceInstances: number
+  /** By kind; `connect-native` counts native integrations. */
+  ConnectServiceInstances: Record<string, number> | null
+  /** Instances other than proxies, gateways and the `consul` service. */
+  BillableServiceInstances: number
+  Nodes: number
+}
+
+export interface Usage extends QueryMeta {
+  /** By datacenter. */
+  Usage: Record<string, ServiceUsage>
+}
+
+export interface OperatorMethods {
+  'Operator.RaftGetConfiguration': { args: DCSpecificRequest; reply: RaftConfigurationResponse }
+  'Operator.RaftRemovePeerByAddress': { args: RaftRemovePeerRequest; reply: Record<string, never> }
+  'Operator.RaftRemovePeerByID': { args: RaftRemovePeerRequest; reply: Record<string, never> }
+  'Operator.AutopilotGetConfiguration': { args: DCSpecificRequest; reply: AutopilotConfig }
+  'Operator.AutopilotSetConfiguration': { args: AutopilotSetConfigRequest; reply: boolean }
+  'Operator.ServerHealth': { args: DCSpecificRequest; reply: OperatorHealthReply }
+  'Operator.AutopilotState': { args: DCSpecificRequest; reply: AutopilotState }
+  'Operator.Backups': { args: DCSpecificRequest; reply: BackupRecords }
+  'Operator.Usage': { args: UsageRequest; reply: Usage }
+  /** A Proconsul extension. Consul servers use gRPC for this. */
+  'Operator.TransferLeader': { args: TransferLeaderRequest; reply: { Success: boolean } }
+}

@@ -1,0 +1,26 @@
+/** Cluster-wide metadata that servers store since Consul 1.9, such as the storage format of intentions. */
+import type { RaftIndex, ToDatacenter, WriteRequest } from '../query.ts'
+
+export interface SystemMetadata extends RaftIndex {
+  Key: string
+  Value: string
+}
+
+export interface SystemMetadataRequest extends WriteRequest, ToDatacenter {
+  Op: 'upsert' | 'delete'
+  Entry: SystemMetadata | null
+}
+
+/** Once this key has the value `CONFIG_ENTRIES`, servers write intentions to the Raft log only as config entries. */
+export const INTENTION_FORMAT = 'intention-format'
+export const CONFIG_ENTRIES = 'config-entry'
+
+/** Holds the secret that servers use for their own requests. Each new leader regenerates it. */
+export const SERVER_TOKEN = 'server-management-token'
+
+/**
+ * Once these keys are set, every server assigns virtual IPs to mesh services and to services behind terminating
+ * gateways, respectively.
+ */
+export const VIRTUAL_IPS = 'virtual-ips'
+export const GATEWAY_VIRTUAL_IPS = 'virtual-ips-term-gateway'
