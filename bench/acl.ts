@@ -152,7 +152,8 @@ async function fillCatalog(agent: StartedAgent): Promise<void> {
   for (let i = 0; i < INSTANCES; i++) {
     for (const service of i < DNS_INSTANCES ? ['web', 'api'] : ['web']) {
       await send(agent, 'PUT', '/v1/catalog/register', {
-        ...{ Node: `node-${i}`, Address: `10.0.0.${i + 1}` },
+        Node: `node-${i}`,
+        Address: `10.0.0.${i + 1}`,
         Service: { Service: service, Tags: ['v1', 'eu'], Port: 8000 + i, Meta: { version: '1.2.3' } },
         Check: { Name: `${service} alive`, Status: 'passing', ServiceID: service, Output: 'HTTP GET: 200 OK' },
       })

@@ -56,8 +56,12 @@ export function readStream(port: number, service: string): StreamReader {
   const NamedSubject = { Key: service, Namespace: '', Partition: '', PeerName: '' }
   const request = { Topic: SERVICE_HEALTH, Token: '', Index: 0, Datacenter: 'dc1', WildcardSubject: false }
   const headers = {
-    ...{ ':method': 'POST', ':scheme': 'http', ':path': SUBSCRIBE_PATH, ':authority': 'bench' },
-    ...{ 'content-type': 'application/grpc', te: 'trailers' },
+    ':method': 'POST',
+    ':scheme': 'http',
+    ':path': SUBSCRIBE_PATH,
+    ':authority': 'bench',
+    'content-type': 'application/grpc',
+    te: 'trailers',
   }
   socket.write(
     Buffer.concat([

@@ -28,7 +28,8 @@ const connections = new Agent({ keepAlive: true, maxSockets: 8 })
 
 function register(agent: StartedAgent, i: number, port: number): Promise<void> {
   const body = {
-    ...{ Node: `node-${i}`, Address: '10.0.0.1' },
+    Node: `node-${i}`,
+    Address: '10.0.0.1',
     Service: { Service: 'web', Tags: ['v1', 'eu'], Port: port, Meta: { version: '1.2.3' } },
     Check: { Name: 'web alive', Status: 'passing', ServiceID: 'web', Output: 'HTTP GET: 200 OK' },
   }

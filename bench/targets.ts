@@ -102,7 +102,10 @@ export async function startAgent(name: TargetName, command: string, args: string
   return {
     name,
     http: `http://127.0.0.1:${httpPort}`,
-    ...{ httpPort, dnsPort, serverPort, serfLanPort },
+    httpPort,
+    dnsPort,
+    serverPort,
+    serfLanPort,
     pid: child.pid!,
     startMs,
     stop: () => stopChild(child),

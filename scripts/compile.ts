@@ -86,8 +86,14 @@ async function warmUpSigner(): Promise<void> {
   })
   load('signer')
   const options: RootOptions = {
-    ...{ keyType: 'ec', keyBits: 256, privateKey: '', certificate: '' },
-    ...{ clusterId: 'built', serial: 1, lifeMs: DAY_MS, now: Date.now() as WallMs },
+    keyType: 'ec',
+    keyBits: 256,
+    privateKey: '',
+    certificate: '',
+    clusterId: 'built',
+    serial: 1,
+    lifeMs: DAY_MS,
+    now: Date.now() as WallMs,
   }
   process.emit('message', { id: 1, task: 'makeRoot', wish: options }, undefined)
   const { fault } = await made
@@ -97,7 +103,10 @@ async function warmUpSigner(): Promise<void> {
 /** Signs a request and parses its response. Nothing is sent. */
 async function warmUpAws(): Promise<void> {
   const host: AwsDeps['host'] = {
-    ...{ now: () => 0, date: Date.now, wake: () => () => {}, random: seededRandom(1) },
+    now: () => 0,
+    date: Date.now,
+    wake: () => () => {},
+    random: seededRandom(1),
     fetch: async () => ({
       status: 200,
       reason: '200 OK',

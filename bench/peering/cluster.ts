@@ -74,8 +74,14 @@ export async function startCluster(command: string, name: string, size = 1): Pro
   async function start(i: number): Promise<void> {
     const [file, ports] = [join(folder, `${i}.json`), portsOf(i)]
     const settings = {
-      ...{ server: true, bootstrap_expect: size, datacenter: name, node_name: `bench-${name}-${i}`, log_level: 'err' },
-      ...{ data_dir: join(folder, String(i)), ports: { grpc_tls: ports[5] }, connect: { enabled: true } },
+      server: true,
+      bootstrap_expect: size,
+      datacenter: name,
+      node_name: `bench-${name}-${i}`,
+      log_level: 'err',
+      data_dir: join(folder, String(i)),
+      ports: { grpc_tls: ports[5] },
+      connect: { enabled: true },
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } },
       performance: { raft_multiplier: 1 },
       autopilot: { server_stabilization_time: '1s', cleanup_dead_servers: false },

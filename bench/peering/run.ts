@@ -81,7 +81,9 @@ function print(what: string, theirs: number | undefined, ours: number, ratio?: n
 
 function register(server: Server, i: number, Status: string, Port = 80): Promise<unknown> {
   return call(server, 'PUT', '/v1/catalog/register', {
-    ...{ Node: `node-${i}`, Address: `10.0.0.${i + 1}`, Service: { Service: 'web', Tags: ['v1'], Port } },
+    Node: `node-${i}`,
+    Address: `10.0.0.${i + 1}`,
+    Service: { Service: 'web', Tags: ['v1'], Port },
     Check: { CheckID: 'alive', Name: 'alive', ServiceID: 'web', Status },
   })
 }

@@ -121,7 +121,18 @@ export async function startAgentOn(
     const grpc = await bindGrpcPorts({ config, host, tls, disposables })
     config = { ...config, ports: { ...config.ports, ...grpc.ports } }
     const node = await lifecycle.startNode({
-      ...{ config, grpc, nodeId, host, disk, tokens, tls, signer, stopAgent, reloads, registry, disposables },
+      config,
+      grpc,
+      nodeId,
+      host,
+      disk,
+      tokens,
+      tls,
+      signer,
+      stopAgent,
+      reloads,
+      registry,
+      disposables,
       expiry,
       ...(introduction && { introduction }),
     })

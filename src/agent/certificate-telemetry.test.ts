@@ -26,7 +26,9 @@ function valuesOf(registry: Registry): Record<string, number> {
 
 function reporter(deps: Partial<CertificateReportDeps>, config: Partial<CertificateTelemetry> = {}) {
   return certificateReporter({
-    ...{ host: { now: () => 0, date: () => Date.now() }, nodeName: 'n', own: () => undefined },
+    host: { now: () => 0, date: () => Date.now() },
+    nodeName: 'n',
+    own: () => undefined,
     roots: async () => ({ Roots: null }),
     leaves: { services: () => [], stateOf: () => undefined },
     ...deps,
@@ -54,12 +56,18 @@ suite('leaf certificates', () => {
     const report = reporter({ host, leaves: expiry }, { excludeAutoRenewable: true, cacheMs: 0 })
     const { certificates, summary } = (await report())!
     assert.deepEqual(certificates[0]!.renewal_failure, {
-      ...{ failure_reason: 'rate_limited', failure_count: 2, consecutive_rate_limits: 2 },
+      failure_reason: 'rate_limited',
+      failure_count: 2,
+      consecutive_rate_limits: 2,
       last_attempt: '1970-01-03T23:01:00Z',
     })
     assert.deepEqual(summary, {
-      ...{ total: 1, by_severity: { critical: 1, warning: 0, info: 0 }, by_type: { leaf: 1 } },
-      ...{ total_with_failures: 1, expiring_soon_with_failures: 1, failures_by_reason: { rate_limited: 1 } },
+      total: 1,
+      by_severity: { critical: 1, warning: 0, info: 0 },
+      by_type: { leaf: 1 },
+      total_with_failures: 1,
+      expiring_soon_with_failures: 1,
+      failures_by_reason: { rate_limited: 1 },
     })
 
     setUnreachable(true)

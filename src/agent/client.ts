@@ -76,14 +76,29 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   }
   const views = disposables.adopt(
     makeViews({
-      ...{ host, datacenter, pool, router, limit, streams, resolveToken, serversEnforceAcls },
-      ...{ caller: streams?.caller ?? revocableCaller, snapshot: dispatch.snapshot, log: log.named('views') },
+      host,
+      datacenter,
+      pool,
+      router,
+      limit,
+      streams,
+      resolveToken,
+      serversEnforceAcls,
+      caller: streams?.caller ?? revocableCaller,
+      snapshot: dispatch.snapshot,
+      log: log.named('views'),
     }),
     stop,
   )
   const { caller, snapshot } = views
   const { backend, cache, leafCerts, local, rejectRequests } = await runCommon({
-    ...{ ...deps, config, pools, caller, snapshot, resolveToken, features },
+    ...deps,
+    config,
+    pools,
+    caller,
+    snapshot,
+    resolveToken,
+    features,
     roleInfo: () => ({ kind: 'client', servers: router.of(config.datacenter).length }),
     leave,
   })

@@ -64,9 +64,15 @@ suite('DebugConfig', () => {
     const shown = debugConfigOf({
       node_name: 'x',
       acl: {
-        ...{ enabled: true, default_policy: 'deny', down_policy: 'async-cache', enable_key_list_policy: true },
-        ...{ policy_ttl: '1m', role_ttl: '2m', token_ttl: '3m' },
-        ...{ enable_token_persistence: true, enable_token_replication: true },
+        enabled: true,
+        default_policy: 'deny',
+        down_policy: 'async-cache',
+        enable_key_list_policy: true,
+        policy_ttl: '1m',
+        role_ttl: '2m',
+        token_ttl: '3m',
+        enable_token_persistence: true,
+        enable_token_replication: true,
         tokens: { initial_management: 'a', default: 'b' },
       },
     })

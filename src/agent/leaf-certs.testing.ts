@@ -25,7 +25,11 @@ export function setUpLeafCerts() {
   const tokens: string[] = []
   const watchers = new Set<() => void>()
   const roots = () => ({
-    ...{ Index: root.index, KnownLeader: true, LastContact: 0, ActiveRootID: root.id, TrustDomain: 'x.consul' },
+    Index: root.index,
+    KnownLeader: true,
+    LastContact: 0,
+    ActiveRootID: root.id,
+    TrustDomain: 'x.consul',
     Roots: [{ ID: root.id, Active: true, SigningKeyID: root.id }],
   })
   const cached = async (_: string, args: { MinQueryIndex: number }, { signal }: { signal?: CancelSignal }) => {
@@ -57,7 +61,10 @@ export function setUpLeafCerts() {
   const registry = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const expiry = trackLeafExpiry({ host, registry, datacenter: 'dc1', config: CERTIFICATE_TELEMETRY })
   const leaves = makeLeafCerts({
-    ...{ datacenter: 'dc1', host, cache, observer: expiry },
+    datacenter: 'dc1',
+    host,
+    cache,
+    observer: expiry,
     signer: {
       run: async (task: keyof typeof tasks, options: never) => tasks[task](options),
     } as unknown as CertSigner,
@@ -75,7 +82,13 @@ export function setUpLeafCerts() {
   })
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
-    ...{ leaves, host, cache, signed, tokens, registry, expiry },
+    leaves,
+    host,
+    cache,
+    signed,
+    tokens,
+    registry,
+    expiry,
     get: (more: Partial<LeafRequest> = {}) =>
       leaves.get({ service: 'web', names: [], token: '', index: 0, waitMs: 0, ...more }),
     /** Makes the servers unreachable, or reachable again. */

@@ -111,7 +111,14 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
   const local = await runLocal({
     stopping: stopping.signal,
     features: deps.features,
-    ...{ config, nodeId, disk, dispatch: caller, members, tokens, resolveToken, disposables },
+    config,
+    nodeId,
+    disk,
+    dispatch: caller,
+    members,
+    tokens,
+    resolveToken,
+    disposables,
     host: checksHost(host, config.tls, deps.tls, deps.reloads.onReload),
     version: CONSUL_API_VERSION,
   })
@@ -168,7 +175,9 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
     stop,
   )
   const certificates = certificateReporter({
-    ...{ ...telemetry, nodeName: config.nodeName, leaves },
+    ...telemetry,
+    nodeName: config.nodeName,
+    leaves,
     roots: async () => (await cache.get('ConnectCA.Roots', { Datacenter: datacenter })).reply,
     own() {
       const current = deps.expiry.current()

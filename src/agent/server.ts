@@ -86,14 +86,21 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     peeringStatus: (id) => streams.view(id),
   })
   const peeringControl = openPeeringControl({
-    ...{ ...common, ...raft, ...calls, log: host.log.named('peering') },
+    ...common,
+    ...raft,
+    ...calls,
+    log: host.log.named('peering'),
     withoutStream: (id, write) => streams.withoutStream(id, write),
   })
   deps.grpc.add(peeringControl.methods)
   deps.grpc.acceptPeers(peeringControl.credentialsFor)
   const { dispatch, snapshot, pool, router, resolveToken, serverSecret: internalToken } = calls
   const streams = peeringStreams({
-    ...{ config, host, ...raft, serialize: dispatch.serialize, log: host.log.named('peering') },
+    config,
+    host,
+    ...raft,
+    serialize: dispatch.serialize,
+    log: host.log.named('peering'),
     keepsPorts: () => calls.features.refusal({ feature: 'service-ports' }) === undefined,
     isMixed: () => !calls.features.onlyProconsul('cluster-peering'),
     nameOf: (address) =>
@@ -102,7 +109,12 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   deps.grpc.add(streams.methods)
   if (federation !== undefined) disposables.adopt(federation.watchGateways(dispatch, internalToken), stop)
   const { backend, cache, local, rejectRequests } = await runCommon({
-    ...{ ...deps, config, pools, snapshot, resolveToken, features: calls.features },
+    ...deps,
+    config,
+    pools,
+    snapshot,
+    resolveToken,
+    features: calls.features,
     caller: limitedCaller(calls.limited, host, reloadableLimit(config, host, onReload)),
     roleInfo: () => ({ kind: 'server', raft: raft.replica.status(), datacenters: router.datacenters().length || 1 }),
     clusterSize: clusterSize({

@@ -36,7 +36,9 @@ async function print(options: { change?: (rows: Row[]) => void; TMPDIR?: string;
   }
   const out: Uint8Array[] = []
   const io: Io = {
-    ...{ out: assert.fail, err: assert.fail, stdin: assert.fail },
+    out: assert.fail,
+    err: assert.fail,
+    stdin: assert.fail,
     outBytes: (bytes) => void out.push(bytes),
     env: { TMPDIR: options.TMPDIR ?? folder },
   }

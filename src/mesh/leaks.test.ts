@@ -69,7 +69,10 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
       upstreams: [upstreamTo({ name: service, port: upstream, connectMs: timeoutMs })],
     })
     await consul.agent.registerService({
-      ...{ Kind: 'connect-proxy', Name: `${service}-proxy`, Address: LOCAL, Port: instance || outer },
+      Kind: 'connect-proxy',
+      Name: `${service}-proxy`,
+      Address: LOCAL,
+      Port: instance || outer,
       Proxy: { DestinationServiceName: service },
     })
     void target.accepted.then((peer) => t.after(() => peer.destroy()))

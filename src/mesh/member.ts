@@ -78,10 +78,12 @@ function serve(
   options: TlsOptions = {},
 ): Server {
   const server = createServer({
-    ...{ handshakeTimeout: HANDSHAKE_MS, ...TCP_OPTIONS },
+    handshakeTimeout: HANDSHAKE_MS,
+    ...TCP_OPTIONS,
     ...meshContextOptions(identity.credentials(), options),
     // The client is verified by `admit`, instead of by OpenSSL.
-    ...{ requestCert: true, rejectUnauthorized: false },
+    requestCert: true,
+    rejectUnauthorized: false,
     // A FIN during the handshake must close the socket; the caller's `allowHalfOpen` applies only after the handshake.
     allowHalfOpen: false,
   })

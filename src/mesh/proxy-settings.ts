@@ -74,7 +74,9 @@ export function settingsOf(registered: AgentService, warn: (text: string) => voi
     upstreams,
     ...(Port > 0 && {
       listener: publicListener({
-        ...{ host: Address, port: Port, target },
+        host: Address,
+        port: Port,
+        target,
         connectMs: millis(config.local_connect_timeout_ms) ?? LOCAL_CONNECT_MS,
         handshakeMs: millis(config.handshake_timeout_ms) ?? HANDSHAKE_MS,
       }),

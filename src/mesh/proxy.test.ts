@@ -44,7 +44,10 @@ suite('the mesh proxy', { timeout: 120_000 }, () => {
     await sidecar.set({ service, listener, upstreams: [] })
     await web.set({ service: 'web', upstreams: [upstreamTo({ name: service, port })] })
     await consul.agent.registerService({
-      ...{ Kind: 'connect-proxy', Name: `${service}-proxy`, Address: LOCAL, Port: outer },
+      Kind: 'connect-proxy',
+      Name: `${service}-proxy`,
+      Address: LOCAL,
+      Port: outer,
       Proxy: { DestinationServiceName: service },
     })
     return { target, own: sidecar, web, dial: () => connect({ host: LOCAL, port, allowHalfOpen: true }) }

@@ -29,7 +29,9 @@ function randomInstance(random: Random): CheckServiceNode {
   const Node = `n${n}`
   const Address = pick(random, ['', '', '', `10.1.0.${n}`, `fd00::${n}`, 'db.example.com', 'web.service.consul'])
   const registration = {
-    ...{ Node, Address: `10.0.0.${n}`, NodeMeta: pick(random, [undefined, { rack: `r${random.int(9)}` }]) },
+    Node,
+    Address: `10.0.0.${n}`,
+    NodeMeta: pick(random, [undefined, { rack: `r${random.int(9)}` }]),
     TaggedAddresses: pick(random, [undefined, { lan_ipv6: `fd01::${n}` }]),
     Service: { Service: 'web', Address, Port: 80, TaggedAddresses: { wan: { Address: `192.0.2.${n}`, Port: 81 } } },
     Checks: [{ Node, CheckID: 'c', Name: 'c', Status: pick(random, ['passing', 'passing', 'warning', 'critical']) }],

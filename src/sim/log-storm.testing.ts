@@ -105,7 +105,10 @@ export async function stormLog(seed: number, open: typeof openLog = openLog): Pr
     }
     const next = first + entries.length
     change.entries = Array.from({ length: random.int(6) }, (_, n) => ({
-      ...{ index: next + n, term, type: 'command' as const, extensions: null },
+      index: next + n,
+      term,
+      type: 'command' as const,
+      extensions: null,
       data: random.bytes(random.int(random.float() < 0.05 ? 12_000 : 300)).fill(random.int(2) * 7),
     }))
     entries = [...entries, ...change.entries]

@@ -13,7 +13,10 @@ function put(Key: string, Value: Uint8Array): Command {
 
 test('large entries that are committed together reach the observer in small batches, in order', async () => {
   const settings: Settings = {
-    ...{ preVote: 'all', trailingLogs: 1000, snapshotThreshold: 1000, snapshotIntervalMs: 60_000 },
+    preVote: 'all',
+    trailingLogs: 1000,
+    snapshotThreshold: 1000,
+    snapshotIntervalMs: 60_000,
     appendEntriesMax: 64,
   }
   const cluster = new Cluster({ seed: 1, size: 1, spares: 0, settings, makeRaft })

@@ -34,8 +34,12 @@ function key(Key: string): Command {
 
 test('a server stalls on an unknown command, and the cluster keeps working', async () => {
   const settings: Settings = {
-    ...{ preVote: 'all', trailingLogs: 1000, snapshotThreshold: 1000, snapshotIntervalMs: 60_000 },
-    ...{ appendEntriesMax: 64, decoders: { s3: OLDER } },
+    preVote: 'all',
+    trailingLogs: 1000,
+    snapshotThreshold: 1000,
+    snapshotIntervalMs: 60_000,
+    appendEntriesMax: 64,
+    decoders: { s3: OLDER },
   }
   const cluster = new Cluster({ seed: 5, size: 3, spares: 0, settings, makeRaft })
   const { world } = cluster

@@ -16,17 +16,28 @@ export interface Principal {
 }
 
 export const WEB_ROLE: Principal = {
-  ...{ kind: 'Role', account: '111111111111', name: 'web', id: 'AROAWEB', path: '/apps/' },
+  kind: 'Role',
+  account: '111111111111',
+  name: 'web',
+  id: 'AROAWEB',
+  path: '/apps/',
   tags: { 'service-name': 'Shop', team: 'R&D', hidden: 'x' },
   key: { id: 'ASIAWEB', secret: 'web-secret', session: 'web/session+token==' },
 }
 /** A role with the same name and path in another account. */
 export const FOREIGN_ROLE: Principal = {
-  ...{ ...WEB_ROLE, account: '222222222222', id: 'AROAFOREIGN' },
+  ...WEB_ROLE,
+  account: '222222222222',
+  id: 'AROAFOREIGN',
   key: { id: 'ASIAFOREIGN', secret: 'foreign-secret', session: 'foreign-session' },
 }
 export const OPS_USER: Principal = {
-  ...{ kind: 'User', account: '111111111111', name: 'ops', id: 'AIDAOPS', path: '/people/', tags: {} },
+  kind: 'User',
+  account: '111111111111',
+  name: 'ops',
+  id: 'AIDAOPS',
+  path: '/people/',
+  tags: {},
   key: { id: 'AKIAOPS', secret: 'ops-secret' },
 }
 const PRINCIPALS = [WEB_ROLE, FOREIGN_ROLE, OPS_USER]

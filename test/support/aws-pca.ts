@@ -141,7 +141,11 @@ export async function startPrivateCa() {
         Object.entries(each).map(([type, value]) => ({ type: NAME_TYPES[type]!, value })),
       )
       const pem = await makeCertificate({
-        ...{ serial: newSerial(), notBefore: Date.now() - 3_600_000, notAfter, publicKey, use },
+        serial: newSerial(),
+        notBefore: Date.now() - 3_600_000,
+        notAfter,
+        publicKey,
+        use,
         subject: subject.toString() === '' ? undefined : subject,
         signer: isRoot ? { key } : { key, certificate },
         purposes: use === 'service' ? ['server', 'client'] : [],

@@ -34,7 +34,9 @@ export function loopbackHost() {
   const backoffs: number[] = []
   const clock = { date: Date.now() }
   const host: AwsDeps['host'] = {
-    ...{ now: () => 0, date: () => clock.date, random: seededRandom(1) },
+    now: () => 0,
+    date: () => clock.date,
+    random: seededRandom(1),
     wake(at, run) {
       backoffs.push(at)
       const immediate = setImmediate(run)
@@ -135,8 +137,11 @@ export function instanceMetadata(instance: MockInstance): (request: MockRequest)
       ...(role && {
         'meta-data/iam/security-credentials/': 'consul',
         'meta-data/iam/security-credentials/consul': JSON.stringify({
-          ...{ Code: 'Success', AccessKeyId: role.accessKeyId, SecretAccessKey: role.secretAccessKey },
-          ...{ Token: role.sessionToken, Expiration: new Date(role.expiresAt).toISOString() },
+          Code: 'Success',
+          AccessKeyId: role.accessKeyId,
+          SecretAccessKey: role.secretAccessKey,
+          Token: role.sessionToken,
+          Expiration: new Date(role.expiresAt).toISOString(),
         }),
       }),
       ...paths,

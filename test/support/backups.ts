@@ -23,8 +23,12 @@ export async function tlsSettings(folder: string) {
   const { cert, key } = await ca.issue(serverNames())
   const files = writeAll(join(folder, 'tls'), { ca: ca.cert, cert, key })
   return {
-    ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
-    ...{ verify_incoming_rpc: true, verify_outgoing: true, verify_server_hostname: true },
+    ca_file: files.ca,
+    cert_file: files.cert,
+    key_file: files.key,
+    verify_incoming_rpc: true,
+    verify_outgoing: true,
+    verify_server_hostname: true,
   }
 }
 

@@ -96,13 +96,11 @@ export class ExpiryModel {
     const clock = () => this.now + server.origin
     const keys: string[] = []
     const env: Env = {
-      ...{
-        now: EPOCH + this.now + server.skew,
-        uuid: () => '',
-        lockDelayed: () => false,
-        datacenter: 'dc1',
-        node: 's',
-      },
+      now: EPOCH + this.now + server.skew,
+      uuid: () => '',
+      lockDelayed: () => false,
+      datacenter: 'dc1',
+      node: 's',
       expiry: {
         clock: () => server.core.clock(clock()),
         isWriting: server.core.isWriting,

@@ -52,7 +52,13 @@ export async function subscribeHealth(
   )
   const peer = openHttp2(await host.dial(to), Uint8Array.of(8))
   const request: SubscribeRequest = {
-    ...{ Topic: SERVICE_HEALTH, Token: '', Index: 0, Datacenter: 'dc1', WildcardSubject: false, Key: '', PeerName: '' },
+    Topic: SERVICE_HEALTH,
+    Token: '',
+    Index: 0,
+    Datacenter: 'dc1',
+    WildcardSubject: false,
+    Key: '',
+    PeerName: '',
     NamedSubject: { Key: service, Namespace: '', Partition: '', PeerName: '' },
     ...overrides,
   }

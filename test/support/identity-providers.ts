@@ -187,9 +187,15 @@ export interface KubernetesApi {
 export async function startKubernetes(host = '127.0.0.1'): Promise<KubernetesApi> {
   const key = await newPrivateKey()
   const caCert = await makeCertificate({
-    ...{ subject: 'kubernetes', serial: newSerial(), publicKey: createPublicKey(key), signer: { key } },
-    ...{ use: 'authority', purposes: ['server'] },
-    ...{ notBefore: Date.now() - 60_000, notAfter: Date.now() + 3_600_000, names: [{ type: 'ip', value: host }] },
+    subject: 'kubernetes',
+    serial: newSerial(),
+    publicKey: createPublicKey(key),
+    signer: { key },
+    use: 'authority',
+    purposes: ['server'],
+    notBefore: Date.now() - 60_000,
+    notAfter: Date.now() + 3_600_000,
+    names: [{ type: 'ip', value: host }],
   })
   const reviewerToken = await sign(newKey(), { sub: 'system:serviceaccount:consul:auth-method' })
   const accounts: KubernetesApi['accounts'] = new Map()

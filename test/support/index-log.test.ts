@@ -4,8 +4,11 @@ import { test } from 'node:test'
 import { findIndexRegression } from './index-log.ts'
 
 const read = (invokedAt: number, completedAt: number, index: number, scope = 'k') => ({
-  ...{ scope, source: 'agent', index },
-  ...{ invokedAt, completedAt },
+  scope,
+  source: 'agent',
+  index,
+  invokedAt,
+  completedAt,
 })
 
 test('an index may be lower only than those of overlapping reads and of other scopes', () => {

@@ -16,7 +16,10 @@ export async function startKvCluster({ workers = 1 } = {}) {
   const client = await startAgent({
     log: () => {},
     config: {
-      ...{ node_name: 'client', bind_addr: '127.0.0.1', data_dir: join(server.folder, 'client'), ...PATIENT_GOSSIP },
+      node_name: 'client',
+      bind_addr: '127.0.0.1',
+      data_dir: join(server.folder, 'client'),
+      ...PATIENT_GOSSIP,
       retry_join: [`127.0.0.1:${Member.Port}`],
       ports: { http: 0, dns: -1, serf_lan: 0 },
       acl: { enabled: true, default_policy: 'deny', tokens: { agent: MANAGEMENT } },

@@ -33,7 +33,12 @@ export function makeHistoryCluster() {
   }
 
   return {
-    ...{ store, call, apply, clock, stamp, plan },
+    store,
+    call,
+    apply,
+    clock,
+    stamp,
+    plan,
     put: (Key: string, value: string, Flags = 0n) => write('set', anEntry({ Key, Value: TEXT(value), Flags })),
     remove: (op: 'delete' | 'delete-tree', Key: string) => write(op, anEntry({ Key })),
     retain: (Prefix: string, limits: Partial<RetentionRule> = {}) =>

@@ -29,8 +29,12 @@ export async function startMinio() {
   const args = ['server', '--quiet', `--address=127.0.0.1:${port}`, `--certs-dir=${folder}/certs`, `${folder}/data`]
   const child = spawn(MINIO!, args, {
     env: {
-      ...{ HOME: folder, MINIO_UPDATE: 'off', MINIO_BROWSER: 'off', MINIO_CALLHOME_ENABLE: 'off' },
-      ...{ MINIO_ROOT_USER: KEYS.accessKeyId, MINIO_ROOT_PASSWORD: KEYS.secretAccessKey },
+      HOME: folder,
+      MINIO_UPDATE: 'off',
+      MINIO_BROWSER: 'off',
+      MINIO_CALLHOME_ENABLE: 'off',
+      MINIO_ROOT_USER: KEYS.accessKeyId,
+      MINIO_ROOT_PASSWORD: KEYS.secretAccessKey,
       MINIO_KMS_SECRET_KEY: `${KMS_KEY}:${randomBytes(32).toString('base64')}`,
     },
   })
@@ -63,13 +67,19 @@ export async function startMinio() {
     throw error
   })
   return {
-    ...{ url, env, request, stop },
+    url,
+    env,
+    request,
+    stop,
     /** Creates a bucket. @returns the `aws_storage` block for it */
     async bucket(name: string) {
       await request('PUT', name)
       return {
-        ...{ access_key_id: KEYS.accessKeyId, secret_access_key: KEYS.secretAccessKey },
-        ...{ s3_endpoint: url, s3_region: 'us-east-1', s3_bucket: name },
+        access_key_id: KEYS.accessKeyId,
+        secret_access_key: KEYS.secretAccessKey,
+        s3_endpoint: url,
+        s3_region: 'us-east-1',
+        s3_bucket: name,
       }
     },
     /** The first 1,000 keys, which must need no escaping in XML. */

@@ -39,8 +39,11 @@ export interface MotoUser {
 export async function startMoto(): Promise<Moto> {
   const child = spawn('python3', ['-s', join(import.meta.dirname, 'moto-server.py')], {
     env: {
-      ...{ PATH: process.env.PATH, PYTHONPATH: MOTO, MOTO_EC2_LOAD_DEFAULT_AMIS: 'false' },
-      ...{ ...awsEnvironment(), ...TEST_KEYS },
+      PATH: process.env.PATH,
+      PYTHONPATH: MOTO,
+      MOTO_EC2_LOAD_DEFAULT_AMIS: 'false',
+      ...awsEnvironment(),
+      ...TEST_KEYS,
     },
   })
   let output = ''

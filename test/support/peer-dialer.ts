@@ -63,7 +63,8 @@ export function scriptedDialer(encodedToken: string, port: number): ScriptedDial
       })
       if (StreamSecretID !== undefined) send({ type: 'open', PeerID: token.PeerID, StreamSecretID, Remote: null })
       return {
-        ...{ http2, send },
+        http2,
+        send,
         async received(matches) {
           while (!messages.some(matches)) {
             if (isEnded) throw new Error('the stream has ended')

@@ -94,8 +94,17 @@ export function peeringLab(): PeeringLab {
       const ports = await freePorts()
       const settings = { tls, connect: { enabled: true }, ports: { grpc_tls: ports.grpcTls }, ...options.settings }
       const agentOptions = {
-        ...{ kind, server, expect, datacenter, ports, settings, grpc: true, lan: servers.filter(isRunning) },
-        ...{ name: `${name}-${++count}`, ...(provokes && { provokes }), ...(env && { env }) },
+        kind,
+        server,
+        expect,
+        datacenter,
+        ports,
+        settings,
+        grpc: true,
+        lan: servers.filter(isRunning),
+        name: `${name}-${++count}`,
+        ...(provokes && { provokes }),
+        ...(env && { env }),
       }
       const agent = await all.start(agentOptions)
       started.set(agent, agentOptions)
@@ -115,7 +124,9 @@ export function peeringLab(): PeeringLab {
     }
 
     const self: PeerCluster = {
-      ...{ name, servers, clients },
+      name,
+      servers,
+      clients,
       get front() {
         return clients.find(isRunning) ?? servers.find(isRunning)!
       },
@@ -151,7 +162,9 @@ export function peeringLab(): PeeringLab {
       },
       register: (Service, ID, Status = 'passing', fields = {}) =>
         write('/v1/catalog/register', {
-          ...{ Node: ID, Address: '127.0.0.1', Service: { Service, ID, Port: 80, ...fields } },
+          Node: ID,
+          Address: '127.0.0.1',
+          Service: { Service, ID, Port: 80, ...fields },
           Check: { CheckID: `${ID}-check`, Name: 'check', ServiceID: ID, Status },
         }),
       async imported(from, service) {
@@ -186,7 +199,10 @@ export function peeringLab(): PeeringLab {
   }
 
   return {
-    ...{ cluster, until, untilState, stop: all.stop },
+    cluster,
+    until,
+    untilState,
+    stop: all.stop,
     get folder() {
       return all.folder
     },

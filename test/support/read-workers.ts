@@ -50,7 +50,11 @@ export async function startWorkerServer(workers: { min: number; max: number }, e
   const [{ http, dns, server, serfLan, serfWan }, { http: https }] = [await freePorts(), await freePorts()]
   const socketPath = join(folder, 'http.sock')
   const config: Record<string, unknown> = {
-    ...{ server: true, bootstrap: true, node_name: 'server', bind_addr: '127.0.0.1', data_dir: join(folder, 'data') },
+    server: true,
+    bootstrap: true,
+    node_name: 'server',
+    bind_addr: '127.0.0.1',
+    data_dir: join(folder, 'data'),
     addresses: { http: `127.0.0.1 unix://${socketPath}` },
     ports: { http, https, dns, server, serf_lan: serfLan, serf_wan: serfWan, grpc_tls: -1 },
     performance: { raft_multiplier: 1 },
@@ -81,7 +85,15 @@ export async function startWorkerServer(workers: { min: number; max: number }, e
   await agent.ready
   await serving(workers.min)
   return {
-    ...{ agent, folder, ca, log, threads, until, main, metric, serving },
+    agent,
+    folder,
+    ca,
+    log,
+    threads,
+    until,
+    main,
+    metric,
+    serving,
     ports: { http, https, dns },
     /** Each request on a new connection. */
     fresh: sender({ host: '127.0.0.1', port: http, agent: false }),

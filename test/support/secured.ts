@@ -172,7 +172,11 @@ export function secured(): Secured {
         },
       )
       const handle: SecuredAgent = {
-        ...{ name, kind, address, ports, agent },
+        name,
+        kind,
+        address,
+        ports,
+        agent,
         request: (method, path, body, token = MANAGEMENT) => {
           const text = body === undefined || typeof body === 'string' ? body : JSON.stringify(body)
           return agent.http(method, path, text as string | undefined, token === '' ? {} : { 'X-Consul-Token': token })

@@ -176,8 +176,18 @@ function makeMember(
       running = await startServer({
         expiry: { current: () => undefined },
         grpc: { add() {}, acceptPeers() {} },
-        ...{ config, nodeId: id, host, disk: held, tokens, tls, signer: inProcessSigner, cluster, disposables },
-        ...{ reloads: makeReloads(host.log, undefined), registry, stopAgent: () => {} },
+        config,
+        nodeId: id,
+        host,
+        disk: held,
+        tokens,
+        tls,
+        signer: inProcessSigner,
+        cluster,
+        disposables,
+        reloads: makeReloads(host.log, undefined),
+        registry,
+        stopAgent: () => {},
       })
       running.opened()
       member.running = running

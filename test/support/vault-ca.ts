@@ -124,13 +124,11 @@ export function makeCaServer(primary?: PrimaryCa) {
       const provider = { caProvider: local ? 'vault' : 'consul', caConfig: local ?? { CSRMaxPerSecond: 0 } }
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: dirs, ...provider }
       authority = makeCaManager({
-        ...{
-          host,
-          env: { ...awsEnvironment(), ...env },
-          store: cluster.store,
-          signer: inProcessSigner,
-          tokens: { get: () => '' },
-        },
+        host,
+        env: { ...awsEnvironment(), ...env },
+        store: cluster.store,
+        signer: inProcessSigner,
+        tokens: { get: () => '' },
         config: { datacenter, primaryDatacenter: 'dc1', connect },
         caller: { call: callPrimary } as unknown as Caller,
         propose: (command) => hooks.beforeCommit(command).then(() => cluster.apply(command)),
@@ -145,7 +143,11 @@ export function makeCaServer(primary?: PrimaryCa) {
 
     configure: (Config: CaConfig, Provider = 'vault', ModifyIndex = 0) =>
       authority!.configure({
-        ...{ ClusterID: '', Provider, Config, State: null, ForceWithoutCrossSigning: false },
+        ClusterID: '',
+        Provider,
+        Config,
+        State: null,
+        ForceWithoutCrossSigning: false,
         CreateIndex: 0,
         ModifyIndex,
       }),

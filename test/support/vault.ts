@@ -57,7 +57,8 @@ export async function startVaultNode(config: object): Promise<VaultServer> {
   const ports = await freePorts()
   const [address, cluster_address] = [`127.0.0.1:${ports.http}`, `127.0.0.1:${ports.server}`]
   const own = {
-    ...{ api_addr: `http://${address}`, cluster_addr: `https://${cluster_address}` },
+    api_addr: `http://${address}`,
+    cluster_addr: `https://${cluster_address}`,
     listener: [{ tcp: { address, cluster_address, tls_disable: true } }],
   }
   return launch(address, [], { ...own, ...config }, 'sys/seal-status')

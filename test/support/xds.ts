@@ -89,8 +89,14 @@ export async function generateFor(meshCase: MeshCase): Promise<Generated> {
           upstreams: _,
           ...config
         } = generate(reader, {
-          ...{ service, nodeName: NODE, datacenter: 'dc1', domain: 'consul.', defaultAllow: false, ipv6: false },
-          ...{ envoyVersion: '1.36.2', ...meshCase.input },
+          service,
+          nodeName: NODE,
+          datacenter: 'dc1',
+          domain: 'consul.',
+          defaultAllow: false,
+          ipv6: false,
+          envoyVersion: '1.36.2',
+          ...meshCase.input,
         })
         const resolve = (derivations: Map<string, Derivation<ProxyReader, object>>) =>
           [...derivations.values()].map(({ compute, args }) => compute(reader, args as never))

@@ -92,12 +92,10 @@ export const prometheus: MetricsProvider & { fetch(path: string): Promise<Respon
   async downstreamRecentSummaryStats(service, datacenter, namespace) {
     const by = 'consul_source'
     const source: Source = {
-      ...{
-        requests: 'envoy_cluster_upstream_rq',
-        connections: 'envoy_cluster_upstream_cx',
-        failed: 'connect_fail',
-        by,
-      },
+      requests: 'envoy_cluster_upstream_rq',
+      connections: 'envoy_cluster_upstream_cx',
+      failed: 'connect_fail',
+      by,
       selector: ofService('consul_destination', service, datacenter, namespace),
     }
     const found = await query(this.fetch, named({ ...ofRequests(source), ...ofConnections(source) }))

@@ -82,7 +82,10 @@ for (const unconditional of [false, true]) {
         if (isSeen) await editor.refresh()
         assert.equal(await editor.save(), false)
         assert.deepEqual(conflictIn(editor.subject, editor.state), {
-          ...{ kind: 'changed', opened: 'a', theirs: 'theirs', mine: 'mine' },
+          kind: 'changed',
+          opened: 'a',
+          theirs: 'theirs',
+          mine: 'mine',
         })
         assert.deepEqual(store.writes, [])
         editor.rebase('mine')

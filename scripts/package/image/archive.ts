@@ -23,7 +23,10 @@ export async function imageArchive({ names, architecture, config, layers }: Imag
   const archives = layers.map(({ members }) => tar(members))
   const packed = await Promise.all(archives.map((archive) => compress(archive)))
   const settings = json({
-    ...{ architecture, os: 'linux', created: BUILD_DATE, config },
+    architecture,
+    os: 'linux',
+    created: BUILD_DATE,
+    config,
     rootfs: { type: 'layers', diff_ids: archives.map((archive) => `sha256:${sha256(archive)}`) },
     history: layers.map(({ from }) => ({ created: BUILD_DATE, created_by: from })),
   })

@@ -19,11 +19,20 @@ function setup() {
   }
   const feed = makeChangeFeed({ now: () => now, wake, soon: (run) => void wake(now, run) }, store)
   return {
-    ...{ store, feed, timers },
+    store,
+    feed,
+    timers,
     setPolicy() {
       const policy: AclPolicy = {
-        ...{ ID, Name: 'p', Description: '', Rules: '', Syntax: 0, Datacenters: null },
-        ...{ Hash: null, CreateIndex: 0, ModifyIndex: 0 },
+        ID,
+        Name: 'p',
+        Description: '',
+        Rules: '',
+        Syntax: 0,
+        Datacenters: null,
+        Hash: null,
+        CreateIndex: 0,
+        ModifyIndex: 0,
       }
       store.apply(store.applied + 1, { type: 'ACLPolicySet', body: { Policies: [policy] } })
     },

@@ -106,12 +106,23 @@ export function aclHandlers({
         throw refused('Provided token cannot be used because a token with that secret already exists.')
       }
       const blank: AclToken = {
-        ...{ AccessorID: newId(), SecretID: secret === '' ? newId() : secret },
+        AccessorID: newId(),
+        SecretID: secret === '' ? newId() : secret,
         Description: 'Bootstrap Token (Global Management)',
         Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
-        ...{ Roles: null, ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false },
-        ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(host.date()), Hash: null },
-        ...{ CreateIndex: 0, ModifyIndex: 0 },
+        Roles: null,
+        ServiceIdentities: null,
+        NodeIdentities: null,
+        Type: '',
+        Rules: '',
+        Local: false,
+        AuthMethod: '',
+        ExpirationTime: null,
+        ExpirationTTL: 0,
+        CreateTime: timeOf(host.date()),
+        Hash: null,
+        CreateIndex: 0,
+        ModifyIndex: 0,
       }
       const Token = { ...blank, Hash: tokenHash(blank) }
       const { result } = await replica.propose({ type: 'ACLBootstrap', body: { Token, ResetIndex } })

@@ -18,13 +18,34 @@ const SECRET = 'a-secret'
 const TTL = 10_000
 
 const policy = (ID: string, Rules: string): AclPolicy => ({
-  ...{ ID, Name: ID, Description: '', Rules, Syntax: 0, Datacenters: null, Hash: null, CreateIndex: 1, ModifyIndex: 1 },
+  ID,
+  Name: ID,
+  Description: '',
+  Rules,
+  Syntax: 0,
+  Datacenters: null,
+  Hash: null,
+  CreateIndex: 1,
+  ModifyIndex: 1,
 })
 const token = (policies: string[]): AclToken => ({
-  ...{ AccessorID: 'an-accessor', SecretID: SECRET, Description: '', Roles: null, ServiceIdentities: null },
-  ...{ Policies: policies.map((ID) => ({ ID, Name: '' })), NodeIdentities: null, Type: '', Rules: '', Local: false },
-  ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(0), Hash: null },
-  ...{ CreateIndex: 1, ModifyIndex: 1 },
+  AccessorID: 'an-accessor',
+  SecretID: SECRET,
+  Description: '',
+  Roles: null,
+  ServiceIdentities: null,
+  Policies: policies.map((ID) => ({ ID, Name: '' })),
+  NodeIdentities: null,
+  Type: '',
+  Rules: '',
+  Local: false,
+  AuthMethod: '',
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: timeOf(0),
+  Hash: null,
+  CreateIndex: 1,
+  ModifyIndex: 1,
 })
 
 /** Sets up a resolver with fake servers and a manual clock. */
@@ -63,7 +84,10 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
   const settings = { ...defaults, tokenTtl: TTL, policyTtl: TTL, roleTtl: TTL, ...acl }
   const find = remoteResolver({
     acl: settings,
-    ...{ datacenter: 'dc1', sourceDatacenter: 'dc1', log: silentLog, hide: (secret: string) => hidden.push(secret) },
+    datacenter: 'dc1',
+    sourceDatacenter: 'dc1',
+    log: silentLog,
+    hide: (secret: string) => hidden.push(secret),
     compile: makeCompiler(settings.defaultPolicy),
     watchChanges(onChanges) {
       report = onChanges

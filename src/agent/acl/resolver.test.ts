@@ -16,9 +16,23 @@ import { type ResolverDeps, serverResolver } from './resolver.ts'
 
 const SERVER_SECRET = '00000000-1111-1111-1111-111111111111'
 const token = (SecretID: string): AclToken => ({
-  ...{ AccessorID: `of-${SecretID}`, SecretID, Description: '', Policies: null, Roles: null, ServiceIdentities: null },
-  ...{ NodeIdentities: null, Type: '', Rules: '', Local: false, AuthMethod: '', ExpirationTime: null },
-  ...{ ExpirationTTL: 0, CreateTime: timeOf(0), Hash: null, CreateIndex: 0, ModifyIndex: 0 },
+  AccessorID: `of-${SecretID}`,
+  SecretID,
+  Description: '',
+  Policies: null,
+  Roles: null,
+  ServiceIdentities: null,
+  NodeIdentities: null,
+  Type: '',
+  Rules: '',
+  Local: false,
+  AuthMethod: '',
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: timeOf(0),
+  Hash: null,
+  CreateIndex: 0,
+  ModifyIndex: 0,
 })
 
 function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = undefined as AclToken | undefined } = {}) {
@@ -28,10 +42,14 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const deps = {
     config: {
       acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication, tokenTtl: 30_000 },
-      ...{ datacenter, primaryDatacenter: 'first', nodeName: 'n' },
+      datacenter,
+      primaryDatacenter: 'first',
+      nodeName: 'n',
     },
     host: {
-      ...{ now: () => 1, date: () => 1, wake: () => () => {} },
+      now: () => 1,
+      date: () => 1,
+      wake: () => () => {},
       metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },

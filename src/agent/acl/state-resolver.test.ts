@@ -20,7 +20,10 @@ function setup() {
   let index = 0
   const write = (command: Command) => assert.notEqual(store.apply(++index, command).result.kind, 'failed')
   const resolve = stateResolver({
-    ...{ store, datacenter: 'dc1', compile: makeCompiler('deny'), hide: () => {} },
+    store,
+    datacenter: 'dc1',
+    compile: makeCompiler('deny'),
+    hide: () => {},
     host: {
       now: () => clock.now,
       soon: (run) => void setImmediate(run),
@@ -51,9 +54,22 @@ function setup() {
   }
   const setToken = (overrides: Partial<AclToken>) => {
     const token: AclToken = {
-      ...{ AccessorID: 'accessor', SecretID: 'secret', Description: '', Policies: null, Roles: null },
-      ...{ ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false, AuthMethod: '' },
-      ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(0), ...INDEXES, ...overrides },
+      AccessorID: 'accessor',
+      SecretID: 'secret',
+      Description: '',
+      Policies: null,
+      Roles: null,
+      ServiceIdentities: null,
+      NodeIdentities: null,
+      Type: '',
+      Rules: '',
+      Local: false,
+      AuthMethod: '',
+      ExpirationTime: null,
+      ExpirationTTL: 0,
+      CreateTime: timeOf(0),
+      ...INDEXES,
+      ...overrides,
     }
     write({ type: 'ACLTokenSet', body: { ...options, Tokens: [token] } })
   }

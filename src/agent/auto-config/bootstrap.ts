@@ -132,10 +132,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     // The trust domain is not known yet; the servers fill it in.
     const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
     const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
-    return signer.run('request', {
-      names: [...client.names, id],
-      ...{ authority: false, keyType: 'ec', keyBits: 256 },
-    })
+    return signer.run('request', { names: [...client.names, id], authority: false, keyType: 'ec', keyBits: 256 })
   }
 
   async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {

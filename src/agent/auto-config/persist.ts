@@ -69,12 +69,29 @@ interface Raft {
 type Persisted<T> = Partial<Record<keyof T, unknown>> & Raft
 
 const EMPTY_CERTIFICATE: Omit<IssuedCert, 'ValidAfter' | 'ValidBefore' | 'CreateIndex' | 'ModifyIndex'> = {
-  ...{ SerialNumber: '', CertPEM: '', PrivateKeyPEM: '', Service: '', ServiceURI: '', Agent: '', AgentURI: '' },
-  ...{ ServerURI: '', Kind: '', KindURI: '' },
+  SerialNumber: '',
+  CertPEM: '',
+  PrivateKeyPEM: '',
+  Service: '',
+  ServiceURI: '',
+  Agent: '',
+  AgentURI: '',
+  ServerURI: '',
+  Kind: '',
+  KindURI: '',
 }
 const EMPTY_ROOT = {
-  ...{ ID: '', Name: '', SigningKeyID: '', ExternalTrustDomain: '', RootCert: '', IntermediateCerts: null },
-  ...{ SigningCert: '', SigningKey: '', Active: false, PrivateKeyType: '', PrivateKeyBits: 0 },
+  ID: '',
+  Name: '',
+  SigningKeyID: '',
+  ExternalTrustDomain: '',
+  RootCert: '',
+  IntermediateCerts: null,
+  SigningCert: '',
+  SigningKey: '',
+  Active: false,
+  PrivateKeyType: '',
+  PrivateKeyBits: 0,
 } as const
 
 /** @returns undefined if the file is missing or empty. @throws Error if it cannot be decoded */

@@ -23,7 +23,9 @@ async function setup() {
   let token = 'first'
   let onTokenChange = () => {}
   const renewal = startCertificateRenewal({
-    ...{ leaves, cache, host: { ...host, log: silentLog } },
+    leaves,
+    cache,
+    host: { ...host, log: silentLog },
     config: { datacenter: 'dc1', nodeName: 'n', autoConfig: { client: { names: [] } } } as never,
     tokens: { forAgent: () => token, onChange: (run) => (onTokenChange = run as () => void) },
     bootstrap: {
@@ -41,7 +43,10 @@ async function setup() {
   })
   await advance(0)
   return {
-    ...{ ...fixture, renewal, applied, bootstraps },
+    ...fixture,
+    renewal,
+    applied,
+    bootstraps,
     change(next: string) {
       token = next
       onTokenChange()

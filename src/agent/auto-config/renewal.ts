@@ -71,8 +71,12 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
   })
 
   const leafRequest = (token: string, index: number): LeafRequest => ({
-    ...{ service: '', agent: config.nodeName, names: config.autoConfig.client!.names },
-    ...{ token, index, waitMs: 0 },
+    service: '',
+    agent: config.nodeName,
+    names: config.autoConfig.client!.names,
+    token,
+    index,
+    waitMs: 0,
   })
 
   /** Waits for a new certificate. Resolves with undefined if the agent token changes first. */

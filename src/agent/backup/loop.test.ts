@@ -37,8 +37,12 @@ function makeWorld() {
         return () => void timers.delete(timer)
       }
       return runSchedule({
-        ...{ host: { now: () => world.now, date, wake }, log: silentLog, signal: term.signal },
-        ...{ writer: 'server', intervalMs: HOUR, record: world.record },
+        host: { now: () => world.now, date, wake },
+        log: silentLog,
+        signal: term.signal,
+        writer: 'server',
+        intervalMs: HOUR,
+        record: world.record,
         async save(record) {
           world.record = record
         },

@@ -34,7 +34,10 @@ async function commandsBeside(t: TestContext, consulVersion: string): Promise<st
       store: cluster.store,
       replica: { propose, verify: async () => {} } as unknown as OpenBackupsDeps['raft']['replica'],
     },
-    ...{ host: nodeHost(silentLog), disposables, internalToken: '', onReload: () => {} },
+    host: nodeHost(silentLog),
+    disposables,
+    internalToken: '',
+    onReload: () => {},
     members: () => [member as unknown as SerfMember],
     snapshot: async () => ({
       meta: { Index: 7, LastContact: 0, KnownLeader: true },

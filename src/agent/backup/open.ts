@@ -52,7 +52,10 @@ export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(
   }
 
   const backupDeps = (): ServerBackupDeps => ({
-    ...{ host, log: host.log.named('snapshot'), nodeName: config.nodeName, verifyArchive: readArchive },
+    host,
+    log: host.log.named('snapshot'),
+    nodeName: config.nodeName,
+    verifyArchive: readArchive,
     stored: () => parseBackupRecord(storedText()),
     save: (record) => write('upsert', JSON.stringify(record)),
     updateCheck: (status, output) => deps.updateCheck(SERVER_CHECK_ID, status, output),

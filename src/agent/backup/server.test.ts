@@ -20,7 +20,9 @@ test('a new destination is tried at once, and so is its correction; a new interv
   const backups = runServerBackups({
     // With a clock that stands still, no attempt becomes due by itself.
     host: { ...nodeHost(silentLog), now: () => 0, date: () => 1_767_225_600_000, wake: () => () => {} },
-    ...{ log: silentLog, nodeName: 'leader', verifyArchive: readArchive },
+    log: silentLog,
+    nodeName: 'leader',
+    verifyArchive: readArchive,
     stored: () => stored,
     async save(record) {
       stored = record

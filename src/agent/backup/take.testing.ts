@@ -28,8 +28,12 @@ export function settingsOf(block: Settings) {
 /** @returns a function that takes the next backup */
 export function backupsFor(block: Settings, archive: Buffer, overrides: Partial<BackupDeps> = {}) {
   const take = openBackups({
-    ...{ host: nodeHost(silentLog), log: silentLog, env: {}, signal: new AbortController().signal },
-    ...{ settings: settingsOf(block), verifyArchive: readArchive },
+    host: nodeHost(silentLog),
+    log: silentLog,
+    env: {},
+    signal: new AbortController().signal,
+    settings: settingsOf(block),
+    verifyArchive: readArchive,
     snapshot: async () => ({ index: 7, archive: chunksOf(archive) }),
     ...overrides,
   })

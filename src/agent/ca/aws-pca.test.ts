@@ -43,8 +43,11 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
   const clock = { now: 0, daysAhead: 0, isPaused: false }
   const timers = new Set<() => void>()
   const host = {
-    ...{ metrics: NO_METRICS, random: seededRandom(1), fetch: sendRequest },
-    ...{ now: () => clock.now, date: () => Date.now() + clock.daysAhead * DAY_MS },
+    metrics: NO_METRICS,
+    random: seededRandom(1),
+    fetch: sendRequest,
+    now: () => clock.now,
+    date: () => Date.now() + clock.daysAhead * DAY_MS,
     wake(at: number, run: () => void) {
       // Retries of the manager, which start at 1 s, wait for the test.
       if (at - clock.now < 1000 && !clock.isPaused) setImmediate(() => timers.delete(run) && run())
@@ -65,7 +68,14 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
     until(String(pattern), async () => logged.slice(from).some((line) => pattern.test(line)))
 
   return {
-    ...{ cluster, logged, logs, clock, timers, state, trustDomain, sign },
+    cluster,
+    logged,
+    logs,
+    clock,
+    timers,
+    state,
+    trustDomain,
+    sign,
     root: () => state().roots.find(({ Active }) => Active)!,
     roots: () => cluster.call('ConnectCA.Roots', { Datacenter: name }),
     leaf: () => sign(`spiffe://${trustDomain()}/ns/default/dc/${name}/svc/web`),
@@ -77,7 +87,10 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
       manager?.stop()
       const connect = { enabled: true, clusterId: '', vaultCredentialDirs: [], caProvider, caConfig }
       manager = makeCaManager({
-        ...{ host, store: cluster.store, signer: inProcessSigner, tokens: { get: () => '' } },
+        host,
+        store: cluster.store,
+        signer: inProcessSigner,
+        tokens: { get: () => '' },
         env: { ...awsEnvironment(aws.url), ...TEST_KEYS, AWS_REGION: 'us-west-2', AWS_MAX_ATTEMPTS: '1' },
         config: { datacenter: name, primaryDatacenter: 'dc1', connect },
         caller: { call } as unknown as Caller,
@@ -95,8 +108,13 @@ function datacenter(t: TestContext, aws: Aws, caProvider = 'aws-pca', caConfig: 
 
     configure: (Provider: string, Config: Config = {}, ForceWithoutCrossSigning = false) =>
       manager!.configure({
-        ...{ ClusterID: '', Provider, Config, State: null, ForceWithoutCrossSigning },
-        ...{ CreateIndex: 0, ModifyIndex: 0 },
+        ClusterID: '',
+        Provider,
+        Config,
+        State: null,
+        ForceWithoutCrossSigning,
+        CreateIndex: 0,
+        ModifyIndex: 0,
       }),
   }
 }

@@ -49,9 +49,13 @@ export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguratio
     const row = stored()
     const exists = row !== undefined && row.RootCert !== ''
     const result = await signer.run('makeRoot', {
-      ...{ privateKey: settings.privateKey, certificate: settings.certificate },
+      privateKey: settings.privateKey,
+      certificate: settings.certificate,
       ...(exists && { privateKey: row.PrivateKey, certificate: row.RootCert }),
-      ...{ keyType: settings.keyType, keyBits: settings.keyBits, lifeMs: settings.rootMs, clusterId },
+      keyType: settings.keyType,
+      keyBits: settings.keyBits,
+      lifeMs: settings.rootMs,
+      clusterId,
       serial: exists || settings.certificate !== '' ? 0 : await nextSerial(),
       now: host.date(),
     })

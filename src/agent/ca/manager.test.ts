@@ -65,7 +65,10 @@ function setup(
       ),
     })
   return {
-    ...{ cluster, written, logged, newManager },
+    cluster,
+    written,
+    logged,
+    newManager,
     roots: () => cluster.call('ConnectCA.Roots', { Datacenter: 'dc1' }),
     /** Resolves with the next log line. */
     async next(): Promise<string> {
@@ -278,8 +281,13 @@ suite('the CA manager', { timeout: 60_000 }, () => {
 })
 
 const CONFIGURATION: CaConfiguration = {
-  ...{ ClusterID: '', Provider: 'consul', Config: {}, State: null, ForceWithoutCrossSigning: false },
-  ...{ CreateIndex: 0, ModifyIndex: 0 },
+  ClusterID: '',
+  Provider: 'consul',
+  Config: {},
+  State: null,
+  ForceWithoutCrossSigning: false,
+  CreateIndex: 0,
+  ModifyIndex: 0,
 }
 
 async function requestFor(value: string): Promise<string> {

@@ -129,16 +129,26 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
   const initialConfiguration = (clusterId: string) =>
     firstConfiguration(connect.caProvider, connect.caConfig, clusterId)
   const primaryDeps = (startedTerm: object | undefined) => ({
-    ...{ host, store, rows, signer, makeProvider, log },
+    host,
+    store,
+    rows,
+    signer,
+    makeProvider,
+    log,
     assertLeader() {
       if (term !== startedTerm) throw new ConsulError('not-leader')
     },
   })
   const secondary = {
-    ...{ host, store, rows, signer, log },
+    host,
+    store,
+    rows,
+    signer,
+    log,
     signAtPrimary: (CSR: string) =>
       caller.call('ConnectCA.SignIntermediate', {
-        ...{ Datacenter: primaryDatacenter, CSR },
+        Datacenter: primaryDatacenter,
+        CSR,
         Token: tokens.get('replication'),
       }),
   }

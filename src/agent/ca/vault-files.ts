@@ -83,7 +83,10 @@ function checkServerIdentity(settings: VaultSettings, { allowedDirs, local, stor
 function pathsOf({ tls, login }: VaultSettings): Record<string, string> {
   const { caFile: CAFile, caPath, certFile: CertFile, keyFile } = tls
   const paths = {
-    ...{ CAFile, CAPath: CAFile === '' ? caPath : '', CertFile, KeyFile: CertFile === '' ? '' : keyFile },
+    CAFile,
+    CAPath: CAFile === '' ? caPath : '',
+    CertFile,
+    KeyFile: CertFile === '' ? '' : keyFile,
     ...(login && credentialFiles(login)),
   }
   return Object.fromEntries(Object.entries(paths).filter(([, path]) => path !== ''))

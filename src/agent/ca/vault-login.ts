@@ -9,7 +9,10 @@ import type { VaultLogin } from './vault-settings.ts'
 const ACCOUNT_TOKEN = '/var/run/secrets/kubernetes.io/serviceaccount/token'
 /** Methods that take a name in the login path, with the parameter that holds it. */
 const NAME_IN_PATH: Record<string, string> = {
-  ...{ ldap: 'username', userpass: 'username', okta: 'username', radius: 'username' },
+  ldap: 'username',
+  userpass: 'username',
+  okta: 'username',
+  radius: 'username',
   oci: 'role',
 }
 /** Methods that take `params` unchanged. */

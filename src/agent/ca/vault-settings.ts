@@ -57,12 +57,20 @@ export function vaultSettings(configuration: Pick<CaConfiguration, 'Config'>, en
     throw new ConsulError('refused', 'only one of Vault token or Vault auth method can be provided, but not both')
   }
   return {
-    ...{ ...common, token, login, address: text('address') || env.VAULT_ADDR || DEFAULT_ADDRESS, namespace },
+    ...common,
+    token,
+    login,
+    address: text('address') || env.VAULT_ADDR || DEFAULT_ADDRESS,
+    namespace,
     root: mount('to a root', 'rootpkipath', 'rootpkinamespace'),
     intermediate: mount('for the intermediate', 'intermediatepkipath', 'intermediatepkinamespace'),
     tls: {
-      ...{ caFile: text('cafile'), caPath: text('capath'), certFile: text('certfile'), keyFile: text('keyfile') },
-      ...{ serverName: text('tlsservername'), skipVerify: text('tlsskipverify').toLowerCase() === 'true' },
+      caFile: text('cafile'),
+      caPath: text('capath'),
+      certFile: text('certfile'),
+      keyFile: text('keyfile'),
+      serverName: text('tlsservername'),
+      skipVerify: text('tlsskipverify').toLowerCase() === 'true',
     },
   }
 }

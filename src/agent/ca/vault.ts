@@ -61,8 +61,12 @@ export async function vaultProvider(deps: VaultDeps, configuration: CaConfigurat
       })
     }
     await vault.write(intermediate, `roles/${ROLE}`, {
-      ...{ allow_any_name: true, allowed_uri_sans: 'spiffe://*', key_type: 'any', max_ttl: duration(leafMs) },
-      ...{ no_store: true, require_cn: false },
+      allow_any_name: true,
+      allowed_uri_sans: 'spiffe://*',
+      key_type: 'any',
+      max_ttl: duration(leafMs),
+      no_store: true,
+      require_cn: false,
     })
     const tidy = { enabled: true, tidy_expired_issuers: true }
     await vault.write(intermediate, 'config/auto-tidy', tidy).catch((error: unknown) => {

@@ -10,7 +10,10 @@ const syntax = fc.string({ unit: fc.constantFrom(...'ab ="\\\'\t\n') })
 
 test("parses go-discover's arguments", () => {
   assert.deepEqual(parseArguments(' a=1  b = 2 "c d"="e=\\"f\\"\\\\\\u00e9" g="" '), {
-    ...{ a: '1', b: '2', 'c d': 'e="f"\\é', g: '' },
+    a: '1',
+    b: '2',
+    'c d': 'e="f"\\é',
+    g: '',
   })
   assert.deepEqual(parseArguments(String.raw`a=C:\keys\k.json b='c' d=e"f`), {
     a: 'C:\\keys\\k.json',

@@ -61,7 +61,9 @@ export function buildBackup(block: Settings, path: string, problems: string[]): 
     if (hasValue(settingAt(block, key))) problem(`${key}: ${product} is not supported: use a directory or S3`)
   }
   return {
-    ...{ intervalMs, retain, destinations: buildDestinations(block, problem) },
+    intervalMs,
+    retain,
+    destinations: buildDestinations(block, problem),
     service: textAt(block, 'snapshot.service') || BACKUP_DEFAULTS.service,
     scratchPath: textAt(block, 'snapshot.local_scratch_path'),
     keyFile: textAt(block, 'encryption.key_file'),
@@ -110,15 +112,21 @@ function buildS3(aws: Settings, problem: (text: string) => void): S3Settings {
     problem('access_key_id and secret_access_key must be set together')
   }
   return {
-    ...{ kind: 's3', bucket: text('s3_bucket'), region: text('s3_region'), endpoint: text('s3_endpoint') },
+    kind: 's3',
+    bucket: text('s3_bucket'),
+    region: text('s3_region'),
+    endpoint: text('s3_endpoint'),
     prefix: objectKey('s3_key_prefix', 'consul-snapshot'),
     staticName: objectKey('s3_static_snapshot_name'),
     pathStyle: aws.s3_force_path_style === true,
     serverSideEncryption: aws.s3_enable_kms ? 'aws:kms' : aws.s3_server_side_encryption ? 'AES256' : '',
     kmsKey: text('s3_kms_key'),
-    ...{ accessKeyId: text('access_key_id'), secretAccessKey: text('secret_access_key') },
-    ...{ sessionToken: text('session_token'), stsEndpoint: text('sts_endpoint') },
-    ...{ roleArn: text('role_arn'), roleSessionName: text('role_session_name') },
+    accessKeyId: text('access_key_id'),
+    secretAccessKey: text('secret_access_key'),
+    sessionToken: text('session_token'),
+    stsEndpoint: text('sts_endpoint'),
+    roleArn: text('role_arn'),
+    roleSessionName: text('role_session_name'),
     webIdentityTokenFile: text('web_identity_token_file'),
   }
 }

@@ -21,7 +21,10 @@ function setUp(outputs: Record<string, (string | Error)[]>) {
     events.emit(record.message)
   }
   const host = {
-    ...{ now: () => clock.now, date: () => 0, random: seededRandom(1), log: makeLog('agent', sink, () => 'debug') },
+    now: () => clock.now,
+    date: () => 0,
+    random: seededRandom(1),
+    log: makeLog('agent', sink, () => 'debug'),
     wake(at: number, run: () => void) {
       timers.set(run, at)
       return () => void timers.delete(run)
@@ -65,7 +68,11 @@ test('each join attempt looks up anew, a requested join never does, and a stop c
   const config = { atStart: [], retry: [], retryIntervalMs: 10, attemptsMax: 0 }
   const join = async (addresses: readonly string[]) => Promise.reject(new Error(`refused ${joined.push(addresses)}`))
   const joins = makeJoins({
-    ...{ host, lan: { join }, wan: undefined, isCutOff: () => false, stopAgent: assert.fail },
+    host,
+    lan: { join },
+    wan: undefined,
+    isCutOff: () => false,
+    stopAgent: assert.fail,
     configs: { lan: { ...config, atStart: ['exec=servers'] }, wan: config },
   })
   const failed = () => once(events, 'Join cluster failed, will retry')

@@ -63,8 +63,11 @@ test('workload identity federation and impersonation', async (t) => {
   const { find, failure, write, mock, user } = await setUp(t)
   const service_account_impersonation_url = `${mock.url}/v1/projects/-/serviceAccounts/${GCE.account}:generateAccessToken`
   const external = (credential_source: object) => ({
-    ...{ type: 'external_account', audience: GCE.audience, token_url: `${mock.url}/token` },
-    ...{ subject_token_type: 'urn:ietf:params:oauth:token-type:jwt', credential_source },
+    type: 'external_account',
+    audience: GCE.audience,
+    token_url: `${mock.url}/token`,
+    subject_token_type: 'urn:ietf:params:oauth:token-type:jwt',
+    credential_source,
   })
   const format = { type: 'json', subject_token_field_name: 'id_token' }
   for (const file of [

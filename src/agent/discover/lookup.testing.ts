@@ -47,7 +47,10 @@ export function lookupFixture(t: TestContext, defaults: Record<string, string> =
   const find = async (source: string, env: Record<string, string> = {}) =>
     (await lookUp(source, { host, log, env: { HOME: home, ...defaults, ...env }, signal: stopping.signal })).sort()
   return {
-    ...{ home, records, waits, find },
+    home,
+    records,
+    waits,
+    find,
     expire: () => expire(),
     stop: () => stopping.abort(),
     /** @returns the error message of a lookup that must fail */

@@ -15,7 +15,10 @@ test('skips Consul, falls back silently from an older Proconsul, and starts over
   let now = 0
   let timer = () => {}
   const deps = {
-    ...{ datacenter: 'dc1', area: 'lan', router: { of: () => servers }, pools: { onMember() {} } },
+    datacenter: 'dc1',
+    area: 'lan',
+    router: { of: () => servers },
+    pools: { onMember() {} },
     log: makeLog(
       'test',
       (record) => logged.push(record),

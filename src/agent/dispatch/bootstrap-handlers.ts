@@ -60,10 +60,7 @@ export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandler
   const { datacenter, primaryDatacenter, acl } = config
 
   function roots(): IndexedCaRoots {
-    return store.read((txn) => ({
-      ...connectCaMethods['ConnectCA.Roots'].run(txn),
-      ...{ LastContact: 0, KnownLeader: true },
-    }))
+    return store.read((txn) => ({ ...connectCaMethods['ConnectCA.Roots'].run(txn), LastContact: 0, KnownLeader: true }))
   }
 
   async function tokenFor(node: string): Promise<string> {
@@ -163,8 +160,12 @@ async function checkClaims(
 
 /** Defaults for the auth method fields that the configuration does not set. */
 const METHOD_DEFAULTS = {
-  ...{ DisplayName: '', Description: '', MaxTokenTTL: 0, TokenLocality: '' },
-  ...{ CreateIndex: 0, ModifyIndex: 0 },
+  DisplayName: '',
+  Description: '',
+  MaxTokenTTL: 0,
+  TokenLocality: '',
+  CreateIndex: 0,
+  ModifyIndex: 0,
 } as const
 
 function denied(reason: string, cause?: unknown): ConsulError {

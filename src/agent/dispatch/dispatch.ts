@@ -99,7 +99,14 @@ export function makeDispatch(deps: DispatchDeps): Dispatch {
   const meters = dispatchMeters(host.metrics)
   const datacenters = () => handlers['Catalog.ListDatacenters']({}) as string[]
   const reads = makeLocalReads({
-    ...{ host, config, store, freshness, resolveToken, call, datacenters, meters },
+    host,
+    config,
+    store,
+    freshness,
+    resolveToken,
+    call,
+    datacenters,
+    meters,
     verifyLeader: () => replica.verify(),
     lockDelayed: env.lockDelayed,
   })

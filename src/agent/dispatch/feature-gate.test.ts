@@ -11,8 +11,15 @@ const LOCAL: FeatureUse = { feature: 'templated-policies' }
 const FEDERATED: FeatureUse = { ...LOCAL, federated: true }
 const { Tags: CURRENT } = lanMember(
   {
-    ...{ server: true, nodeName: 'x', nodeId: 'x', datacenter: 'dc1', advertiseAddr: '', advertiseAddrWan: '' },
-    ...{ bootstrap: false, bootstrapExpect: 0, ports: { server: 1, serfLan: 2, serfWan: 3 } },
+    server: true,
+    nodeName: 'x',
+    nodeId: 'x',
+    datacenter: 'dc1',
+    advertiseAddr: '',
+    advertiseAddrWan: '',
+    bootstrap: false,
+    bootstrapExpect: 0,
+    ports: { server: 1, serfLan: 2, serfWan: 3 },
   },
   '1.16.4',
 )

@@ -49,7 +49,13 @@ function server() {
     })
   }
   return {
-    ...{ cluster, store, state, record, trace, read, set },
+    cluster,
+    store,
+    state,
+    record,
+    trace,
+    read,
+    set,
     failing: (args?: HealthHistoryRequest) => read(args).Failing.map((each) => [each.CheckID, each.Time, each.Exact]),
     changes: () => read().Changes.map((each) => `${each.Time} ${each.CheckID} ${each.Previous}>${each.Status}`),
   }

@@ -16,7 +16,9 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
   let now = 0
   const tried: string[] = []
   const host = {
-    ...{ now: () => now, random: seededRandom(1), metrics: { counter: () => ({ add() {} }) } },
+    now: () => now,
+    random: seededRandom(1),
+    metrics: { counter: () => ({ add() {} }) },
     wake(at: number, run: () => void) {
       const immediate = setImmediate(() => {
         now = Math.max(now, at)
@@ -37,7 +39,13 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
   const servers = ['a', 'b', 'c'].map((name) => ({ name, address: name, failed: false }))
   const router = { of: () => servers, failed: () => servers.push(servers.shift()!) }
   const { caller } = clientDispatch({
-    ...{ config, host, pool, router, log: silentLog, onReload() {}, limit: { take: () => true } },
+    config,
+    host,
+    pool,
+    router,
+    log: silentLog,
+    onReload() {},
+    limit: { take: () => true },
   } as unknown as ClientDispatchDeps)
   const replica = { role: () => ({ leading: false, leader: { address: 'a' } }), onRole() {} }
   const leader = makeLeaderCalls({ host, config, replica, pool } as unknown as LeaderCallsDeps)

@@ -45,9 +45,14 @@ export function measuredCaller(caller: Caller, deps: MeasuredCallerDeps): Caller
       const [failed, leader, allow_stale, blocking] = labelValues.map(String) as [string, string, string, string]
       const isRead = methods[method].kind !== 'write'
       instrument = host.metrics.sample(NAME, {
-        ...{ method, errored: failed, request_type: isRead ? 'read' : 'write', rpc_type: 'net/rpc', leader },
+        method,
+        errored: failed,
+        request_type: isRead ? 'read' : 'write',
+        rpc_type: 'net/rpc',
+        leader,
         ...(isRead ? { allow_stale, blocking } : {}),
-        ...{ target_datacenter: datacenter, locality: datacenter === config.datacenter ? 'local' : 'forwarded' },
+        target_datacenter: datacenter,
+        locality: datacenter === config.datacenter ? 'local' : 'forwarded',
       })
       // The caller chooses the datacenter, so only the registry bounds the number of keys.
       if (instrument !== NO_INSTRUMENT) instruments.set(key, instrument)

@@ -141,7 +141,9 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const authorize = authorizeWith(resolveToken)
   const operator = operatorHandlers({
     datacenter: config.datacenter,
-    ...{ store, replica, authorize },
+    store,
+    replica,
+    authorize,
     members: () => pools.lanMembers(),
     health: () => leader().health(),
     log: log.named('operator'),
@@ -154,7 +156,13 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const kvRestores = makeKvRestores({ host, store, replica, authorize })
   const handlers = serverHandlers({
     restoreKeys: kvRestores.restore,
-    ...{ config, host, replica, store, pools, operator, authorize },
+    config,
+    host,
+    replica,
+    store,
+    pools,
+    operator,
+    authorize,
     acl: aclHandlers({
       config,
       host,
@@ -168,10 +176,23 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
     }),
     login: loginHandlers({
       primaryDatacenter: config.primaryDatacenter,
-      ...{ host, store, replica, validators, env, call, log: log.named('login') },
+      host,
+      store,
+      replica,
+      validators,
+      env,
+      call,
+      log: log.named('login'),
     }),
     bootstrap: bootstrapHandlers({
-      ...{ config, store, replica, pools, validators, env, authorize, tlsSettings: tls.clientSettings },
+      config,
+      store,
+      replica,
+      pools,
+      validators,
+      env,
+      authorize,
+      tlsSettings: tls.clientSettings,
       ca: () => leader().ca,
     }),
     ca: () => leader().ca,
@@ -183,7 +204,17 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   })
   const dispatch: Dispatch = disposables.adopt(
     makeDispatch({
-      ...{ host, config, methods, handlers, store, replica, resolveToken, router, features, env, log },
+      host,
+      config,
+      methods,
+      handlers,
+      store,
+      replica,
+      resolveToken,
+      router,
+      features,
+      env,
+      log,
       pendingWrites: deps.pendingWrites,
       kvRestores,
       localTokens,
@@ -192,7 +223,11 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
     stop,
   )
   const snapshot = makeSnapshots({
-    ...{ ...raft, config, host, router, authorize },
+    ...raft,
+    config,
+    host,
+    router,
+    authorize,
     localTokens,
     incompatibleServer: () => serverCrashingOnUnknown(pools.lanMembers()),
     reassert: () => leader().reassert(),
@@ -201,7 +236,12 @@ export function openDispatch(deps: OpenDispatchDeps): OpenDispatch {
   const leads = () => replica.role().leading
   const measured = measuredCaller(dispatch, { host, config, methods, onReload, leads })
   const limited = limitedServer(measured, {
-    ...{ host, methods, onReload, leads, limits: config.requestLimits, log: log.named('limits') },
+    host,
+    methods,
+    onReload,
+    leads,
+    limits: config.requestLimits,
+    log: log.named('limits'),
   })
   const { admit } = limited
   return { dispatch, limited, admit, snapshot, pool, router, features, localTokens, resolveToken, serverSecret }

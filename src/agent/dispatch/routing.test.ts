@@ -30,8 +30,10 @@ const TABLE: { methods: Method[]; args?: object; keeping: string; without: strin
   },
   { methods: ['ACL.TokenSet'], args: { ACLToken: { Local: false } as AclToken }, keeping: 'first', without: 'first' },
   {
-    ...{ methods: ['ACL.TokenSet'], args: { ACLToken: { Local: true } as AclToken } },
-    ...{ keeping: 'second', without: 'Local tokens are disabled' },
+    methods: ['ACL.TokenSet'],
+    args: { ACLToken: { Local: true } as AclToken },
+    keeping: 'second',
+    without: 'Local tokens are disabled',
   },
   { methods: ['ACL.AuthMethodSet', 'ACL.BindingRuleList', 'ACL.Login'], keeping: 'second', without: NO_LOGINS },
   { methods: ['KVS.Get', 'Catalog.Register'], keeping: 'second', without: 'second' },

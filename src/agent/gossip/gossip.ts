@@ -85,7 +85,12 @@ export async function openPool(deps: PoolDeps): Promise<GossipPool> {
   let stopped = false
 
   const streams = makeStreams({
-    ...{ host, tunnel, options, sealingKey, meters, log: logs.memberlist },
+    host,
+    tunnel,
+    options,
+    sealingKey,
+    meters,
+    log: logs.memberlist,
     timeoutMs: deps.memberlist.tcpTimeoutMs,
     dispatch: (input) => driven.send(input),
     dispatchNow: (input) => driven.sendNow(input),

@@ -78,7 +78,10 @@ export async function openPools(deps: PoolsDeps): Promise<Pools> {
   const { gossip } = config
   const log = host.log.named(config.server ? 'server' : 'client')
   const identity = (serfWan: number) => ({
-    ...{ ...config, nodeId, acls: config.acl.enabled, speaksTls: config.tls.internalRpc.advertised },
+    ...config,
+    nodeId,
+    acls: config.acl.enabled,
+    speaksTls: config.tls.internalRpc.advertised,
     ports: { ...config.ports, serfWan },
   })
   const common = {

@@ -155,8 +155,11 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
     if (configured < 0) return -1
     const listeners: Listener[] = []
     const options = {
-      ...{ connectionsMax: CONNECTIONS_MAX, connectionsLimit: GRPC_LIMITS.connections, reportLimit },
-      ...{ peers: 'client' as const, socket: config.http.socket },
+      connectionsMax: CONNECTIONS_MAX,
+      connectionsLimit: GRPC_LIMITS.connections,
+      reportLimit,
+      peers: 'client' as const,
+      socket: config.http.socket,
     }
     let port = configured
     try {

@@ -12,13 +12,34 @@ import { timeOf } from '../../model/time.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 
 const policy = (ID: string, text: string): AclPolicy => ({
-  ...{ ID, Name: ID, Description: text, Rules: '', Syntax: 0, Datacenters: null, Hash: Buffer.from(text) },
-  ...{ CreateIndex: 1, ModifyIndex: 1 },
+  ID,
+  Name: ID,
+  Description: text,
+  Rules: '',
+  Syntax: 0,
+  Datacenters: null,
+  Hash: Buffer.from(text),
+  CreateIndex: 1,
+  ModifyIndex: 1,
 })
 const token = (AccessorID: string, SecretID = `secret-of-${AccessorID}`): AclToken => ({
-  ...{ AccessorID, SecretID, Description: '', Policies: null, Roles: null, ServiceIdentities: null },
-  ...{ NodeIdentities: null, Type: '', Rules: '', Local: false, AuthMethod: '', ExpirationTime: null },
-  ...{ ExpirationTTL: 0, CreateTime: timeOf(0), Hash: Buffer.from(AccessorID), CreateIndex: 1, ModifyIndex: 1 },
+  AccessorID,
+  SecretID,
+  Description: '',
+  Policies: null,
+  Roles: null,
+  ServiceIdentities: null,
+  NodeIdentities: null,
+  Type: '',
+  Rules: '',
+  Local: false,
+  AuthMethod: '',
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: timeOf(0),
+  Hash: Buffer.from(AccessorID),
+  CreateIndex: 1,
+  ModifyIndex: 1,
 })
 
 /** A fake primary whose blocking list queries the test resolves. */
@@ -51,7 +72,9 @@ function setup() {
       primaryDatacenter: 'first',
     },
     host: {
-      ...{ now: () => 0, date: () => 5_000, wake: () => () => {} },
+      now: () => 0,
+      date: () => 5_000,
+      wake: () => () => {},
       metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
     },
     store,

@@ -69,9 +69,16 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   const enabled = acl.enabled && datacenter !== Datacenter
   let watches: BlockingWatch[] = []
   let status: AclReplicationStatus = {
-    ...{ Enabled: enabled, Running: false, SourceDatacenter: enabled ? Datacenter : '', ReplicationType: '' },
-    ...{ ReplicatedIndex: 0, ReplicatedRoleIndex: 0, ReplicatedTokenIndex: 0 },
-    ...{ LastSuccess: ZERO_TIME, LastError: ZERO_TIME, LastErrorMessage: '' },
+    Enabled: enabled,
+    Running: false,
+    SourceDatacenter: enabled ? Datacenter : '',
+    ReplicationType: '',
+    ReplicatedIndex: 0,
+    ReplicatedRoleIndex: 0,
+    ReplicatedTokenIndex: 0,
+    LastSuccess: ZERO_TIME,
+    LastError: ZERO_TIME,
+    LastErrorMessage: '',
   }
   const baseRequest = () => ({ Datacenter, Token: tokens.get('replication'), ...CONSISTENT })
   const now = () => timeOf(Math.round(host.date() / 1000) * 1000)

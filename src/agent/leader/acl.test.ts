@@ -16,10 +16,7 @@ function setup(datacenter = 'dc1') {
   const cluster = { older: undefined as string | undefined, newer: true }
   let index = 0
   const init = aclInitDuty({
-    config: {
-      acl: { enabled: true, initialManagement: SECRET } as never,
-      ...{ datacenter, primaryDatacenter: 'dc1' },
-    },
+    config: { acl: { enabled: true, initialManagement: SECRET } as never, datacenter, primaryDatacenter: 'dc1' },
     host: {
       date: () => 0,
       random: { float: () => 0.5, bytes: (n: number) => new Uint8Array(n).fill(++index) } as never,

@@ -63,8 +63,15 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
       if (before?.Rules === Rules) continue
       const { Name, Description } = before ?? builtin
       const policy = {
-        ...{ ID: builtin.ID, Name, Description, Rules, Syntax: 0, Datacenters: null, Hash: null },
-        ...{ CreateIndex: 0, ModifyIndex: 0 },
+        ID: builtin.ID,
+        Name,
+        Description,
+        Rules,
+        Syntax: 0,
+        Datacenters: null,
+        Hash: null,
+        CreateIndex: 0,
+        ModifyIndex: 0,
       }
       const Policies = [{ ...policy, Hash: policyHash(policy) }]
       await write({ type: 'ACLPolicySet', body: { Policies } }, `'${Name}' policy`)
@@ -74,9 +81,19 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
   function token(fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>): AclToken {
     const unhashed: AclToken = {
       ...fields,
-      ...{ Roles: null, ServiceIdentities: null, NodeIdentities: null, Type: '', Rules: '', Local: false },
-      ...{ AuthMethod: '', ExpirationTime: null, ExpirationTTL: 0, CreateTime: timeOf(host.date()), Hash: null },
-      ...{ CreateIndex: 0, ModifyIndex: 0 },
+      Roles: null,
+      ServiceIdentities: null,
+      NodeIdentities: null,
+      Type: '',
+      Rules: '',
+      Local: false,
+      AuthMethod: '',
+      ExpirationTime: null,
+      ExpirationTTL: 0,
+      CreateTime: timeOf(host.date()),
+      Hash: null,
+      CreateIndex: 0,
+      ModifyIndex: 0,
     }
     return { ...unhashed, Hash: tokenHash(unhashed) }
   }
@@ -88,7 +105,9 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
     if (secret === '' || exists(secret)) return
     if (uuidError(secret) !== undefined) log.warn('Configuring a non-UUID management token is deprecated')
     const Token = token({
-      ...{ AccessorID: uuid(host.random), SecretID: secret, Description: 'Initial Management Token' },
+      AccessorID: uuid(host.random),
+      SecretID: secret,
+      Description: 'Initial Management Token',
       Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
     })
     const first = store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0

@@ -13,8 +13,12 @@ import type { Caller } from '../../model/rpc.ts'
 import { federationDuty } from './federation-state.ts'
 
 const stateOf = (Datacenter: string, ModifyIndex: number, seconds = 1): FederationState => ({
-  ...{ Datacenter, MeshGateways: null, UpdatedAt: { seconds, nanos: 0, offsetMin: null, offsetSec: 0 } },
-  ...{ PrimaryModifyIndex: ModifyIndex, CreateIndex: ModifyIndex, ModifyIndex },
+  Datacenter,
+  MeshGateways: null,
+  UpdatedAt: { seconds, nanos: 0, offsetMin: null, offsetSec: 0 },
+  PrimaryModifyIndex: ModifyIndex,
+  CreateIndex: ModifyIndex,
+  ModifyIndex,
 })
 
 const gateway = (Address: string, ModifyIndex = 1) =>
@@ -68,7 +72,10 @@ function setup(datacenter: string) {
     ),
   })
   return {
-    ...{ duty, applied, proposed, later },
+    duty,
+    applied,
+    proposed,
+    later,
     write: (State: FederationState) => store.apply(++index, { type: 'FederationState', body: { Op: 'upsert', State } }),
     states: () => store.read((txn) => federationStates(txn).States),
     async respond(method: string, reply: object) {

@@ -80,8 +80,12 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
     const now = { gateways, index: published?.ModifyIndex ?? 0 }
     if (sent?.gateways === gateways && sent.index === now.index) return
     const State: FederationState = {
-      ...{ Datacenter: datacenter, MeshGateways: gateways.length === 0 ? null : [...gateways] },
-      ...{ UpdatedAt: timeOf(host.date()), PrimaryModifyIndex: 0, CreateIndex: 0, ModifyIndex: 0 },
+      Datacenter: datacenter,
+      MeshGateways: gateways.length === 0 ? null : [...gateways],
+      UpdatedAt: timeOf(host.date()),
+      PrimaryModifyIndex: 0,
+      CreateIndex: 0,
+      ModifyIndex: 0,
     }
     const request = { Datacenter: primaryDatacenter, Op: 'upsert', State } as const
     if (isPrimary) await write([{ type: 'FederationState', body: request }])

@@ -105,7 +105,10 @@ export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilo
   const wanMembers = () => pools.wan?.serf.members() ?? []
   const upgrade = disposables.adopt(
     makeUpgrade({
-      ...{ ...common, propose: replica.propose, serialize: dispatch.serialize, log: log.named('connect') },
+      ...common,
+      propose: replica.propose,
+      serialize: dispatch.serialize,
+      log: log.named('connect'),
       blockingServer() {
         // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
         // intentions to be in config entries as soon as the gossip tags announce support.
@@ -129,10 +132,7 @@ export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilo
     duty.end()
   })
   const ca = disposables.adopt(
-    makeCaManager({
-      ...{ ...common, caller: dispatch, tokens, propose: replica.propose, log: log.named('connect') },
-      signer,
-    }),
+    makeCaManager({ ...common, caller: dispatch, tokens, propose: replica.propose, log: log.named('connect'), signer }),
     stop,
   )
   const apiGateways = disposables.adopt(
@@ -160,7 +160,11 @@ export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilo
   })
   expectBootstrap.recheck()
   const { reassert, setBootstrapEntries } = takeLeadership({
-    ...{ ...common, replica, dispatch, reconcile: catalog.all, prepare: [aclInit.prepare, upgrade.prepare] },
+    ...common,
+    replica,
+    dispatch,
+    reconcile: catalog.all,
+    prepare: [aclInit.prepare, upgrade.prepare],
     duties: [
       ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
       apiGateways,

@@ -26,7 +26,10 @@ async function restartedLeader() {
     },
   }
   const duty = reconcileDuty({
-    ...{ config: { nodeName: 'server', datacenter: 'dc1' } as never, host: host as never, store, log: silentLog },
+    config: { nodeName: 'server', datacenter: 'dc1' } as never,
+    host: host as never,
+    store,
+    log: silentLog,
     members: () => [],
     isRejoining: () => state.rejoining,
     async propose(command: Command) {

@@ -37,7 +37,12 @@ function setup({ primary = true, enabled = true } = {}) {
       Intention: { ...NO_INTENTION, SourceName, DestinationName, SourceType: 'consul', Action: 'allow', ...overrides },
     }) as string
   return {
-    ...{ ...cluster, upgrade, world, others, row, written: () => written.splice(0) },
+    ...cluster,
+    upgrade,
+    world,
+    others,
+    row,
+    written: () => written.splice(0),
     /** Lists the intentions, marking legacy rows. */
     all: () =>
       store.read((txn) =>

@@ -66,7 +66,9 @@ const parse = (settings: object) => awsIamConfigOf({ BoundIAMPrincipalARNs: [WEB
 const read = (bearer: string, settings = {}) => readLoginToken(bearer, parse(settings) as AwsIamConfig)
 
 const xml = (body: string, status = 200, contentType = 'text/xml'): OutboundResponse => ({
-  ...{ status, contentType, reason: String(status) },
+  status,
+  contentType,
+  reason: String(status),
   body: Buffer.from(body),
 })
 
@@ -75,7 +77,9 @@ async function setup(settings: object, ...responses: (string | OutboundResponse 
   const deadlines = new Set<() => void>()
   const identify = await awsIamValidator(
     {
-      ...{ now: () => 0, date: () => 0, random: seededRandom(1) },
+      now: () => 0,
+      date: () => 0,
+      random: seededRandom(1),
       wake(at, run) {
         // Backoffs pass at once.
         if (at < 30_000) setImmediate(run)

@@ -23,8 +23,14 @@ function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = 
   const role = { ID: ROLE, Name: 'web', Description: '', ...grants, Hash: null, ...INDEXES }
   cluster.apply({ type: 'ACLRoleSet', body: { Roles: [role], AllowMissingLinks: false } })
   const method = {
-    ...{ Name: 'm', Type: 'kubernetes', DisplayName: '', Description: '', MaxTokenTTL: 0, Config: null },
-    ...{ TokenLocality: global ? 'global' : 'local', ...INDEXES },
+    Name: 'm',
+    Type: 'kubernetes',
+    DisplayName: '',
+    Description: '',
+    MaxTokenTTL: 0,
+    Config: null,
+    TokenLocality: global ? 'global' : 'local',
+    ...INDEXES,
   }
   cluster.apply({ type: 'ACLAuthMethodSet', body: { AuthMethods: [method] } })
   const bound = { BindType: 'role', BindName: '\x24{serviceaccount.name}' }
@@ -37,7 +43,10 @@ function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = 
     return true
   }) as Caller['call']
   const handlers = loginHandlers({
-    ...{ primaryDatacenter: 'dc1', env, call, store: cluster.store },
+    primaryDatacenter: 'dc1',
+    env,
+    call,
+    store: cluster.store,
     host: { now: () => 0, soon: queueMicrotask, date: () => 0, random: seededRandom(1) },
     replica: {
       async propose(command) {

@@ -67,7 +67,9 @@ export function codeFlow(
     const callback = new URL(redirect)
     callback.search = new URLSearchParams({ code, state }).toString()
     const checks = {
-      ...{ expectedState: state, expectedNonce: nonce, idTokenExpected: true },
+      expectedState: state,
+      expectedNonce: nonce,
+      idTokenExpected: true,
       ...(usesPkce && { pkceCodeVerifier: verifier }),
     }
     // The library accepts only one issuer name, so the exchange runs once for the issuer and once for its alias, if
@@ -115,7 +117,10 @@ export function codeFlow(
       const values = config.OIDCACRValues.join(' ')
       const challenge = usesPkce ? await oidc.calculatePKCECodeChallenge(verifier) : ''
       const url = oidc.buildAuthorizationUrl(client, {
-        ...{ redirect_uri: redirect, scope: ['openid', ...config.OIDCScopes].join(' '), state, nonce },
+        redirect_uri: redirect,
+        scope: ['openid', ...config.OIDCScopes].join(' '),
+        state,
+        nonce,
         ...(values !== '' && { acr_values: values }),
         ...(usesPkce && { code_challenge: challenge, code_challenge_method: 'S256' }),
       })
@@ -162,7 +167,10 @@ async function fetchVia(
     contentType,
     body: bytes,
   } = await sendRequest({
-    ...{ method: method === 'POST' ? 'POST' : 'GET', url, headers, timeoutMs: TIMEOUT_MS },
+    method: method === 'POST' ? 'POST' : 'GET',
+    url,
+    headers,
+    timeoutMs: TIMEOUT_MS,
     body: body instanceof URLSearchParams || typeof body === 'string' ? String(body) : '',
     ...(config.OIDCDiscoveryCACert !== '' && { ca: config.OIDCDiscoveryCACert }),
   })

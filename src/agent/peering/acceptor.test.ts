@@ -16,13 +16,25 @@ test('idle calls make room for newer ones, and time out', async () => {
   const world = new World()
   const { host, store, replica } = new PeerCluster(world)
   const accept = makeAcceptor({
-    ...{ host, store, replica, serialize: (run) => run(), isLeading: () => true, leaderAddress: () => '' },
-    ...{ onAccepted: () => assert.fail('nothing was authenticated'), reportLimit: IGNORE_LIMITS },
+    host,
+    store,
+    replica,
+    serialize: (run) => run(),
+    isLeading: () => true,
+    leaderAddress: () => '',
+    onAccepted: () => assert.fail('nothing was authenticated'),
+    reportLimit: IGNORE_LIMITS,
   })
   const statuses: (number | undefined)[] = []
   for (let n = 0; n < UNAUTHENTICATED_MAX + 2; n++) {
     const call: ServerCall = {
-      ...{ path: '', metadata: {}, token: '', remoteAddress: '', send: () => true, cancel() {}, setPaused() {} },
+      path: '',
+      metadata: {},
+      token: '',
+      remoteAddress: '',
+      send: () => true,
+      cancel() {},
+      setPaused() {},
       setMessageBytesMax: () => assert.fail('the size limit was raised'),
       end(error) {
         statuses[n] ??= error?.status
@@ -49,7 +61,12 @@ test('a stream that ends while its peer does not read is reset, which frees its 
   const { host, store, replica } = cluster
   const transports: Transport[] = []
   const accept = makeAcceptor({
-    ...{ host, store, replica, serialize: (run) => run(), isLeading: () => true, leaderAddress: () => '' },
+    host,
+    store,
+    replica,
+    serialize: (run) => run(),
+    isLeading: () => true,
+    leaderAddress: () => '',
     reportLimit: IGNORE_LIMITS,
     onAccepted(_, transport) {
       transports.push(transport)
@@ -59,8 +76,15 @@ test('a stream that ends while its peer does not read is reset, which frees its 
   const endings: string[] = []
   for (const isRead of [true, false]) {
     accept({
-      ...{ path: '', metadata: {}, token: '', remoteAddress: '', setPaused() {}, setMessageBytesMax() {} },
-      ...{ send: () => isRead, end: () => void endings.push('status'), cancel: () => void endings.push('reset') },
+      path: '',
+      metadata: {},
+      token: '',
+      remoteAddress: '',
+      setPaused() {},
+      setMessageBytesMax() {},
+      send: () => isRead,
+      end: () => void endings.push('status'),
+      cancel: () => void endings.push('reset'),
     }).message(encodePeerMessage({ type: 'open', PeerID, StreamSecretID: secret, Remote: null }))
   }
   for (const transport of transports) {

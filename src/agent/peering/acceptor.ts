@@ -37,8 +37,14 @@ const FOLLOWER: StreamEnd = { cause: 'not-leader', message: 'cannot establish a 
 const LOST: StreamEnd = { cause: 'lost', message: 'the connection from the peer was lost' }
 
 const STATUSES: Record<StreamEnd['cause'], number> = {
-  ...{ deleted: GRPC.ok, terminated: GRPC.ok, 'not-leader': GRPC.failedPrecondition, denied: GRPC.permissionDenied },
-  ...{ inactive: GRPC.aborted, invalid: GRPC.invalidArgument, limit: GRPC.resourceExhausted, lost: GRPC.unavailable },
+  deleted: GRPC.ok,
+  terminated: GRPC.ok,
+  'not-leader': GRPC.failedPrecondition,
+  denied: GRPC.permissionDenied,
+  inactive: GRPC.aborted,
+  invalid: GRPC.invalidArgument,
+  limit: GRPC.resourceExhausted,
+  lost: GRPC.unavailable,
 }
 
 export interface AcceptorDeps {

@@ -20,7 +20,9 @@ function setUp(fallbackToken: string | undefined) {
   const ca = { keyId: '', isDown: false, tokens: [] as string[] }
   const warnings: string[] = []
   const host = {
-    ...{ now: () => now, date: () => now, random: seededRandom(1) },
+    now: () => now,
+    date: () => now,
+    random: seededRandom(1),
     wake(at: number, run: () => void) {
       let wanted = true
       timers.add(at, () => wanted && run())
@@ -58,7 +60,10 @@ function setUp(fallbackToken: string | undefined) {
 
   restore('first', 'a')
   const keeper = keepCertificate({
-    ...{ datacenter: 'dc1', host, store, fallbackToken: () => fallbackToken },
+    datacenter: 'dc1',
+    host,
+    store,
+    fallbackToken: () => fallbackToken,
     caller: { call: sign } as CertificateDeps['caller'],
     signer: { run: async (task: keyof typeof tasks, input: string) => tasks[task](input) } as CertificateDeps['signer'],
     log: makeLog(

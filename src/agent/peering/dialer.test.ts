@@ -35,10 +35,14 @@ async function dial(t: TestContext, serve: (stream: ServerHttp2Stream) => void):
   return new Promise((resolve) => {
     let messages = 0
     const dialer = runDialer({
-      ...{ host, open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null }, onFailing: resolve },
+      host,
+      open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null },
+      onFailing: resolve,
       connect: () => host.dial(to, 60_000),
       onAccepted: () => ({
-        ...{ progress() {}, drain() {}, message: () => void messages++ },
+        progress() {},
+        drain() {},
+        message: () => void messages++,
         closed: ({ message }) => resolve(`${messages} received, ${message}`),
       }),
     })
@@ -76,7 +80,9 @@ suite('a dialer', () => {
     const host = { ...new PeerCluster(world).host, random: seededRandom(1) }
     const pending: { signal: AbortSignal; resolve(conn: Conn): void }[] = []
     const dialer = runDialer({
-      ...{ host, open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null }, onFailing() {} },
+      host,
+      open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null },
+      onFailing() {},
       connect: (_, signal) => new Promise((resolve) => pending.push({ signal, resolve })),
       onAccepted: () => assert.fail('nothing has connected'),
     })

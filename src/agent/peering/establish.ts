@@ -43,8 +43,15 @@ export async function establish(deps: ControlDeps, request: EstablishRequest): P
   }
   const before = await dialingPeering(deps, Name)
   const wanted: Peering = {
-    ...{ ...NO_PEERING, ID: before?.ID ?? uuid(host.random), Name, Meta, State: ESTABLISHING, PeerID: token.PeerID },
-    ...{ PeerCAPems: token.CA, PeerServerName: token.ServerName, Remote: token.Remote },
+    ...NO_PEERING,
+    ID: before?.ID ?? uuid(host.random),
+    Name,
+    Meta,
+    State: ESTABLISHING,
+    PeerID: token.PeerID,
+    PeerCAPems: token.CA,
+    PeerServerName: token.ServerName,
+    Remote: token.Remote,
     ManualServerAddresses: token.ManualServerAddresses?.map(normalizePeerAddress) ?? null,
     PeerServerAddresses: token.ServerAddresses?.map(normalizePeerAddress) ?? null,
   }
@@ -110,7 +117,9 @@ async function dialingPeering(deps: ControlDeps, name: string): Promise<Peering 
 }
 
 const routeOf = ({ PeerServerName, PeerServerAddresses, ManualServerAddresses }: Peering) => ({
-  ...{ PeerServerName, PeerServerAddresses, ManualServerAddresses },
+  PeerServerName,
+  PeerServerAddresses,
+  ManualServerAddresses,
 })
 
 function hasSameAddresses(a: Peering, b: Peering): boolean {

@@ -214,7 +214,10 @@ suite('synthetic sidecars', () => {
       Protocol: 'tcp',
     }
     const expected = sidecarOf('web', {
-      ...{ ID: 'web-sidecar-proxy-instance-0', Address: '10.0.0.9', Port: 8443, Weights: { Passing: 1, Warning: 1 } },
+      ID: 'web-sidecar-proxy-instance-0',
+      Address: '10.0.0.9',
+      Port: 8443,
+      Weights: { Passing: 1, Warning: 1 },
       Proxy: { DestinationServiceName: 'web', DestinationServiceID: 'web-instance-0' },
       Connect: { PeerMeta },
     })

@@ -54,7 +54,12 @@ export function importingCluster(commands: Command[] = []) {
     })
 
   return {
-    ...{ world, cluster, store, settle, open, instances },
+    world,
+    cluster,
+    store,
+    settle,
+    open,
+    instances,
     /** Each instance as "node/ID name status". */
     imports: (peer = 'west') =>
       instances(peer).map(({ Node, Service, Checks }) =>

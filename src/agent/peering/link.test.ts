@@ -41,7 +41,8 @@ function setUp() {
   const ends: string[] = []
   link.update(PEERING, 'secret')
   return {
-    ...{ link, ends },
+    link,
+    ends,
     wait: (ms: number) => world.run(world.now + ms),
     state: () => PEERING_STATES[link.view().State ?? 0],
     accept: (name: string) =>

@@ -200,7 +200,9 @@ export class PeerLink {
     })
     const stream = runStream({
       contain,
-      ...{ host, transport, remoteId: dials(peering) ? peering.PeerID : '' },
+      host,
+      transport,
+      remoteId: dials(peering) ? peering.PeerID : '',
       openExporter: (wake) =>
         openExporter({ host, store, peering, datacenter: config.datacenter, connect: config.connect.enabled }, wake),
       openImporter: (events) => openImporter({ host, store, replica, peering, keepsPorts, isMixed }, events),

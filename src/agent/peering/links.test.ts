@@ -28,10 +28,15 @@ test('a peering is not dialed while it is established again, and afterwards as i
   )
   const dialed = new Set<number>()
   const links = openLinks({
-    ...{ log, store: cluster.store, keepsPorts: () => true, isMixed: () => false, nameOf: () => '' },
+    log,
+    store: cluster.store,
+    keepsPorts: () => true,
+    isMixed: () => false,
+    nameOf: () => '',
     config: loadConfig({ args: ['-dev'], hostname: 'host', interfaces: [] }).config,
     host: {
-      ...{ ...nodeHost(log), ...cluster.host },
+      ...nodeHost(log),
+      ...cluster.host,
       dial(to) {
         dialed.add(to.port)
         return Promise.reject(new Error('refused'))

@@ -155,7 +155,10 @@ export function openLinks(deps: LinksDeps): Links {
       stopLinks(NOT_LEADER)
     },
     accept: makeAcceptor({
-      ...{ ...deps, isLeading, leaderAddress, reportLimit },
+      ...deps,
+      isLeading,
+      leaderAddress,
+      reportLimit,
       onAccepted: (peering, transport, address) => sync(peering, false).accept(transport, address),
     }),
     async withoutStream(id, write) {

@@ -85,11 +85,15 @@ function setUp() {
     const transport = new Pipe(world)
     const events: string[] = []
     const stream = runStream({
-      ...{ host, transport, remoteId: '' },
+      host,
+      transport,
+      remoteId: '',
       openExporter: (wake) => openExporter({ host, store, peering, datacenter: 'dc1', connect: false }, wake),
       openImporter: (listener) => openImporter({ host, store, replica, peering }, listener),
       observer: {
-        ...{ received() {}, exported() {}, suspect() {} },
+        received() {},
+        exported() {},
+        suspect() {},
         outcome: (direction, id, error) => void (error && events.push(`${direction} ${id}: ${error}`)),
         ended: ({ cause }) => void events.push(cause),
       },
@@ -158,7 +162,11 @@ suite('a pair of peering streams', () => {
     const receive = (Value: Uint8Array) =>
       a.stream.message(
         encodePeerMessage({
-          ...{ type: 'response', Nonce: '1', ResourceURL: RESOURCE_URLS.service, ResourceID: 'web', Operation: UPSERT },
+          type: 'response',
+          Nonce: '1',
+          ResourceURL: RESOURCE_URLS.service,
+          ResourceID: 'web',
+          Operation: UPSERT,
           Resource: { TypeUrl: RESOURCE_URLS.service, Value },
         }),
       )

@@ -16,14 +16,18 @@ test('a proxy is not configured until its central configuration is merged', asyn
   let reads = 0
   const read = () => new Promise(() => void reads++)
   const self = {
-    ...{ nodeName: 'n1', datacenter: 'dc1', domain: 'consul.' },
+    nodeName: 'n1',
+    datacenter: 'dc1',
+    domain: 'consul.',
     services: () => [local],
     nextChange: () => new Promise((done) => waiting.push(done)),
   }
   const configs = makeProxyConfigs({
     host: { now: () => 0, wake: () => () => {}, soon: queueMicrotask, random: seededRandom(1) },
     backend: { self, call: read, leaf: read, stopping: new Cancellation() },
-    ...{ resolveToken: () => UNRESTRICTED, ipv6: false, log: silentLog },
+    resolveToken: () => UNRESTRICTED,
+    ipv6: false,
+    log: silentLog,
   } as unknown as ProxyConfigsDeps)
   const registrations: unknown[] = []
   const stop = configs.watch(

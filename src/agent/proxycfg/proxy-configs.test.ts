@@ -35,7 +35,10 @@ async function watch(t: TestContext, service: NodeService, hasCa = true) {
   }
   const backend = {
     self: {
-      ...{ nodeName: 'n1', datacenter: 'dc1', domain: 'consul.', nextChange },
+      nodeName: 'n1',
+      datacenter: 'dc1',
+      domain: 'consul.',
+      nextChange,
       services: () => [{ service: state.service, token: '' }],
     },
     stopping: new Cancellation(),
@@ -52,7 +55,11 @@ async function watch(t: TestContext, service: NodeService, hasCa = true) {
   }
   const configs = makeProxyConfigs({
     host: { now: () => 0, wake: () => () => {}, soon: queueMicrotask, random: seededRandom(1) },
-    ...{ backend, resolveToken: () => state.token, ipv6: false, defaultAllow: false, log: silentLog },
+    backend,
+    resolveToken: () => state.token,
+    ipv6: false,
+    defaultAllow: false,
+    log: silentLog,
   } as unknown as ProxyConfigsDeps)
   let latest: ResourceSet | undefined
   const stop = configs.watch(

@@ -104,8 +104,14 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
         scope,
         (reader): Generated => {
           const input: ProxyInput = {
-            ...{ service: mergedService(graph.get(registration)), nodeName: request.nodeName || self.nodeName },
-            ...{ datacenter, domain, altDomain, advertiseAddress, ipv6, envoyVersion: request.envoyVersion },
+            service: mergedService(graph.get(registration)),
+            nodeName: request.nodeName || self.nodeName,
+            datacenter,
+            domain,
+            altDomain,
+            advertiseAddress,
+            ipv6,
+            envoyVersion: request.envoyVersion,
             defaultAllow,
           }
           const reads: Recording = []

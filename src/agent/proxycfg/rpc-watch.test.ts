@@ -40,7 +40,9 @@ function setUp() {
       signal?.addEventListener('abort', () => reject(new ConsulError('shutting-down')))
     })
   const watchRpc = rpcWatches({
-    ...{ host, datacenter: 'dc1', caller: { call } },
+    host,
+    datacenter: 'dc1',
+    caller: { call },
     loops: makeLoops(host, silentLog, new Cancellation()),
   })
 

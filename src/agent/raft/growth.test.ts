@@ -7,8 +7,13 @@ import { PRESSURES } from '../telemetry/memory.ts'
 import { isAllowed } from './growth.ts'
 
 const entry = (Key: string, bytes: number) => ({
-  ...{ Key, Value: new Uint8Array(bytes), Flags: 0n, Session: '' },
-  ...{ LockIndex: 0, CreateIndex: 0, ModifyIndex: 0 },
+  Key,
+  Value: new Uint8Array(bytes),
+  Flags: 0n,
+  Session: '',
+  LockIndex: 0,
+  CreateIndex: 0,
+  ModifyIndex: 0,
 })
 const kv = (Op: string, key: string, bytes = 0) => ({ type: 'KVS', body: { Op, DirEnt: entry(key, bytes) } })
 const txn = (...ops: [verb: string, key: string][]) => ({
@@ -16,7 +21,11 @@ const txn = (...ops: [verb: string, key: string][]) => ({
   body: {
     Ops: ops.map(([Verb, key]) => ({
       KV: { Verb, DirEnt: entry(key, 1) },
-      ...{ Intention: null, Node: null, Service: null, Check: null, Session: null },
+      Intention: null,
+      Node: null,
+      Service: null,
+      Check: null,
+      Session: null,
     })),
   },
 })

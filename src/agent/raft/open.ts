@@ -126,13 +126,22 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   })
   const replica: Replica = disposables.adopt(
     makeReplica({
-      ...{ ...state, raft, disk: logDisk, transport, restored: saved.snapshot, log: log.named('raft') },
+      ...state,
+      raft,
+      disk: logDisk,
+      transport,
+      restored: saved.snapshot,
+      log: log.named('raft'),
       unreadable: findUnreadableEntry(saved.entries),
     }),
     stop,
   )
   const lastSeen = {
-    ...{ host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, log },
+    host,
+    disk,
+    dataDir: config.dataDir,
+    ageMaxMs: config.serverRejoinAgeMax,
+    log,
     servers: replica.status().configuration.servers.length,
   }
   if (!config.dev) await checkRejoinAge(lastSeen)
@@ -153,7 +162,12 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
     }),
   )
   return {
-    ...{ id: self.id, store, snapshots, retained, chunks, accept: transport.accept },
+    id: self.id,
+    store,
+    snapshots,
+    retained,
+    chunks,
+    accept: transport.accept,
     replica: limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host)),
     updateAddress(member) {
       const server = serverOf(member, config.datacenter)

@@ -37,7 +37,11 @@ async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10)
   return new Promise((done) => {
     const handler = serveCalls(
       {
-        ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
+        from: 'x',
+        unsent: 0,
+        whenSent() {},
+        consumed() {},
+        destroy() {},
         write: (response) => done(reader.push(response)[0]!.header.Error),
         end: () => done(undefined),
       },
@@ -67,7 +71,11 @@ test('oversized arguments of an unauthenticated method are rejected without deco
   const errors: string[] = []
   const reader = new ResponseReader()
   const duplex = {
-    ...{ from: 'x', unsent: 0, whenSent() {}, consumed() {}, destroy() {} },
+    from: 'x',
+    unsent: 0,
+    whenSent() {},
+    consumed() {},
+    destroy() {},
     write: (response: Uint8Array) => void errors.push(reader.push(response)[0]!.header.Error),
     end: () => assert.fail('the stream was ended'),
   }

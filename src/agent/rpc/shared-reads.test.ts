@@ -26,7 +26,10 @@ interface Received {
 
 const host = nodeHost(silentLog)
 const replyOf = (Keys: string[], meta = {}): IndexedKeyList => ({
-  ...{ Index: 1, LastContact: 0, KnownLeader: true, Keys },
+  Index: 1,
+  LastContact: 0,
+  KnownLeader: true,
+  Keys,
   ...meta,
 })
 

@@ -224,8 +224,13 @@ function subjectOf(args: ServiceSpecificRequest, localDatacenter: string): Mater
   const { ServiceName, Token = '', Datacenter, Connect, PeerName = '' } = args
   const NamedSubject = { Key: ServiceName, Namespace: '', Partition: '', PeerName }
   return {
-    ...{ Topic: Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH, Token, Datacenter: Datacenter || localDatacenter },
-    ...{ NamedSubject, WildcardSubject: false, Key: '', PeerName: '' },
+    Topic: Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH,
+    Token,
+    Datacenter: Datacenter || localDatacenter,
+    NamedSubject,
+    WildcardSubject: false,
+    Key: '',
+    PeerName: '',
   }
 }
 

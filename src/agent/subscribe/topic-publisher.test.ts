@@ -26,7 +26,9 @@ interface Event {
   Service: { Op: number; Name: string } | null
 }
 const SINGLE = {
-  ...{ Index: uint(1), End: bool(2), Reset: bool(3) },
+  Index: uint(1),
+  End: bool(2),
+  Reset: bool(3),
   Entry: optional(
     11,
     message<NonNullable<Event['Entry']>>({

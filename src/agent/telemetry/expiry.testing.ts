@@ -2,6 +2,10 @@
 import type { CertificateTelemetry } from '../config/telemetry.ts'
 
 export const CERTIFICATE_TELEMETRY: CertificateTelemetry = {
-  ...{ enabled: true, cacheMs: 300_000, excludeAutoRenewable: false },
-  ...{ criticalDays: 7, warningDays: 30, infoDays: 90 },
+  enabled: true,
+  cacheMs: 300_000,
+  excludeAutoRenewable: false,
+  criticalDays: 7,
+  warningDays: 30,
+  infoDays: 90,
 }

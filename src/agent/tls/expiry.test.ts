@@ -25,7 +25,9 @@ test('warns about a certificate that expires within a month, until it is renewed
     },
   }
   const host = {
-    ...{ now: () => 0, date: () => Date.now(), metrics },
+    now: () => 0,
+    date: () => Date.now(),
+    metrics,
     wake(_: number, run: () => void) {
       wake = run
       return () => {}

@@ -26,7 +26,10 @@ suite('a server that trusts the mesh', () => {
     const use = { options: terms([agentCa.cert], await agentCa.issue(serverNames())), verifyIncoming: true }
     tls = await openTls({
       tls: { internalRpc: { ...use, verifyOutgoing: true, verifyServerHostname: true, advertised: true }, https: use },
-      ...{ ports: { https: -1 }, datacenter: 'dc1', dns: { domain: 'consul.' }, autoConfig: { client: undefined } },
+      ports: { https: -1 },
+      datacenter: 'dc1',
+      dns: { domain: 'consul.' },
+      autoConfig: { client: undefined },
     } as unknown as Parameters<typeof openTls>[0])
     listener = await host.listen(LOOPBACK, (conn) => onConnection(conn))
   })

@@ -58,7 +58,11 @@ export function blockingSource(
   /** Each change costs a credit and each read earns one, so that a view never costs more RPCs than it saves. */
   let credit = UNREAD_CHANGES_MAX
   const source = {
-    ...{ server, heartbeat, seeded: true, ended: false, oversized: false },
+    server,
+    heartbeat,
+    seeded: true,
+    ended: false,
+    oversized: false,
     current: () => result,
     matches: (reply: Result) => result !== undefined && deepEqual(contentOf(result), contentOf(reply)),
     used() {
@@ -106,7 +110,10 @@ export function streamSource(
   let instances: readonly CheckServiceNode[] | undefined
   let result: IndexedCheckServiceNodes | undefined
   const source = {
-    ...{ server, heartbeat, seeded: false, oversized: false },
+    server,
+    heartbeat,
+    seeded: false,
+    oversized: false,
     get ended() {
       return stream.stoppedAt !== null
     },

@@ -134,7 +134,11 @@ export function setup({ streaming = false } = {}) {
     peek(name, extra) ?? views.caller.call(method, argsOf(name, extra))
 
   return Object.assign(world, {
-    ...{ views, peek, read, blocked, timers },
+    views,
+    peek,
+    read,
+    blocked,
+    timers,
     gauge: (name: string) => gauges.get(`client.views.${name}`)!(),
     /** Reads often enough for a view to be admitted, opened and confirmed. */
     async warm(name = 'k', extra: ViewArgs = {}) {

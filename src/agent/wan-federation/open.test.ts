@@ -22,12 +22,17 @@ function setUp(status: SerfMember['status'], MeshGateways: object[]) {
   })
   const handshakes: string[] = []
   const host = {
-    ...{ now: () => 0, wake: () => () => {}, soon() {}, random: seededRandom(1) },
+    now: () => 0,
+    wake: () => () => {},
+    soon() {},
+    random: seededRandom(1),
     dial: async () => ({ deadline() {} }),
   }
   const gateways = openFederation({
     config: { datacenter: 'dc2', primaryDatacenter: 'dc1', connect: {}, dns: { domain: 'consul.' } },
-    ...{ host, log: silentLog, disposables: { adopt: (part: unknown) => part } },
+    host,
+    log: silentLog,
+    disposables: { adopt: (part: unknown) => part },
     tls: { secureNative: (_: unknown, name: string, protocol: string) => handshakes.push(`${name} ${protocol}`) },
     store: { read: () => ({ State: { MeshGateways } }) },
   } as unknown as FederationDeps)

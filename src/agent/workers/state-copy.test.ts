@@ -55,15 +55,31 @@ function contents(store: Store) {
 
 /** Each has the arguments of all read methods at once. */
 const ARGUMENTS = [...SERVICES, ...GATEWAYS].map((name, n) => ({
-  ...{ Datacenter: 'dc1', Node: NODES[n % NODES.length], ServiceName: name, Name: name, Gateway: name },
-  ...{ Key: ['', 'a', 'a/'][n % 3], Prefix: ['', 'a', 'a/'][n % 3], State: n % 2 === 0 ? 'any' : 'critical' },
+  Datacenter: 'dc1',
+  Node: NODES[n % NODES.length],
+  ServiceName: name,
+  Name: name,
+  Gateway: name,
+  Key: ['', 'a', 'a/'][n % 3],
+  Prefix: ['', 'a', 'a/'][n % 3],
+  State: n % 2 === 0 ? 'any' : 'critical',
   Kind: 'service-intentions',
   ServiceKind: '',
   Connect: n % 4 === 1,
   PeerName: n % 5 === 4 ? PEERS[0] : '',
-  ...{ TokenID: SECRETS[n % SECRETS.length], TokenIDType: 'secret', PolicyIDs: POLICIES, RoleIDs: ROLES },
-  ...{ AuthMethodName: METHODS[n % 3], BindingRuleID: RULES[n % 3], QueryID: QUERIES[n % 3] },
-  ...{ After: '', AfterKey: '', Separator: '', Size: 2, At: 10 * n, Recurse: n % 2 === 0 },
+  TokenID: SECRETS[n % SECRETS.length],
+  TokenIDType: 'secret',
+  PolicyIDs: POLICIES,
+  RoleIDs: ROLES,
+  AuthMethodName: METHODS[n % 3],
+  BindingRuleID: RULES[n % 3],
+  QueryID: QUERIES[n % 3],
+  After: '',
+  AfterKey: '',
+  Separator: '',
+  Size: 2,
+  At: 10 * n,
+  Recurse: n % 2 === 0,
 }))
 
 /** The results of all read methods, with their indexes. */

@@ -75,7 +75,13 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
   const log = host.log.named('server').named('acl')
   const resolveToken = serverResolver({ config, host, tokens, store, log, caller: { call }, serverSecret: '' })
   const caller = workerCaller({
-    ...{ host, config, store, status, resolveToken, catchUp, onReload },
+    host,
+    config,
+    store,
+    status,
+    resolveToken,
+    catchUp,
+    onReload,
     methods: methodTable(config, host),
     restoredAt: () => restoredAt,
     main: { call, verifyLeader: oncePerTick(host, () => channel.call('verifyLeader', null)) },
@@ -109,7 +115,10 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
   })
 
   return {
-    ...{ backend, catchUp, loaded, onReload },
+    backend,
+    catchUp,
+    loaded,
+    onReload,
     stop() {
       caller.stop()
       stopping.abort()

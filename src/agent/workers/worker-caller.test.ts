@@ -24,7 +24,11 @@ function setUp() {
   status.leaseHolds = () => steps.push('lease') > 0 && leaseHolds.call(status)
   const world = { loaded: true, leads: true }
   const caller = workerCaller({
-    ...{ host, config, methods, status, store: makeCluster().store },
+    host,
+    config,
+    methods,
+    status,
+    store: makeCluster().store,
     resolveToken: () => UNRESTRICTED,
     restoredAt: () => undefined,
     onReload() {},

@@ -43,7 +43,11 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
   const freshness = makeFreshness(host, status)
   const calls = host.metrics.counter('client.rpc')
   const reads = makeLocalReads({
-    ...{ host, config, store, resolveToken, restoredAt },
+    host,
+    config,
+    store,
+    resolveToken,
+    restoredAt,
     meters: dispatchMeters(host.metrics),
     freshness: { ...freshness, needsQuorum },
     async verifyLeader() {

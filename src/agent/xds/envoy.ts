@@ -35,7 +35,10 @@ export function startXds({
   const log = host.log.named('envoy')
   const ipv6 = host.interfaces().some(({ family }) => family === 6)
   return makeXdsServer({
-    ...{ host, log, resolveToken, updatesPerSecond },
+    host,
+    log,
+    resolveToken,
+    updatesPerSecond,
     configs: makeProxyConfigs({ host, backend, resolveToken, ipv6, defaultAllow, log: host.log.named('proxycfg') }),
     nodeName: self.nodeName,
     isLocal: (id) => self.services().some(({ service }) => service.ID === id),

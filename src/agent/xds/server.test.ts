@@ -35,7 +35,8 @@ const withVersion = (type: ResourceType, version: number): ResourceSet => ({
 const tokenFor = (services: string[], accessor = 'accessor') =>
   new RevocableToken(
     {
-      ...{ all: false, accessor },
+      all: false,
+      accessor,
       allowed: (_, access, name) => (access === 'write-any' ? services.length > 0 : services.includes(name)),
     },
     undefined,
@@ -70,7 +71,11 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
     servers: () => cluster.servers,
   }
   const server = makeXdsServer({
-    ...{ host, log, nodeName: 'agent', isLocal: (id) => id === 'local', updatesPerSecond: () => updatesPerSecond },
+    host,
+    log,
+    nodeName: 'agent',
+    isLocal: (id) => id === 'local',
+    updatesPerSecond: () => updatesPerSecond,
     limiter: isServer ? new StreamLimiter(host, size, log) : undefined,
     resolveToken: () => (token instanceof Error ? Promise.reject(token) : token),
     configs: {
@@ -99,7 +104,10 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
         proxy.request({ response_nonce: proxy.received.length.toString(16).padStart(8, '0'), ...fields }),
     }
     const stream = server.open({
-      ...{ path: '', metadata: {}, token: 'secret', remoteAddress: '127.0.0.1:1' },
+      path: '',
+      metadata: {},
+      token: 'secret',
+      remoteAddress: '127.0.0.1:1',
       cancel() {},
       setPaused() {},
       setMessageBytesMax() {},
@@ -119,7 +127,11 @@ function setUp({ isServer = true, updatesPerSecond = 0 } = {}) {
   }
 
   return {
-    ...{ connect, watches, records, cluster, timers },
+    connect,
+    watches,
+    records,
+    cluster,
+    timers,
     gauge: (name: string) => gauges.get(`xds.server.${name}`)!(),
     async configured(node?: Node, type: ResourceType = 'clusters', service = sidecarOf('web')) {
       const proxy = await connect(node, type)
@@ -249,7 +261,10 @@ describe('proxies', () => {
       records.map(({ fields }) => fields),
       [
         {
-          ...{ service_id: 'web-proxy', client: '127.0.0.1:1', type: TYPE_URLS.clusters, resource: 'a' },
+          service_id: 'web-proxy',
+          client: '127.0.0.1:1',
+          type: TYPE_URLS.clusters,
+          resource: 'a',
           error: 'key: "-----BEGIN EC PRIVATE KEY-----[redacted]" : invalid',
         },
       ],

@@ -117,7 +117,10 @@ const create = command({
     }
     return runWithAgent(io, flags, async ({ acl }) => {
       const request = {
-        ...{ Name, Type, Description, DisplayName: flags['display-name'] },
+        Name,
+        Type,
+        Description,
+        DisplayName: flags['display-name'],
         MaxTokenTTL: ttlOf(flags['max-token-ttl']),
         TokenLocality: flags['token-locality'] as AclAuthMethod['TokenLocality'],
         Config: configFromFlags(io, flags, Type),
@@ -189,7 +192,10 @@ const update = command({
       const noMerge = flags['no-merge']
       const base: Partial<AclAuthMethod> = noMerge ? {} : before
       const request = {
-        ...{ Name, Type, Description: description || base.Description, DisplayName: display || base.DisplayName },
+        Name,
+        Type,
+        Description: description || base.Description,
+        DisplayName: display || base.DisplayName,
         MaxTokenTTL: ttlOf(flags['max-token-ttl']) ?? base.MaxTokenTTL,
         TokenLocality: (locality || base.TokenLocality) as AclAuthMethod['TokenLocality'],
         Config:

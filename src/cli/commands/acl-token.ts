@@ -41,7 +41,10 @@ const create = command({
       const { accessor: AccessorID, secret: SecretID, description: Description, local: Local } = flags
       const ttl = flags['expires-ttl'] ?? 0
       const request = {
-        ...{ AccessorID, SecretID, Description, Local },
+        AccessorID,
+        SecretID,
+        Description,
+        Local,
         ...(ttl > 0 && { ExpirationTTL: `${ttl}ns` }),
         ServiceIdentities: serviceIdentities(flags['service-identity']),
         NodeIdentities: nodeIdentities(flags['node-identity']),

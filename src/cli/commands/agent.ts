@@ -67,7 +67,9 @@ async function run(io: Io, argv: string[]): Promise<number> {
   const introToken = io.env.CONSUL_INTRO_TOKEN
   const load = (given?: Record<string, unknown>) =>
     loadConfig({
-      ...{ args: argv, hostname: host.hostname(), interfaces: host.interfaces() },
+      args: argv,
+      hostname: host.hostname(),
+      interfaces: host.interfaces(),
       ...(introToken !== undefined && { introToken }),
       ...(given && { given }),
     })
@@ -133,7 +135,10 @@ async function run(io: Io, argv: string[]): Promise<number> {
             latestMetrics = read
           }
           const agent = await startAgentOn(config, host, {
-            ...{ identified, measuring, reread, reloaded },
+            identified,
+            measuring,
+            reread,
+            reloaded,
             signal: starting.signal,
           })
           watches.start(agent.http)

@@ -15,7 +15,10 @@ function file(name: string, content: string): string {
 const CA = file('ca.pem', 'PEM\n')
 
 const SIDECAR = {
-  ...{ ID: 'web1-proxy', Kind: 'connect-proxy', Service: 'web-proxy', Datacenter: 'dc1' },
+  ID: 'web1-proxy',
+  Kind: 'connect-proxy',
+  Service: 'web-proxy',
+  Datacenter: 'dc1',
   Proxy: { DestinationServiceName: 'web', DestinationServiceID: 'web1', Config: { envoy_stats_flush_interval: '1s' } },
 }
 const PLAIN = { ID: 'web1', Service: 'web' }

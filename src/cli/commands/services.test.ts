@@ -152,7 +152,9 @@ test('registers a service on a Unix socket', async () => {
 
 test('export adds to the existing consumers', async () => {
   const entry = {
-    ...{ Kind: 'exported-services', Name: 'default', ModifyIndex: 12 },
+    Kind: 'exported-services',
+    Name: 'default',
+    ModifyIndex: 12,
     Services: [{ Name: 'db', Consumers: [{ Peer: 'east' }] }, { Name: 'web' }],
   }
   const responses = {
@@ -174,7 +176,8 @@ test('the first export creates the entry, and reports a concurrent write', async
   assert.equal(code, 1)
   assert.match(err, /was modified concurrently/)
   assert.deepEqual(JSON.parse(requests.at(-1)!.body), {
-    ...{ Kind: 'exported-services', Name: 'default' },
+    Kind: 'exported-services',
+    Name: 'default',
     Services: [{ Name: 'db', Consumers: [{ Peer: 'west' }] }],
   })
   assert.equal((await run(['services', 'export', '-consumer-peers=west'], { env })).err, '-name is required\n')

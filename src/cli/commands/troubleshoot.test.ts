@@ -33,10 +33,7 @@ test('takes the host from CONSUL_HTTP_ADDR in any form', async () => {
 })
 
 test('rejects a missing host or an invalid port', async () => {
-  assert.deepEqual(await ports([]), {
-    ...{ code: 1, out: '' },
-    err: '-host is required unless CONSUL_HTTP_ADDR is set\n',
-  })
+  assert.deepEqual(await ports([]), { code: 1, out: '', err: '-host is required unless CONSUL_HTTP_ADDR is set\n' })
   for (const invalid of ['0', 'http', '65536', '80,']) {
     const { code, err } = await ports(['-host=127.0.0.1', `-ports=${invalid}`])
     assert.equal(code, 1)

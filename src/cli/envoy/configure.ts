@@ -40,7 +40,14 @@ export async function configure(
   if (adminAccessLogPath !== NO_ACCESS_LOG)
     io.err('-admin-access-log-path is deprecated. Configure AccessLogs in proxy-defaults, which take precedence.')
   return {
-    ...{ proxyId, token, admin, prometheus, config, adminAccessLogPath, env: io.env, ...xds },
+    proxyId,
+    token,
+    admin,
+    prometheus,
+    config,
+    adminAccessLogPath,
+    env: io.env,
+    ...xds,
     nodeName: flags['node-name'] ?? '',
     cluster: destination || (flags.gateway ? flags.service || registration.Service : proxyId),
     service: destination || registration.Service,

@@ -26,7 +26,9 @@ const VALID = { valid_from: '2030-01-01T00:00:00Z', expiration_time: '2030-01-04
 const STATUS: EnvoyStatus = {
   certificates: [{ ca_cert: [VALID], cert_chain: [VALID] }],
   healthy: new Map([['far', 1]]),
-  ...{ connected: true, rejectedUpdates: 0, connectionFailures: 3 },
+  connected: true,
+  rejectedUpdates: 0,
+  connectionFailures: 3,
 }
 
 function problems(config: Partial<ActiveConfig>, status: Partial<EnvoyStatus> = {}, day = '2030-01-02') {

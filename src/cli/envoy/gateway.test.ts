@@ -10,7 +10,11 @@ test('a gateway binds its tagged addresses if both are local', () => {
   assert.deepEqual(
     define({ address: '{{ GetInterfaceIP "eth0" }}', 'wan-address': '10.0.0.5:443', 'expose-servers': true }),
     {
-      ...{ Kind: 'mesh-gateway', Name: 'mesh-gateway', ID: 'mesh-gateway', Address: '10.0.0.5', Port: 8443 },
+      Kind: 'mesh-gateway',
+      Name: 'mesh-gateway',
+      ID: 'mesh-gateway',
+      Address: '10.0.0.5',
+      Port: 8443,
       TaggedAddresses: { lan: { Address: '10.0.0.5', Port: 8443 }, wan: { Address: '10.0.0.5', Port: 443 } },
       Meta: { 'consul-wan-federation': '1' },
       Proxy: { Config: { envoy_gateway_no_default_bind: true, envoy_gateway_bind_tagged_addresses: true } },

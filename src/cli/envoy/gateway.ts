@@ -46,7 +46,10 @@ export function gatewayDefinition(flags: EnvoyFlags, interfaces: readonly Interf
     DeregisterCriticalServiceAfter: flags['deregister-after-critical'] ?? '6h',
   }
   return {
-    ...{ Kind, Name, ID: flags['proxy-id'] || Name, ...lan },
+    Kind,
+    Name,
+    ID: flags['proxy-id'] || Name,
+    ...lan,
     TaggedAddresses: { ...(lan.Address !== '' && { lan }), ...(wan.Address !== '' && { wan }) },
     ...(flags['expose-servers'] && { Meta: { 'consul-wan-federation': '1' } }),
     ...(Config !== undefined && { Proxy: { Config } }),

@@ -6,8 +6,14 @@ import { proxyPorts, type Redirection, restoreInput } from './redirect.ts'
 import type { Registration } from './registration.ts'
 
 const BASIC: Redirection = {
-  ...{ proxyUid: '1234', inboundPort: 20000, outboundPort: 15001, dns: { ip: '', port: 0 } },
-  ...{ excludedInboundPorts: [], excludedOutboundPorts: [], excludedCidrs: [], excludedUids: [] },
+  proxyUid: '1234',
+  inboundPort: 20000,
+  outboundPort: 15001,
+  dns: { ip: '', port: 0 },
+  excludedInboundPorts: [],
+  excludedOutboundPorts: [],
+  excludedCidrs: [],
+  excludedUids: [],
 }
 const rules = (changes: Partial<Redirection>, current = '') =>
   restoreInput({ ...BASIC, ...changes }, current)
@@ -69,7 +75,8 @@ test("a registration's metrics, exposed paths and exposed checks stay reachable"
     Expose: { Paths: [{ ListenerPort: 8080 }] },
   })
   assert.deepEqual(proxyPorts(configured, checks), {
-    ...{ inboundPort: 21001, outboundPort: 15002 },
+    inboundPort: 21001,
+    outboundPort: 15002,
     excludedInboundPorts: ['9102', '8080', '21500'],
   })
   assert.deepEqual(proxyPorts(registration({}), []), {

@@ -11,7 +11,12 @@ const PARTS = ['a', 'é', '\x1b[2J', '\r', '\n', '\x07', '\x9b', '\u202e', '\udc
 const random = seededRandom(1)
 const hostile = () => Array.from({ length: 1 + random.int(6) }, () => PARTS[random.int(PARTS.length)]).join('')
 const pair = (text: string): KVPair => ({
-  ...{ Key: 'k', Flags: 0n, LockIndex: 0, Session: '', CreateIndex: 1, ModifyIndex: 1 },
+  Key: 'k',
+  Flags: 0n,
+  LockIndex: 0,
+  Session: '',
+  CreateIndex: 1,
+  ModifyIndex: 1,
   Value: Uint8Array.from(bytesFromText(text)),
 })
 

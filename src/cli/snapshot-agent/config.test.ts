@@ -19,19 +19,33 @@ const S3 = '-aws-s3-bucket=b -aws-s3-region=r'
 test('a file with the documented defaults, and empty blocks for every kind of storage, changes nothing', () => {
   const defaults = configOf('')
   assert.deepEqual(defaults.backup, {
-    ...{ intervalMs: 3_600_000, retain: 30, service: 'consul-snapshot', scratchPath: '', keyFile: '' },
+    intervalMs: 3_600_000,
+    retain: 30,
+    service: 'consul-snapshot',
+    scratchPath: '',
+    keyFile: '',
     destinations: [{ kind: 'folder', path: '.' }],
   })
   const spelledOut = ofBlock({
-    ...{ token: '', datacenter: '', license_path: '', login: { auth_method: '', meta: {} } },
+    token: '',
+    datacenter: '',
+    license_path: '',
+    login: { auth_method: '', meta: {} },
     log: { level: 'INFO', enable_syslog: false, syslog_facility: 'LOCAL0' },
     snapshot: {
-      ...{ interval: '1h', retain: 30, stale: false, service: 'consul-snapshot', deregister_after: '72h' },
-      ...{ lock_key: 'consul-snapshot/lock', max_failures: 3, local_scratch_path: '' },
+      interval: '1h',
+      retain: 30,
+      stale: false,
+      service: 'consul-snapshot',
+      deregister_after: '72h',
+      lock_key: 'consul-snapshot/lock',
+      max_failures: 3,
+      local_scratch_path: '',
     },
     local_storage: { path: '.' },
     aws_storage: { s3_bucket: '', s3_key_prefix: 'consul-snapshot', s3_force_path_style: false },
-    ...{ azure_blob_storage: { account_name: '', container_name: '' }, google_storage: { bucket: '' } },
+    azure_blob_storage: { account_name: '', container_name: '' },
+    google_storage: { bucket: '' },
   })
   assert.deepEqual(spelledOut, defaults)
 })
@@ -64,9 +78,22 @@ test('a bucket replaces the folder', () => {
     -aws-s3-static-snapshot-name=latest`)
   assert.deepEqual(backup.destinations, [
     {
-      ...{ kind: 's3', bucket: 'b', region: 'r', prefix: 'x/y', staticName: 'latest', endpoint: 'e', pathStyle: true },
-      ...{ serverSideEncryption: 'aws:kms', kmsKey: 'k', accessKeyId: 'i', secretAccessKey: 's', sessionToken: 't' },
-      ...{ roleArn: 'a', roleSessionName: 'n', webIdentityTokenFile: 'f', stsEndpoint: 'sts' },
+      kind: 's3',
+      bucket: 'b',
+      region: 'r',
+      prefix: 'x/y',
+      staticName: 'latest',
+      endpoint: 'e',
+      pathStyle: true,
+      serverSideEncryption: 'aws:kms',
+      kmsKey: 'k',
+      accessKeyId: 'i',
+      secretAccessKey: 's',
+      sessionToken: 't',
+      roleArn: 'a',
+      roleSessionName: 'n',
+      webIdentityTokenFile: 'f',
+      stsEndpoint: 'sts',
     },
   ])
 })

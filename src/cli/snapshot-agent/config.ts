@@ -40,8 +40,11 @@ const BLOCK_SHAPE = struct(
       bool: 'stale',
     }),
     encryption: struct({ string: 'key_file' }),
-    ...{ local_storage: LOCAL_STORAGE, aws_storage: AWS_STORAGE, backup_destinations: BACKUP_DESTINATIONS },
-    ...{ azure_blob_storage: 'object', google_storage: 'object' },
+    local_storage: LOCAL_STORAGE,
+    aws_storage: AWS_STORAGE,
+    backup_destinations: BACKUP_DESTINATIONS,
+    azure_blob_storage: 'object',
+    google_storage: 'object',
   },
 )
 const FILE_SHAPE = struct({}, { [BLOCK]: BLOCK_SHAPE })
@@ -94,7 +97,8 @@ function buildConfig(block: Settings, problems: string[]): SnapshotAgentConfig {
   const logLevel = LEVELS.find((each) => each === level)
   if (logLevel === undefined) problem(`log.level cannot be ${quoteGo(level)}: expected one of ${LEVELS.join(', ')}`)
   const login = {
-    ...{ method: text('login.auth_method'), bearerToken: text('login.bearer_token') },
+    method: text('login.auth_method'),
+    bearerToken: text('login.bearer_token'),
     bearerTokenFile: text('login.bearer_token_file'),
     meta: (settingAt(block, 'login.meta') ?? {}) as Record<string, string>,
   }
@@ -105,11 +109,20 @@ function buildConfig(block: Settings, problems: string[]): SnapshotAgentConfig {
     each.kind === 's3' ? [each.secretAccessKey, each.sessionToken] : [],
   )
   return {
-    ...{ backup, lockKey, failuresMax, logLevel: logLevel ?? 'info' },
+    backup,
+    lockKey,
+    failuresMax,
+    logLevel: logLevel ?? 'info',
     client: {
-      ...{ address: text('http_addr'), token: text('token'), tokenFile: text('token_file') },
-      ...{ caFile: text('ca_file'), caPath: text('ca_path'), certFile: text('cert_file'), keyFile: text('key_file') },
-      ...{ datacenter: text('datacenter').toLowerCase() || undefined, serverName: text('tls_server_name') },
+      address: text('http_addr'),
+      token: text('token'),
+      tokenFile: text('token_file'),
+      caFile: text('ca_file'),
+      caPath: text('ca_path'),
+      certFile: text('cert_file'),
+      keyFile: text('key_file'),
+      datacenter: text('datacenter').toLowerCase() || undefined,
+      serverName: text('tls_server_name'),
     },
     stale: settingAt(block, 'snapshot.stale') === true,
     deregisterAfter: deregisterNanos === 0 ? undefined : deregisterAfter,

@@ -58,7 +58,8 @@ export async function whileElected(deps: ElectionDeps, lead: (leadership: Leader
     const onValue = (stored: string) => void (stored !== value && enqueue().catch(() => {}))
     monitor(deps, session.id, signal, onValue).catch((error: unknown) => ended.abort(error))
     await lead({
-      ...{ record, signal },
+      record,
+      signal,
       save(next) {
         value = JSON.stringify(next)
         return enqueue()

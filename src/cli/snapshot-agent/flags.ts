@@ -64,9 +64,16 @@ const OWN: readonly (readonly [key: string, flag: Flag])[] = [
 /** By flag name. */
 export const FLAG_KEYS: Readonly<Record<string, string>> = {
   ...Object.fromEntries(OWN.map(([key, { name }]) => [name, key])),
-  ...{ 'http-addr': 'http_addr', token: 'token', 'token-file': 'token_file', datacenter: 'datacenter' },
-  ...{ 'ca-file': 'ca_file', 'ca-path': 'ca_path', 'client-cert': 'cert_file', 'client-key': 'key_file' },
-  ...{ 'tls-server-name': 'tls_server_name', stale: 'snapshot.stale' },
+  'http-addr': 'http_addr',
+  token: 'token',
+  'token-file': 'token_file',
+  datacenter: 'datacenter',
+  'ca-file': 'ca_file',
+  'ca-path': 'ca_path',
+  'client-cert': 'cert_file',
+  'client-key': 'key_file',
+  'tls-server-name': 'tls_server_name',
+  stale: 'snapshot.stale',
 }
 
 export const FLAGS: readonly Flag[] = [

@@ -10,8 +10,13 @@ import { backupHealth, backupStatus } from './status.ts'
 const [HOUR, NOW] = [3_600_000, Date.parse('2026-01-01T00:00:00Z')]
 const FRESH = adopted(undefined, 's1', HOUR, NOW)
 const saved = {
-  ...{ Time: NOW, ID: nextBackupId(NOW), Index: 9, Bytes: 100 },
-  ...{ DurationMs: 5, Encrypted: false, Locations: ['/b/1'] },
+  Time: NOW,
+  ID: nextBackupId(NOW),
+  Index: 9,
+  Bytes: 100,
+  DurationMs: 5,
+  Encrypted: false,
+  Locations: ['/b/1'],
 }
 const GOOD = finished(begun(FRESH, NOW), { saved, stored: true, errors: [] }, NOW + 5)
 

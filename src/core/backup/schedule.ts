@@ -43,8 +43,10 @@ export function begun(record: BackupRecord, now: WallMs): BackupRecord {
   const { Since, LastSuccess: saved } = record
   return {
     ...record,
-    ...{ Since: corrected(Since), LastSuccess: saved && { ...saved, Time: corrected(saved.Time) } },
-    ...{ LastAttempt: now, RetryAt: now + retryDelay(record) },
+    Since: corrected(Since),
+    LastSuccess: saved && { ...saved, Time: corrected(saved.Time) },
+    LastAttempt: now,
+    RetryAt: now + retryDelay(record),
   }
 }
 

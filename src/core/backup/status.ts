@@ -27,14 +27,21 @@ export function backupHealth(record: BackupRecord, now: WallMs): Pick<BackupStat
 export function backupStatus(Source: BackupSource, record: BackupRecord, now: WallMs): BackupStatus {
   const { Writer, Failures, LastSuccess: saved, LastFailure: failure } = record
   return {
-    ...{ Source, Writer, ...backupHealth(record, now) },
+    Source,
+    Writer,
+    ...backupHealth(record, now),
     Interval: duration(record.IntervalMs),
     AgeSeconds: ageSeconds(record, now),
     NextAttempt: time(dueAt(record, now)),
     Failures,
     LastSuccess: saved && {
-      ...{ Time: time(saved.Time), ID: saved.ID, Index: saved.Index, Bytes: saved.Bytes },
-      ...{ DurationMs: saved.DurationMs, Encrypted: saved.Encrypted, Locations: saved.Locations },
+      Time: time(saved.Time),
+      ID: saved.ID,
+      Index: saved.Index,
+      Bytes: saved.Bytes,
+      DurationMs: saved.DurationMs,
+      Encrypted: saved.Encrypted,
+      Locations: saved.Locations,
     },
     LastFailure: failure && { Time: time(failure.Time), Error: failure.Error },
   }

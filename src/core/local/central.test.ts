@@ -95,7 +95,10 @@ suite('central configuration', () => {
     const transparent = { MeshGateway: { Mode: 'local' }, Mode: 'transparent' }
     const peered = [upstream('b', { DestinationPeer: 'east' })]
     assert.deepEqual(centralConfigRequest(sidecar({ ...transparent, Upstreams: peered }), '', 'dc1'), {
-      ...{ Name: 'web', Datacenter: 'dc1', Token: '', ...transparent },
+      Name: 'web',
+      Datacenter: 'dc1',
+      Token: '',
+      ...transparent,
       UpstreamServiceNames: [{ ServiceName: { Name: 'b' }, Peer: 'east' }],
     })
     const gateway = { ...sidecar(), Kind: 'mesh-gateway' as const, Service: 'gw', Proxy: NO_PROXY }
@@ -183,7 +186,8 @@ suite('central configuration', () => {
         { Upstream: { ServiceName: { Name: 'b' }, Peer: 'east' }, Config: { connect_timeout_ms: 9n } },
         { Upstream: { ServiceName: { Name: 'a' }, Peer: '' }, Config: { limits: { MaxConnections: 5n } } },
       ],
-      ...{ MutualTLSMode: 'permissive', AccessLogs: { ...NO_DEFAULTS.AccessLogs, Enabled: true } },
+      MutualTLSMode: 'permissive',
+      AccessLogs: { ...NO_DEFAULTS.AccessLogs, Enabled: true },
       TransparentProxy: { OutboundListenerPort: 15002, DialedDirectly: false },
       EnvoyExtensions: [{ Name: 'x', Required: true, Arguments: { a: 1 }, ConsulVersion: '', EnvoyVersion: '' }],
     }
@@ -235,7 +239,8 @@ suite('central configuration', () => {
     const Defaults = {
       ProxyConfig: { protocol: 'http' },
       UpstreamIDConfigs: [{ Upstream: { ID: 'a' }, Config: { protocol: 'grpc' } }],
-      ...{ MeshGateway: { Mode: 'local' }, Expose: { Checks: true, Paths: null } },
+      MeshGateway: { Mode: 'local' },
+      Expose: { Checks: true, Paths: null },
     }
     const configs = [{ ServiceID: 'web-proxy', Defaults }]
     const proxy = setUp({ services, configs, checks: [], states: [] }).service()?.Proxy

@@ -75,7 +75,9 @@ export const web = (overrides: Partial<LocalServiceRegistration> = {}): LocalSer
 /** The sidecar of `web`. */
 export function webProxy(proxy: Partial<NodeService['Proxy']> = {}): NodeService {
   return service('web-proxy', {
-    ...{ Kind: 'connect-proxy', ID: 'web-proxy', Port: 21000 },
+    Kind: 'connect-proxy',
+    ID: 'web-proxy',
+    Port: 21000,
     Proxy: { ...NO_PROXY, DestinationServiceName: 'web', DestinationServiceID: 'web', ...proxy },
   })
 }
@@ -236,8 +238,10 @@ export class Harness {
     const folder = (name: string) =>
       [...this.files].filter(([key]) => key.startsWith(`${name} `)).map(([, file]) => file)
     const files = {
-      ...{ services: folder('services'), checks: folder('checks') },
-      ...{ states: folder('checks/state'), configs: folder('services/configs') },
+      services: folder('services'),
+      checks: folder('checks'),
+      states: folder('checks/state'),
+      configs: folder('services/configs'),
     }
     const definitions = { services: [], checks: [], meta: {}, discardCheckOutput: false, ...configured }
     return next.request({ kind: 'load', definitions }).step({ kind: 'restore', files, date, outage })

@@ -186,8 +186,15 @@ export function probeOf(run: CheckSettings, outputMax: number): Probe | undefine
       const { HTTP: url, Method, Body: body, Header, DisableRedirects } = run
       const method = Method || 'GET'
       return {
-        ...{ kind: 'http', url, method, headers: Header ?? {}, body, redirects: !DisableRedirects },
-        ...{ tls, timeout, outputMax },
+        kind: 'http',
+        url,
+        method,
+        headers: Header ?? {},
+        body,
+        redirects: !DisableRedirects,
+        tls,
+        timeout,
+        outputMax,
       }
     }
     case 'tcp':

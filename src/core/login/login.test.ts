@@ -21,7 +21,14 @@ function configured(Config: Record<string, unknown>, Type = 'jwt'): TokenConfig 
 }
 
 const rule = (BindType: string, BindName: string, Selector = ''): AclBindingRule => ({
-  ...{ ID: 'id', Description: '', AuthMethod: 'm', Selector, BindType, BindName, CreateIndex: 1, ModifyIndex: 1 },
+  ID: 'id',
+  Description: '',
+  AuthMethod: 'm',
+  Selector,
+  BindType,
+  BindName,
+  CreateIndex: 1,
+  ModifyIndex: 1,
 })
 
 suite('JWT validity period', () => {
@@ -133,8 +140,12 @@ test('only matching rules apply, and only valid names are bound', () => {
 suite('auth method configuration', () => {
   test('oidc requires a discovery URL, client credentials and redirect URIs', () => {
     const all = {
-      ...{ OIDCDiscoveryURL: 'u', OIDCClientID: 'i', OIDCClientSecret: 's', AllowedRedirectURIs: ['r'] },
-      ...{ VerboseOIDCLogging: 'true', OIDCScopes: 'profile' },
+      OIDCDiscoveryURL: 'u',
+      OIDCClientID: 'i',
+      OIDCClientSecret: 's',
+      AllowedRedirectURIs: ['r'],
+      VerboseOIDCLogging: 'true',
+      OIDCScopes: 'profile',
     }
     const parse = (Config: Record<string, unknown>) => configOf({ Type: 'oidc', Config })
     const good = parse(all)

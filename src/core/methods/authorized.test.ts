@@ -42,7 +42,10 @@ const query = (overrides: Partial<PreparedQuery> = {}): PreparedQuery => ({
 })
 const intention = (overrides: Partial<Intention> = {}): Intention => ({
   ...NO_INTENTION,
-  ...{ SourceName: SECRET, DestinationName: SECRET, Action: 'allow', ...overrides },
+  SourceName: SECRET,
+  DestinationName: SECRET,
+  Action: 'allow',
+  ...overrides,
 })
 const ENTRIES: readonly ConfigEntry[] = [
   completeEntry({ Kind: 'service-defaults', Name: SECRET, Protocol: 'http' }),
@@ -103,8 +106,20 @@ type Samples = { [M in Method]?: (ids: Ids) => Args<M>[] }
 
 const LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null }
 const TOKEN: AclToken = {
-  ...{ AccessorID: '', SecretID: '', Description: '', Local: false, Type: '', Rules: '', AuthMethod: '', Hash: null },
-  ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, CreateIndex: 0, ModifyIndex: 0, ...LINKS },
+  AccessorID: '',
+  SecretID: '',
+  Description: '',
+  Local: false,
+  Type: '',
+  Rules: '',
+  AuthMethod: '',
+  Hash: null,
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: ZERO_TIME,
+  CreateIndex: 0,
+  ModifyIndex: 0,
+  ...LINKS,
 }
 const Match = { Type: 'destination' as const, Entries: [{ Namespace: 'default', Name: GATEWAY }] }
 const intentionKey = { SourceNS: '', SourceName: SECRET, SourcePeer: '', DestinationNS: '', DestinationName: SECRET }

@@ -29,7 +29,10 @@ function setUp(row = ROW) {
     store.read((txn) => admit(txn, { PeerID, StreamSecretID, Remote }))
   write(row)
   return {
-    ...{ apply, write, secrets, open },
+    apply,
+    write,
+    secrets,
+    open,
     stored: () => store.read((txn) => txn.get('peerings', ID))!,
     exchange(EstablishmentSecret: string, PendingStreamSecret: string) {
       secrets({ GenerateToken: { EstablishmentSecret } })

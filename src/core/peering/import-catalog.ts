@@ -378,7 +378,13 @@ function sizeOf(node: Node | null | undefined, service: NodeService | undefined)
 function registration(node: Node, service?: NodeService, check?: HealthCheck): Registration {
   const { ID, Node, Address, Datacenter, TaggedAddresses, Meta: NodeMeta, Locality } = node
   const body: RegisterRequest = {
-    ...{ Datacenter, ID, Node, Address, TaggedAddresses, NodeMeta, PeerName: node.PeerName! },
+    Datacenter,
+    ID,
+    Node,
+    Address,
+    TaggedAddresses,
+    NodeMeta,
+    PeerName: node.PeerName!,
     ...(Locality && { Locality }),
     Service: service ?? null,
     Checks: check ? [check] : null,

@@ -50,7 +50,9 @@ function start(remoteId = '') {
     return session.take()
   }
   return {
-    ...{ session, opening, step },
+    session,
+    opening,
+    step,
     receive: (message: PeerMessage) => step({ kind: 'received', message }),
     /** Fires the timers on time. @returns their effects but heartbeats, each with its time */
     wait(ms: number): string[] {

@@ -311,7 +311,9 @@ export class PeerSession implements Core<SessionInput, SessionEffect> {
 
   #request(type: PeerResourceType, ResponseNonce: string, error: string | undefined): PeerMessage {
     return {
-      ...{ type: 'request', ResourceURL: RESOURCE_URLS[type], ResponseNonce },
+      type: 'request',
+      ResourceURL: RESOURCE_URLS[type],
+      ResponseNonce,
       PeerID: ResponseNonce === '' ? this.#remoteId : '',
       Error: error === undefined ? null : { Code: INVALID_ARGUMENT, Message: error },
     }

@@ -109,6 +109,8 @@ test('parameters stay text', async (t) => {
   const { aws, api } = await open(t, [USER])
   await aws.query('iam', 'GetUser', { UserName: 'a&Action=b +é', Marker: undefined })
   assert.deepEqual(Object.fromEntries(new URLSearchParams(api.requests[0]!.body)), {
-    ...{ Action: 'GetUser', UserName: 'a&Action=b +é', Version: '2010-05-08' },
+    Action: 'GetUser',
+    UserName: 'a&Action=b +é',
+    Version: '2010-05-08',
   })
 })

@@ -19,7 +19,10 @@ import type { AwsOptions } from './types.ts'
 const MINUTE = 60_000
 const ROLE = 'arn:aws:iam::123456789012:role/consul'
 const roleKeys = (accessKeyId: string, expiresAt: number) => ({
-  ...{ accessKeyId, secretAccessKey: 'secret', sessionToken: 'token', expiresAt },
+  accessKeyId,
+  secretAccessKey: 'secret',
+  sessionToken: 'token',
+  expiresAt,
 })
 const profileKeys = (name: string, id: string) =>
   `[${name}]\naws_access_key_id = ${id}\naws_secret_access_key = secret\n`
@@ -48,7 +51,11 @@ async function setUp(t: TestContext) {
   const open = (variables: Record<string, string> = {}, options: AwsOptions = {}) =>
     openAws({ host, env: { ...awsEnvironment(mock.url, mock.url), ...variables } }, options)
   return {
-    ...{ mock, instance, faults, clock, open },
+    mock,
+    instance,
+    faults,
+    clock,
+    open,
     keyId: async (...args: Parameters<typeof open>) => (await (await open(...args)).credentials()).accessKeyId,
     file(name: string, content: string): string {
       writeFileSync(join(folder, name), content)

@@ -17,7 +17,11 @@ export async function signRequest(
   const lowerCase = Object.fromEntries(Object.entries(headers).map(([name, value]) => [name.toLowerCase(), value]))
   const signed = await signer.sign(
     {
-      ...{ method: 'POST', protocol: url.protocol, hostname: url.hostname, path: url.pathname, body },
+      method: 'POST',
+      protocol: url.protocol,
+      hostname: url.hostname,
+      path: url.pathname,
+      body,
       headers: { ...lowerCase, host: url.host },
     },
     { signingDate: new Date(now) },

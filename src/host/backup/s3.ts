@@ -156,7 +156,11 @@ function awsOptions(settings: S3Settings, { env }: AwsDeps): AwsOptions {
   const tokenFile = settings.webIdentityTokenFile
   const hasWebIdentity = Boolean(tokenFile || env.AWS_WEB_IDENTITY_TOKEN_FILE)
   return {
-    ...{ region, accessKeyId, secretAccessKey, sessionToken, roleSessionName },
+    region,
+    accessKeyId,
+    secretAccessKey,
+    sessionToken,
+    roleSessionName,
     ...(hasWebIdentity ? { roleArn } : { assumeRoleArn: roleArn }),
     readWebIdentityToken: tokenFile === '' ? undefined : () => readFile(tokenFile, 'utf8'),
     endpoints: { s3: settings.endpoint || env.AWS_S3_ENDPOINT, sts: settings.stsEndpoint },

@@ -51,7 +51,9 @@ async function readSnapshot(path: string, name: string): Promise<ConsulSnapshot>
     const stats = await stat(file)
     if (stats.size !== size) throw new Error(`state.bin has ${stats.size} bytes, not ${size}`)
     return {
-      ...{ path, name, size },
+      path,
+      name,
+      size,
       meta: { index, term, configuration, configurationIndex },
       state: () => checked(file, String(CRC)),
     }

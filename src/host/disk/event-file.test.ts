@@ -18,7 +18,11 @@ suite('an event file', () => {
   function open(path: string, options: Partial<EventFileOptions> = {}): Promise<EventFile> {
     reports.length = 0
     return openEventFile({
-      ...{ path, mode: 0o600, rotateBytes: 0, rotateMs: 0, maxFiles: 0 },
+      path,
+      mode: 0o600,
+      rotateBytes: 0,
+      rotateMs: 0,
+      maxFiles: 0,
       clock: () => now,
       failed: (error) => reports.push(error),
       recovered: (lost) => reports.push(`${lost} lost`),

@@ -70,8 +70,15 @@ after(() => {
 
 function http(url: string): Promise<{ status: string; output: string }> {
   const probe: Probe & { kind: 'http' } = {
-    ...{ kind: 'http', url, method: 'GET', headers: {}, body: '', redirects: true },
-    ...{ tls: TLS, timeout: 60_000, outputMax: 4096 },
+    kind: 'http',
+    url,
+    method: 'GET',
+    headers: {},
+    body: '',
+    redirects: true,
+    tls: TLS,
+    timeout: 60_000,
+    outputMax: 4096,
   }
   requests.length = 0
   return runProbe(probe, NEVER)
@@ -104,7 +111,11 @@ test('a SOCKS proxy receives the host name, port and credentials', async () => {
 test('an unreachable proxy is reported as a proxy error', async () => {
   const selectProxy = makeProxySelector({ HTTP_PROXY: '127.0.0.88:1' })
   const opened = openConnection(parseUrl('http://shop.example/'), {
-    ...{ tls: TLS, protocol: 'http/1.1', timeoutMs: 60_000, signal: NEVER, selectProxy },
+    tls: TLS,
+    protocol: 'http/1.1',
+    timeoutMs: 60_000,
+    signal: NEVER,
+    selectProxy,
   })
   await assert.rejects(opened, (error) => {
     return error instanceof ProxyError && (error.cause as NodeJS.ErrnoException).code === 'ECONNREFUSED'

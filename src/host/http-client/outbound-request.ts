@@ -51,7 +51,9 @@ async function sendOnce(
   }
   if (url.host === '') throw new Error('http: no Host in request URL')
   const request = {
-    ...{ method, url, body },
+    method,
+    url,
+    body,
     headers: Object.fromEntries(
       Object.entries({ 'Accept-Encoding': 'identity', ...headers }).map(([name, value]) => [name, [value]]),
     ),
@@ -62,7 +64,10 @@ async function sendOnce(
   const tls = { skipVerify, serverName, ca, credentials }
   const { proxyUrl, noProxy, bodyBytesMax = BODY_BYTES_MAX } = options
   const { socket, proxy } = await openConnection(url, {
-    ...{ tls, timeoutMs, signal, protocol: 'http/1.1' },
+    tls,
+    timeoutMs,
+    signal,
+    protocol: 'http/1.1',
     ...(proxyUrl && { selectProxy: () => parseUrl(proxyUrl) }),
     ...(noProxy && { selectProxy: () => undefined }),
   })

@@ -18,7 +18,11 @@ async function withServer<T>(handler: RequestListener, run: (url: string) => Pro
 }
 
 const requestTo = (url: string, more: Partial<RelayRequest> = {}): RelayRequest => ({
-  ...{ url, headers: [], timeoutMs: 10_000, bodyBytesMax: 1000, signal: new AbortController().signal },
+  url,
+  headers: [],
+  timeoutMs: 10_000,
+  bodyBytesMax: 1000,
+  signal: new AbortController().signal,
   ...more,
 })
 

@@ -4,9 +4,21 @@ import { readFile } from 'node:fs/promises'
 type Network = 'tcp' | 'udp'
 
 const BUILTIN_SERVICES: Record<string, number> = {
-  ...{ 'domain/udp': 53, 'ftp/tcp': 21, 'ftps/tcp': 990, 'gopher/tcp': 70, 'http/tcp': 80, 'https/tcp': 443 },
-  ...{ 'imap2/tcp': 143, 'imap3/tcp': 220, 'imaps/tcp': 993, 'pop3/tcp': 110, 'pop3s/tcp': 995, 'smtp/tcp': 25 },
-  ...{ 'submissions/tcp': 465, 'ssh/tcp': 22, 'telnet/tcp': 23 },
+  'domain/udp': 53,
+  'ftp/tcp': 21,
+  'ftps/tcp': 990,
+  'gopher/tcp': 70,
+  'http/tcp': 80,
+  'https/tcp': 443,
+  'imap2/tcp': 143,
+  'imap3/tcp': 220,
+  'imaps/tcp': 993,
+  'pop3/tcp': 110,
+  'pop3s/tcp': 995,
+  'smtp/tcp': 25,
+  'submissions/tcp': 465,
+  'ssh/tcp': 22,
+  'telnet/tcp': 23,
 }
 
 let services: Promise<Map<string, number>> | undefined

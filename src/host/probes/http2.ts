@@ -101,8 +101,14 @@ export function probeGrpc(
  * google.golang.org/grpc/internal/transport/http_util.go.
  */
 const CODES_BY_HTTP_STATUS: Record<number, string> = {
-  ...{ 400: 'Internal', 401: 'Unauthenticated', 403: 'PermissionDenied', 404: 'Unimplemented' },
-  ...{ 429: 'Unavailable', 502: 'Unavailable', 503: 'Unavailable', 504: 'Unavailable' },
+  400: 'Internal',
+  401: 'Unauthenticated',
+  403: 'PermissionDenied',
+  404: 'Unimplemented',
+  429: 'Unavailable',
+  502: 'Unavailable',
+  503: 'Unavailable',
+  504: 'Unavailable',
 }
 
 /** @returns an error message unless the status and content type are those of a gRPC response */

@@ -77,8 +77,15 @@ suite('HTTP probes', () => {
   })
 
   const http = (path: string, overrides: Partial<HttpProbe> = {}): HttpProbe => ({
-    ...{ kind: 'http', url: base + path, method: 'GET', headers: {}, body: '', redirects: true },
-    ...{ tls: TLS, timeout: LONG_TIMEOUT_MS, outputMax: 4096 },
+    kind: 'http',
+    url: base + path,
+    method: 'GET',
+    headers: {},
+    body: '',
+    redirects: true,
+    tls: TLS,
+    timeout: LONG_TIMEOUT_MS,
+    outputMax: 4096,
     ...overrides,
   })
 
@@ -205,7 +212,10 @@ suite('scripts', () => {
   })
 
   const script = (code: string, overrides: Partial<ScriptProbe> = {}): ScriptProbe => ({
-    ...{ kind: 'script', args: ['/bin/sh', '-c', code], timeout: LONG_TIMEOUT_MS, outputMax: 4096 },
+    kind: 'script',
+    args: ['/bin/sh', '-c', code],
+    timeout: LONG_TIMEOUT_MS,
+    outputMax: 4096,
     ...overrides,
   })
 

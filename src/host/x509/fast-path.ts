@@ -112,7 +112,12 @@ async function selfSigned(
   return issue(
     { key, algorithm, name, keyId: keyIdOf(spki) },
     {
-      ...{ serial, notBefore: now, lifeMs, subject: name, spki, usage: ROOT_EXTENSIONS },
+      serial,
+      notBefore: now,
+      lifeMs,
+      subject: name,
+      spki,
+      usage: ROOT_EXTENSIONS,
       names: extension(SUBJECT_ALT_NAME, false, der(SEQUENCE, der(NAME_TAGS.url, Buffer.from(uri)))),
     },
   )
@@ -212,7 +217,8 @@ export function factsOf(text: string): CertificateInfo | undefined {
     serial: String(BigInt(`0x${serial.toString('hex')}`)),
     keyId: withColons(subjectKeyId),
     signerId: withColons(authorityKeyId),
-    ...{ notBefore, notAfter },
+    notBefore,
+    notAfter,
     keyType: publicKey.type === 'ec' ? 'ec' : 'rsa',
     keyBits: keyBits ?? bitsOf(createPublicKey({ key: publicKey.spki, format: 'der', type: 'spki' })),
   }

@@ -12,7 +12,10 @@ const [recorded] = (JSON.parse(readFileSync(FILE, 'utf8')) as { Roots: Record<st
 const consulRoot = String(recorded!.RootCert)
 
 const OPTIONS: RootOptions = {
-  ...{ privateKey: '', keyType: 'ec', keyBits: 256, certificate: '' },
+  privateKey: '',
+  keyType: 'ec',
+  keyBits: 256,
+  certificate: '',
   clusterId: String(recorded!.ExternalTrustDomain),
   serial: 7,
   lifeMs: 87_600 * 3_600_000,

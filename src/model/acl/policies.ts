@@ -89,7 +89,14 @@ export function syntheticPolicy(Rules: string, Description: string, Datacenters:
   for (const byte of bytesFromText(Rules)) hex += HEX[byte]
   const ID = hex + FNV_OFFSET
   return {
-    ...{ ID, Name: `synthetic-policy-${ID}`, Description, Rules, Syntax: 0, Datacenters, Hash: null },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    ID,
+    Name: `synthetic-policy-${ID}`,
+    Description,
+    Rules,
+    Syntax: 0,
+    Datacenters,
+    Hash: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   }
 }

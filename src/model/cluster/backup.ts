@@ -82,14 +82,21 @@ const has = (checks: Checks, value: unknown) =>
   Object.entries(checks).every(([name, check]) => check((value as Record<string, unknown>)[name]))
 
 const SUCCESS: Checks = {
-  ...{ Time: isNumber, Index: isNumber, Bytes: isNumber, DurationMs: isNumber },
+  Time: isNumber,
+  Index: isNumber,
+  Bytes: isNumber,
+  DurationMs: isNumber,
   ID: (value) => typeof value === 'string' && /^\d{19}$/.test(value),
   Encrypted: (value) => typeof value === 'boolean',
   Locations: (value) => Array.isArray(value) && value.every(isText),
 }
 const RECORD: Checks = {
-  ...{ Writer: isText, IntervalMs: isNumber, Since: isNumber },
-  ...{ LastAttempt: isNumber, RetryAt: isNumber, Failures: isNumber },
+  Writer: isText,
+  IntervalMs: isNumber,
+  Since: isNumber,
+  LastAttempt: isNumber,
+  RetryAt: isNumber,
+  Failures: isNumber,
   LastSuccess: (value) => value === null || has(SUCCESS, value),
   LastFailure: (value) => value === null || has({ Time: isNumber, Error: isText }, value),
 }

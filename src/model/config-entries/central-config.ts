@@ -43,8 +43,15 @@ export function usedDefaults(response: CentralDefaults): CentralDefaults {
   const { ProxyConfig, UpstreamConfigs, UpstreamIDConfigs, MeshGateway, Expose } = response
   const { Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions } = response
   return {
-    ...{ ProxyConfig, UpstreamIDConfigs, MeshGateway, Expose },
-    ...{ Mode, TransparentProxy, MutualTLSMode, AccessLogs, EnvoyExtensions },
+    ProxyConfig,
+    UpstreamIDConfigs,
+    MeshGateway,
+    Expose,
+    Mode,
+    TransparentProxy,
+    MutualTLSMode,
+    AccessLogs,
+    EnvoyExtensions,
     UpstreamConfigs: Array.isArray(UpstreamConfigs)
       ? [...UpstreamConfigs].sort((a, b) => (keyOf(a.Upstream) < keyOf(b.Upstream) ? -1 : 1))
       : null,
@@ -104,8 +111,11 @@ export function mergedService(service: NodeService, defaults: CentralDefaults | 
   const Mode = service.Proxy.Mode || defaults.Mode
   const MeshGateway = { Mode: own.MeshGateway.Mode || defaults.MeshGateway.Mode }
   const extensions = (defaults.EnvoyExtensions ?? []).map(({ Name, Required, Arguments }) => ({
-    ...{ Name, Required, Arguments },
-    ...{ ConsulVersion: '', EnvoyVersion: '' },
+    Name,
+    Required,
+    Arguments,
+    ConsulVersion: '',
+    EnvoyVersion: '',
   }))
   const merged: ConnectProxyConfig = {
     ...own,

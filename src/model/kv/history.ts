@@ -185,8 +185,12 @@ export interface KVHistoryCommand {
 }
 
 export const NO_HISTORY_COMMAND: KVHistoryCommand = {
-  ...{ Op: 'compact', Rules: null, RulesIndex: 0, LoadedIndex: 0 },
-  ...{ Key: '', Recurse: false },
+  Op: 'compact',
+  Rules: null,
+  RulesIndex: 0,
+  LoadedIndex: 0,
+  Key: '',
+  Recurse: false,
 }
 
 export interface RestoreOp {

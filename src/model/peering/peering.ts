@@ -58,9 +58,21 @@ export interface Peering extends RaftIndex, WithUnknown {
 }
 
 export const NO_PEERING: Peering = {
-  ...{ ID: '', Name: '', Partition: '', DeletedAt: null, Meta: null, State: 0, PeerID: '', PeerCAPems: null },
-  ...{ PeerServerName: '', PeerServerAddresses: null, StreamStatus: null, Remote: null, ManualServerAddresses: null },
-  ...{ CreateIndex: 0, ModifyIndex: 0 },
+  ID: '',
+  Name: '',
+  Partition: '',
+  DeletedAt: null,
+  Meta: null,
+  State: 0,
+  PeerID: '',
+  PeerCAPems: null,
+  PeerServerName: '',
+  PeerServerAddresses: null,
+  StreamStatus: null,
+  Remote: null,
+  ManualServerAddresses: null,
+  CreateIndex: 0,
+  ModifyIndex: 0,
 }
 
 /** The row that marks a peering for deletion. It keeps the addresses, which show whether this cluster is the dialer. */
@@ -125,7 +137,11 @@ export interface PeeringSecretsRequest {
 }
 
 export const NO_SECRETS: PeeringSecretsRequest = {
-  ...{ PeerID: '', GenerateToken: null, ExchangeSecret: null, PromotePending: null, Establish: null },
+  PeerID: '',
+  GenerateToken: null,
+  ExchangeSecret: null,
+  PromotePending: null,
+  Establish: null,
 }
 
 /** What a dialer needs to reach the cluster that generated the token. */

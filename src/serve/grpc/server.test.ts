@@ -87,7 +87,11 @@ function setup(options: Partial<GrpcMethod> & { limits?: Partial<GrpcLimits>; op
       state.closed = true
     }
     const conn: Partial<Conn> = {
-      ...{ remote: { host: '192.0.2.1', port: 1 }, unsent: 0, end: close, destroy: close, deadline() {} },
+      remote: { host: '192.0.2.1', port: 1 },
+      unsent: 0,
+      end: close,
+      destroy: close,
+      deadline() {},
       pause: () => {
         state.paused = true
       },

@@ -57,7 +57,11 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const transfers = makeTransfers('gRPC', reportLimit, afterOn(host), limits.transfers)
   const owner: ConnectionOwner = {
-    ...{ host, limits, meters, observe, log },
+    host,
+    limits,
+    meters,
+    observe,
+    log,
     reportLimit,
     contain: containment(host, log),
     methodAt(path) {

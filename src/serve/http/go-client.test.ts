@@ -9,17 +9,48 @@ import { makeTestHttpApi } from '../../../test/support/http-api.ts'
 
 const body = (value: object) => ({ body: JSON.stringify(value) })
 const CHECK = {
-  ...{ Node: 'n', CheckID: 'c', Name: 'c', Status: 'passing', Notes: '', Output: '', ServiceID: '', ServiceName: '' },
-  ...{ ServiceTags: null, Type: '', ExposedPort: 0, CreateIndex: 0, ModifyIndex: 0 },
+  Node: 'n',
+  CheckID: 'c',
+  Name: 'c',
+  Status: 'passing',
+  Notes: '',
+  Output: '',
+  ServiceID: '',
+  ServiceName: '',
+  ServiceTags: null,
+  Type: '',
+  ExposedPort: 0,
+  CreateIndex: 0,
+  ModifyIndex: 0,
   Definition: {
-    ...{ Interval: '0s', Timeout: '0s', DeregisterCriticalServiceAfter: '0s', HTTP: '', Header: null, Method: '' },
-    ...{ Body: '', TLSServerName: '', TLSSkipVerify: false, TCP: '', TCPUseTLS: false, UDP: '', GRPC: '' },
-    ...{ OSService: '', GRPCUseTLS: false },
+    Interval: '0s',
+    Timeout: '0s',
+    DeregisterCriticalServiceAfter: '0s',
+    HTTP: '',
+    Header: null,
+    Method: '',
+    Body: '',
+    TLSServerName: '',
+    TLSSkipVerify: false,
+    TCP: '',
+    TCPUseTLS: false,
+    UDP: '',
+    GRPC: '',
+    OSService: '',
+    GRPCUseTLS: false,
   },
 }
 const SERVICE = {
-  ...{ Service: 'web', SamenessGroup: '', Near: '', IgnoreCheckIDs: null, OnlyPassing: false, Tags: null },
-  ...{ Failover: { NearestN: 0, Datacenters: null, Targets: null }, NodeMeta: null, ServiceMeta: null, Connect: false },
+  Service: 'web',
+  SamenessGroup: '',
+  Near: '',
+  IgnoreCheckIDs: null,
+  OnlyPassing: false,
+  Tags: null,
+  Failover: { NearestN: 0, Datacenters: null, Targets: null },
+  NodeMeta: null,
+  ServiceMeta: null,
+  Connect: false,
 }
 
 suite('requests from the Go client', () => {
@@ -125,7 +156,9 @@ suite('requests from the Go client', () => {
     }
     assert.equal((await api.request('PUT', '/v1/config', body(entry))).status, 200)
     const Service = {
-      ...{ Kind: 'connect-proxy', Service: 'web-proxy', Port: 1 },
+      Kind: 'connect-proxy',
+      Service: 'web-proxy',
+      Port: 1,
       Proxy: { DestinationServiceName: 'web', Config: { own: 1 } },
     }
     await api.request('PUT', '/v1/catalog/register', body({ Node: 'n', Address: '10.0.0.1', Service }))

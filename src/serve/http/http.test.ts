@@ -442,9 +442,18 @@ suite('errors', () => {
     }
     const Service = {
       ...INDEXES,
-      ...{ ID: 's', Service: 's', Address: '10.0.0.2', Port: 80, Kind: '', Tags: [], Meta: {}, Weights: null },
+      ID: 's',
+      Service: 's',
+      Address: '10.0.0.2',
+      Port: 80,
+      Kind: '',
+      Tags: [],
+      Meta: {},
+      Weights: null,
       TaggedAddresses: { wan: { Address: '192.0.2.2', Port: 8080 } },
-      ...{ Proxy: NO_PROXY, Connect: NO_CONNECT, EnableTagOverride: false },
+      Proxy: NO_PROXY,
+      Connect: NO_CONNECT,
+      EnableTagOverride: false,
     }
     const withRemoteDc = (translateWanAddrs: boolean) => {
       const api = makeTestHttpApi({ translateWanAddrs })

@@ -73,9 +73,21 @@ export function setExports(byPeer: Record<string, readonly string[]>): Command {
 /** @param PeerServerAddresses makes it the dialing side */
 export function peeringRow(Name: string, ID: string, PeerServerAddresses: string[] | null = null): Peering {
   return {
-    ...{ ID, Name, Partition: '', DeletedAt: null, Meta: null, State: PENDING, PeerID: '', PeerCAPems: null },
-    ...{ PeerServerName: '', PeerServerAddresses, StreamStatus: null, Remote: null, ManualServerAddresses: null },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    ID,
+    Name,
+    Partition: '',
+    DeletedAt: null,
+    Meta: null,
+    State: PENDING,
+    PeerID: '',
+    PeerCAPems: null,
+    PeerServerName: '',
+    PeerServerAddresses,
+    StreamStatus: null,
+    Remote: null,
+    ManualServerAddresses: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   }
 }
 

@@ -104,11 +104,15 @@ class Side {
     const { host, store, replica } = cluster
     this.disconnect()
     const stream = runStream({
-      ...{ host, remoteId, transport },
+      host,
+      remoteId,
+      transport,
       openExporter: (wake) => this.#checked(openExporter({ host, store, peering, datacenter, connect: true }, wake)),
       openImporter: (events) => openImporter({ host, store, replica, peering }, events),
       observer: {
-        ...{ received() {}, exported() {}, suspect() {} },
+        received() {},
+        exported() {},
+        suspect() {},
         outcome: (direction, id, error) => error !== undefined && this.#report(`${direction} of ${id}: ${error}`),
         ended: ({ cause, message }) => {
           if (cause !== 'lost' || !/^(closed|reset|heartbeat timeout)|restored|leadership/.test(message))

@@ -35,7 +35,9 @@ interface Settings {
 
 const horizon = struct<Horizon>({ index: int, time: int })
 const settings = struct<Settings>({
-  ...{ SavedAt: int, RulesIndex: int, Time: int },
+  SavedAt: int,
+  RulesIndex: int,
+  Time: int,
   Rules: filled(list(struct<Settings['Rules'][0]>({ Limits: retentionRule, Horizon: horizon })), () => []),
   Former: filled(list(struct<Settings['Former'][0]>({ Prefix: text, Horizon: horizon })), () => []),
   Gaps: filled(list(struct<Gap>({ afterIndex: int, beforeIndex: int, fromTime: int, untilTime: int })), () => []),
@@ -50,7 +52,10 @@ export function* historyBlocks({ retention, versions }: HistoryView, savedAt: nu
   const w = new Writer(2 * BLOCK_BYTES)
   w.int(SETTINGS)
   settings.write(w, {
-    ...{ SavedAt: savedAt, RulesIndex: retention.rulesIndex, Time: retention.time, Gaps: [...retention.gaps] },
+    SavedAt: savedAt,
+    RulesIndex: retention.rulesIndex,
+    Time: retention.time,
+    Gaps: [...retention.gaps],
     Rules: retention.rules.map(({ limits, horizon }) => ({ Limits: limits, Horizon: horizon })),
     Former: retention.former.map(({ prefix, horizon }) => ({ Prefix: textFromByteKey(prefix), Horizon: horizon })),
   })
@@ -92,7 +97,12 @@ export function loadHistoryBlock(history: History, block: Uint8Array): void {
 function loadSettings(history: History, { SavedAt, RulesIndex, Time, Rules, Former, Gaps }: Settings): void {
   if (Rules.length > RETENTION_RULES_MAX) throw new MsgpackError('too-large', 'too many retention rules', 0)
   const rules = Rules.map(({ Limits, Horizon }, list) => ({
-    ...{ limits: Limits, prefix: byteKey(Limits.Prefix), list, horizon: Horizon, records: 0, bytes: 0 },
+    limits: Limits,
+    prefix: byteKey(Limits.Prefix),
+    list,
+    horizon: Horizon,
+    records: 0,
+    bytes: 0,
   }))
   const former = Former.map(({ Prefix, Horizon }) => ({ prefix: byteKey(Prefix), horizon: Horizon }))
   history.loadRetention({ rules, rulesIndex: RulesIndex, time: Time, former, gaps: Gaps }, SavedAt)

@@ -10,20 +10,36 @@ import { SnapshotError, unknownName } from './snapshot.ts'
 
 /** Consul's record names by type byte (agent/structs/structs.go). */
 const NAMES: Readonly<Record<number, string>> = {
-  ...{
-    0: 'Register',
-    2: 'KVS',
-    3: 'Session',
-    4: 'ACL',
-    5: 'Tombstone',
-    6: 'CoordinateBatchUpdate',
-    7: 'PreparedQuery',
-  },
-  ...{ 9: 'Autopilot', 11: 'ACLBootstrap', 12: 'Intention', 13: 'ConnectCA', 14: 'ConnectCAProviderState' },
-  ...{ 15: 'ConnectCAConfig', 16: 'Index', 17: 'ACLToken', 19: 'ACLPolicy', 22: 'ConfigEntry', 23: 'ACLRole' },
-  ...{ 25: 'ACLBindingRule', 27: 'ACLAuthMethod', 29: 'ChunkingState', 30: 'FederationState', 31: 'SystemMetadata' },
-  ...{ 32: 'ServiceVirtualIP', 33: 'FreeVirtualIP', 34: 'KindServiceName', 35: 'Peering', 38: 'PeeringTrustBundle' },
-  ...{ 40: 'PeeringSecret', 42: 'Resource' },
+  0: 'Register',
+  2: 'KVS',
+  3: 'Session',
+  4: 'ACL',
+  5: 'Tombstone',
+  6: 'CoordinateBatchUpdate',
+  7: 'PreparedQuery',
+  9: 'Autopilot',
+  11: 'ACLBootstrap',
+  12: 'Intention',
+  13: 'ConnectCA',
+  14: 'ConnectCAProviderState',
+  15: 'ConnectCAConfig',
+  16: 'Index',
+  17: 'ACLToken',
+  19: 'ACLPolicy',
+  22: 'ConfigEntry',
+  23: 'ACLRole',
+  25: 'ACLBindingRule',
+  27: 'ACLAuthMethod',
+  29: 'ChunkingState',
+  30: 'FederationState',
+  31: 'SystemMetadata',
+  32: 'ServiceVirtualIP',
+  33: 'FreeVirtualIP',
+  34: 'KindServiceName',
+  35: 'Peering',
+  38: 'PeeringTrustBundle',
+  40: 'PeeringSecret',
+  42: 'Resource',
 }
 const KVS = 2
 const RECORD_BYTES_MAX = 256 << 20
@@ -84,8 +100,10 @@ export class StateCounter {
       [...tallies.values()].sort((a, b) => b.bytes - a.bytes || (a.name < b.name ? -1 : 1))
     const sum = (tallies: Map<string, Tally>) => [...tallies.values()].reduce((total, { bytes }) => total + bytes, 0)
     return {
-      ...{ records: sorted(this.#records), bytes: sum(this.#records) },
-      ...{ keys: sorted(this.#keys), keyBytes: sum(this.#keys) },
+      records: sorted(this.#records),
+      bytes: sum(this.#records),
+      keys: sorted(this.#keys),
+      keyBytes: sum(this.#keys),
     }
   }
 

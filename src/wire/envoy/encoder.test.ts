@@ -183,12 +183,18 @@ describe('the encoder', () => {
   test('normalize accepts the other spellings of proto3 JSON', () => {
     const unknown = { '@type': 'type.googleapis.com/example.Socket', someField: '1' }
     const json = {
-      ...{ '@type': TYPE_URLS.clusters, altStatName: null, lbPolicy: 2, perConnectionBufferLimitBytes: '1e3' },
-      ...{ outlierDetection: { consecutive5xx: '5' }, transport_socket: { typedConfig: unknown } },
+      '@type': TYPE_URLS.clusters,
+      altStatName: null,
+      lbPolicy: 2,
+      perConnectionBufferLimitBytes: '1e3',
+      outlierDetection: { consecutive5xx: '5' },
+      transport_socket: { typedConfig: unknown },
     }
     assert.deepEqual(normalize(CLUSTER, json), {
-      ...{ lb_policy: 'RING_HASH', per_connection_buffer_limit_bytes: 1000 },
-      ...{ outlier_detection: { consecutive_5xx: 5 }, transport_socket: { typed_config: unknown } },
+      lb_policy: 'RING_HASH',
+      per_connection_buffer_limit_bytes: 1000,
+      outlier_detection: { consecutive_5xx: 5 },
+      transport_socket: { typed_config: unknown },
     })
     assert.throws(() => normalize(CLUSTER, { lbPolicy: 1, lb_policy: 1 }), /set twice/)
     assert.throws(() => normalize(CLUSTER, { '@type': TYPE_URLS.listeners }), /"@type" must be/)
@@ -226,7 +232,9 @@ describe('resources', () => {
     const any = { type_url: TYPE_URLS.clusters, value: Buffer.from(encode(CLUSTER, cluster)).toString('base64') }
     assert.deepEqual(theirDecoding('envoy.service.discovery.v3.DeltaDiscoveryResponse', response), {
       resources: [{ name: 'api', version: resource.version, resource: any }],
-      ...{ type_url: TYPE_URLS.clusters, nonce: '01', removed_resources: ['a', 'b'] },
+      type_url: TYPE_URLS.clusters,
+      nonce: '01',
+      removed_resources: ['a', 'b'],
     })
   })
 
@@ -263,18 +271,30 @@ describe('requests', () => {
   const REQUEST = 'envoy.service.discovery.v3.DeltaDiscoveryRequest'
   const version = { major_number: 1, minor_number: 36 }
   const node = {
-    ...{ id: 'web', user_agent_name: 'envoy', user_agent_build_version: { version }, extensions: [{ name: 'a' }] },
+    id: 'web',
+    user_agent_name: 'envoy',
+    user_agent_build_version: { version },
+    extensions: [{ name: 'a' }],
     metadata: { fields: { node_name: { stringValue: 'pod' }, other: { stringValue: 'x' } } },
   }
   const bytes = theirEncoding(REQUEST, {
-    ...{ node, type_url: 'url', resource_names_subscribe: ['a', 'é'], resource_names_unsubscribe: ['b'] },
-    ...{ initial_resource_versions: { a: '1' }, response_nonce: '7', error_detail: { code: 13, message: 'bad' } },
+    node,
+    type_url: 'url',
+    resource_names_subscribe: ['a', 'é'],
+    resource_names_unsubscribe: ['b'],
+    initial_resource_versions: { a: '1' },
+    response_nonce: '7',
+    error_detail: { code: 13, message: 'bad' },
   })
 
   test('decodes a request and its node', () => {
     assert.deepEqual(decodeRequest(bytes), {
-      ...{ typeUrl: 'url', subscribe: ['a', 'é'], unsubscribe: ['b'] },
-      ...{ initialVersions: new Map([['a', '1']]), nonce: '7', error: 'bad' },
+      typeUrl: 'url',
+      subscribe: ['a', 'é'],
+      unsubscribe: ['b'],
+      initialVersions: new Map([['a', '1']]),
+      nonce: '7',
+      error: 'bad',
     })
     assert.deepEqual(decodeNode(bytes), { id: 'web', nodeName: 'pod', envoyVersion: '1.36.0' })
     assert.equal(decodeNode(theirEncoding(REQUEST, { node: { ...node, user_agent_name: 'gRPC' } }))?.envoyVersion, '')

@@ -15,7 +15,11 @@ const MESH_GATEWAY = { Mode: [1, ['', 'none', 'local', 'remote']] } as const
 const HEADERS: Numbers<HeaderModifiers> = { Add: 1, Set: 2, Remove: 3 }
 const REFERENCE: Numbers<ResourceReference> = { Kind: 1, Name: 2, SectionName: 3, EnterpriseMeta: 4 }
 const HEALTH_CHECK: Numbers<PassiveHealthCheck> = {
-  ...{ Interval: 1, MaxFailures: 2, EnforcingConsecutive5xx: 3, MaxEjectionPercent: 4, BaseEjectionTime: 5 },
+  Interval: 1,
+  MaxFailures: 2,
+  EnforcingConsecutive5xx: 3,
+  MaxEjectionPercent: 4,
+  BaseEjectionTime: 5,
 }
 const STATUS = {
   Conditions: [1, { Type: 1, Status: 2, Reason: 3, Message: 4, Resource: [5, REFERENCE], LastTransitionTime: 6 }],
@@ -40,7 +44,10 @@ const serviceResolver: Body<'service-resolver'> = {
   Failover: [
     4,
     {
-      ...{ Service: 1, ServiceSubset: 2, Namespace: 3, Datacenters: 4 },
+      Service: 1,
+      ServiceSubset: 2,
+      Namespace: 3,
+      Datacenters: 4,
       Targets: [5, { Service: 1, ServiceSubset: 2, Partition: 3, Namespace: 4, Datacenter: 5, Peer: 6 }],
       Policy: [6, { Mode: 1, Regions: 2 }],
       SamenessGroup: 7,
@@ -70,8 +77,13 @@ const GATEWAY_TLS = { Enabled: 1, SDS: [2, SDS], TLSMinVersion: 3, TLSMaxVersion
 const LIMITS = { MaxConnections: 1, MaxPendingRequests: 2, MaxConcurrentRequests: 3 }
 
 const INGRESS_SERVICE = {
-  ...{ Name: 1, Hosts: 2, Meta: 6, EnterpriseMeta: 7 },
-  ...{ MaxConnections: 8, MaxPendingRequests: 9, MaxConcurrentRequests: 10 },
+  Name: 1,
+  Hosts: 2,
+  Meta: 6,
+  EnterpriseMeta: 7,
+  MaxConnections: 8,
+  MaxPendingRequests: 9,
+  MaxConcurrentRequests: 10,
   TLS: [3, { SDS: [1, SDS] }],
   RequestHeaders: [4, HEADERS],
   ResponseHeaders: [5, HEADERS],
@@ -89,7 +101,10 @@ const ingressGateway: Body<'ingress-gateway'> = {
 const JWT: Numbers<JwtRequirement> = { Providers: [1, { Name: 1, VerifyClaims: [2, { Path: 1, Value: 2 }] }] }
 
 const HTTP_PERMISSION = {
-  ...{ PathExact: 1, PathPrefix: 2, PathRegex: 3, Methods: 5 },
+  PathExact: 1,
+  PathPrefix: 2,
+  PathRegex: 3,
+  Methods: 5,
   Header: [4, { Name: 1, Present: 2, Exact: 3, Prefix: 4, Suffix: 5, Regex: 6, Invert: 7 }],
 } as const
 
@@ -101,8 +116,15 @@ const serviceIntentions: Body<'service-intentions'> = {
       Action: [2, ACTIONS],
       Permissions: [3, { Action: [1, ACTIONS], HTTP: [2, HTTP_PERMISSION], JWT: [3, JWT] }],
       Type: [6, ['consul']],
-      ...{ Precedence: 4, LegacyID: 5, Description: 7, LegacyMeta: 8, LegacyCreateTime: 9, LegacyUpdateTime: 10 },
-      ...{ EnterpriseMeta: 11, Peer: 12, SamenessGroup: 13 },
+      Precedence: 4,
+      LegacyID: 5,
+      Description: 7,
+      LegacyMeta: 8,
+      LegacyCreateTime: 9,
+      LegacyUpdateTime: 10,
+      EnterpriseMeta: 11,
+      Peer: 12,
+      SamenessGroup: 13,
     },
   ],
   Meta: 2,
@@ -111,7 +133,12 @@ const serviceIntentions: Body<'service-intentions'> = {
 }
 
 const UPSTREAM: Numbers<UpstreamConfig> = {
-  ...{ Name: 1, EnterpriseMeta: 2, EnvoyListenerJSON: 3, EnvoyClusterJSON: 4, Protocol: 5, ConnectTimeoutMs: 6 },
+  Name: 1,
+  EnterpriseMeta: 2,
+  EnvoyListenerJSON: 3,
+  EnvoyClusterJSON: 4,
+  Protocol: 5,
+  ConnectTimeoutMs: 6,
   Limits: [7, LIMITS],
   PassiveHealthCheck: [8, HEALTH_CHECK],
   MeshGateway: [9, MESH_GATEWAY],
@@ -131,7 +158,10 @@ const serviceDefaults: Body<'service-defaults'> = {
   ExternalSNI: 6,
   UpstreamConfig: [7, { Overrides: [1, UPSTREAM], Defaults: [2, UPSTREAM] }],
   Destination: [8, { Addresses: 1, Port: 2 }],
-  ...{ MaxInboundConnections: 9, LocalConnectTimeoutMs: 10, LocalRequestTimeoutMs: 11, BalanceInboundConnections: 12 },
+  MaxInboundConnections: 9,
+  LocalConnectTimeoutMs: 10,
+  LocalRequestTimeoutMs: 11,
+  BalanceInboundConnections: 12,
   Meta: 13,
   EnvoyExtensions: [14, { Name: 1, Required: 2, Arguments: 3, ConsulVersion: 4, EnvoyVersion: 5 }],
   MutualTLSMode: [15, ['', 'strict', 'permissive']],
@@ -143,7 +173,9 @@ const apiGateway: Body<'api-gateway'> = {
   Listeners: [
     2,
     {
-      ...{ Name: 1, Hostname: 2, Port: 3 },
+      Name: 1,
+      Hostname: 2,
+      Port: 3,
       Protocol: [4, ['http', 'tcp']],
       TLS: [5, { Certificates: [1, REFERENCE], MinVersion: 2, MaxVersion: 3, CipherSuites: 4 }],
     },
@@ -200,7 +232,10 @@ const JWKS_CERTIFICATES = {
 } as const
 
 const REMOTE_JWKS = {
-  ...{ URI: 1, RequestTimeoutMs: 2, CacheDuration: 3, FetchAsynchronously: 4 },
+  URI: 1,
+  RequestTimeoutMs: 2,
+  CacheDuration: 3,
+  FetchAsynchronously: 4,
   RetryPolicy: [5, { NumRetries: 1, RetryPolicyBackOff: [2, { BaseInterval: 1, MaxInterval: 2 }] }],
   JWKSCluster: [6, { DiscoveryType: 1, TLSCertificates: [2, JWKS_CERTIFICATES], ConnectTimeout: 3 }],
 } as const

@@ -36,7 +36,8 @@ const NO_DEFINITION = decode(peerInstance, Buffer.from('1a00', 'hex')).Checks[0]
 
 const RESOURCES: PeerResource[] = [
   {
-    ...{ type: 'service', Name: 'web' },
+    type: 'service',
+    Name: 'web',
     Nodes: RECORDED.map((each) => ({
       ...each,
       Checks: each.Checks.map((check) => ({ ...check, Definition: NO_DEFINITION })),

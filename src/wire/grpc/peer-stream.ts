@@ -65,15 +65,20 @@ const envelope = message<Envelope>({
   request: optional(
     2,
     message<PeerRequest>({
-      ...{ PeerID: text(1), ResponseNonce: text(2), ResourceURL: text(3) },
+      PeerID: text(1),
+      ResponseNonce: text(2),
+      ResourceURL: text(3),
       Error: optional(5, message<PeerStatus>({ Code: int(1), Message: text(2) })),
     }),
   ),
   response: optional(
     3,
     message<PeerResponse>({
-      ...{ Nonce: text(1), ResourceURL: text(2), ResourceID: text(3) },
-      ...{ Resource: optional(4, any), Operation: uint(5) },
+      Nonce: text(1),
+      ResourceURL: text(2),
+      ResourceID: text(3),
+      Resource: optional(4, any),
+      Operation: uint(5),
     }),
   ),
   terminated: optional(4, empty),
@@ -194,7 +199,9 @@ function* decodeInstances(value: Uint8Array): Generator<number, CheckServiceNode
 }
 
 const statusDetails = message<PeerStatus & { Details: EncodedResource[] }>({
-  ...{ Code: int(1), Message: text(2), Details: messages(3, any) },
+  Code: int(1),
+  Message: text(2),
+  Details: messages(3, any),
 })
 const leaderAddress = message<{ Address: string }>({ Address: text(1) })
 

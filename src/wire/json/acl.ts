@@ -21,9 +21,13 @@ export const aclBootstrapJson = jsonOf(struct('aclBootstrapResponse', { ID: alwa
 export const aclExpandedTokenJson = jsonOf(
   struct('ACLTokenExpanded', {
     ...aclToken.fields,
-    ...{ ExpandedPolicies: always(list(aclPolicy)), ExpandedRoles: always(list(aclRole)) },
-    ...{ NamespaceDefaultPolicyIDs: always(list(string)), NamespaceDefaultRoleIDs: always(list(string)) },
-    ...{ AgentACLDefaultPolicy: alwaysString, AgentACLDownPolicy: alwaysString, ResolvedByAgent: alwaysString },
+    ExpandedPolicies: always(list(aclPolicy)),
+    ExpandedRoles: always(list(aclRole)),
+    NamespaceDefaultPolicyIDs: always(list(string)),
+    NamespaceDefaultRoleIDs: always(list(string)),
+    AgentACLDefaultPolicy: alwaysString,
+    AgentACLDownPolicy: alwaysString,
+    ResolvedByAgent: alwaysString,
   }),
 )
 export const aclTokenListedJson = jsonOf(aclTokenListed)
@@ -43,18 +47,16 @@ export const aclTemplateJson = jsonOf(
 )
 export const aclReplicationJson = jsonOf(
   struct('ACLReplicationStatus', {
-    ...{
-      Enabled: always(boolean),
-      Running: always(boolean),
-      SourceDatacenter: alwaysString,
-      ReplicationType: alwaysString,
-    },
-    ...{
-      ReplicatedIndex: always(integer),
-      ReplicatedRoleIndex: always(integer),
-      ReplicatedTokenIndex: always(integer),
-    },
-    ...{ LastSuccess: always(time), LastError: always(time), LastErrorMessage: alwaysString },
+    Enabled: always(boolean),
+    Running: always(boolean),
+    SourceDatacenter: alwaysString,
+    ReplicationType: alwaysString,
+    ReplicatedIndex: always(integer),
+    ReplicatedRoleIndex: always(integer),
+    ReplicatedTokenIndex: always(integer),
+    LastSuccess: always(time),
+    LastError: always(time),
+    LastErrorMessage: alwaysString,
   }),
 )
 export const aclPermissionJson = jsonOf(
@@ -67,21 +69,17 @@ export const aclPermissionJson = jsonOf(
 )
 export const aclExplainedJson = jsonOf(
   struct('AclExplained', {
-    ...{
-      Resource: alwaysString,
-      Segment: alwaysString,
-      Access: alwaysString,
-      Allow: always(boolean),
-      AccessorID: alwaysString,
-    },
+    Resource: alwaysString,
+    Segment: alwaysString,
+    Access: alwaysString,
+    Allow: always(boolean),
+    AccessorID: alwaysString,
     Reason: struct('AclReason', {
-      ...{
-        Kind: alwaysString,
-        ID: string,
-        Name: alwaysString,
-        Role: pointer(aclLink),
-        Rule: string,
-      },
+      Kind: alwaysString,
+      ID: string,
+      Name: alwaysString,
+      Role: pointer(aclLink),
+      Rule: string,
     }),
   }),
 )

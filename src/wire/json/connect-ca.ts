@@ -53,7 +53,10 @@ export function issuedCertJson(issued: IssuedCert): string {
   return object({
     SerialNumber: jsonText(SerialNumber),
     ...Object.fromEntries(nonEmpty),
-    ...{ ValidAfter: timeJson(ValidAfter), ValidBefore: timeJson(ValidBefore), CreateIndex, ModifyIndex },
+    ValidAfter: timeJson(ValidAfter),
+    ValidBefore: timeJson(ValidBefore),
+    CreateIndex,
+    ModifyIndex,
   })
 }
 

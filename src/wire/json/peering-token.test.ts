@@ -8,8 +8,12 @@ const text = fc.string({ unit: 'grapheme' })
 const texts = fc.option(fc.array(text, { minLength: 1 }))
 const record = <T>(fields: { [K in keyof T]: fc.Arbitrary<T[K]> }) => fc.record<T>(fields, { noNullPrototype: true })
 const token = record({
-  ...{ CA: texts, ManualServerAddresses: texts, ServerAddresses: texts },
-  ...{ ServerName: text, PeerID: text, EstablishmentSecret: text },
+  CA: texts,
+  ManualServerAddresses: texts,
+  ServerAddresses: texts,
+  ServerName: text,
+  PeerID: text,
+  EstablishmentSecret: text,
   Remote: record({ Partition: text, Datacenter: text, Locality: fc.option(record({ Region: text, Zone: text })) }),
 })
 

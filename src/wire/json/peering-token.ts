@@ -13,8 +13,13 @@ const remote = struct<Remote>(
 )
 const token = struct<Omit<PeeringToken, 'Remote'> & { Remote: Partial<Remote> }>(
   {
-    ...{ CA: texts, ManualServerAddresses: texts, ServerAddresses: texts },
-    ...{ ServerName: text, PeerID: text, EstablishmentSecret: text, Remote: remote },
+    CA: texts,
+    ManualServerAddresses: texts,
+    ServerAddresses: texts,
+    ServerName: text,
+    PeerID: text,
+    EstablishmentSecret: text,
+    Remote: remote,
   },
   { type: 'structs.PeeringToken', ignoreUnknown: true },
 )
@@ -33,8 +38,12 @@ export function decodePeeringToken(encoded: string): PeeringToken {
   if (!decoded.ok) throw new JsonError(decoded.problem)
   const { Remote, ...fields } = decodeJson(decoded.bytes, token) ?? {}
   return {
-    ...{ CA: null, ManualServerAddresses: null, ServerAddresses: null },
-    ...{ ServerName: '', PeerID: '', EstablishmentSecret: '' },
+    CA: null,
+    ManualServerAddresses: null,
+    ServerAddresses: null,
+    ServerName: '',
+    PeerID: '',
+    EstablishmentSecret: '',
     ...fields,
     Remote: {
       Partition: Remote?.Partition ?? '',

@@ -66,10 +66,7 @@ suite('the log state of data directory formats 1 and 2', () => {
     assert.deepEqual(decodeLogState(Buffer.from(FLOOR, 'hex')), {
       first: 5,
       last: 4,
-      hardState: {
-        ...{ term: 2 ** 40, votedTerm: 9, votedFor: '10.0.0.1:8300\udcff' },
-        floor: { index: 2 ** 41, term: 7 },
-      },
+      hardState: { term: 2 ** 40, votedTerm: 9, votedFor: '10.0.0.1:8300\udcff', floor: { index: 2 ** 41, term: 7 } },
     })
   })
 

@@ -45,7 +45,10 @@ function encodeRecord<T>(type: number, codec: Codec<T>, row: unknown): string {
 suite('peerings in the log', () => {
   test('recorded commands and records re-encode to the same bytes', () => {
     const codecs: Record<number, Codec<unknown>> = {
-      ...{ 35: peeringRecord, 38: trustBundleRecord, 40: peeringSecretsRecord, 42: resourceRecord },
+      35: peeringRecord,
+      38: trustBundleRecord,
+      40: peeringSecretsRecord,
+      42: resourceRecord,
     }
     for (const name of Object.keys(RECORDED)) {
       const bytes = recorded(name)

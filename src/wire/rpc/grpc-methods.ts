@@ -47,14 +47,20 @@ export const GRPC_METHODS: { readonly [M in GrpcMethod]: Shape<M> } = {
   'Peering.GenerateToken': {
     path: `${SERVICE}GenerateToken`,
     args: message<Request<'Peering.GenerateToken'>>({
-      ...{ PeerName: text(1), Partition: text(2), Meta: map(5, text(2)), ServerExternalAddresses: texts(6) },
+      PeerName: text(1),
+      Partition: text(2),
+      Meta: map(5, text(2)),
+      ServerExternalAddresses: texts(6),
     }),
     reply: message<Reply<'Peering.GenerateToken'>>({ PeeringToken: text(1), Warnings: texts(1000) }),
   },
   'Peering.Establish': {
     path: `${SERVICE}Establish`,
     args: message<Request<'Peering.Establish'>>({
-      ...{ PeerName: text(1), PeeringToken: text(2), Partition: text(3), Meta: map(4, text(2)) },
+      PeerName: text(1),
+      PeeringToken: text(2),
+      Partition: text(3),
+      Meta: map(4, text(2)),
     }),
     reply: message<Empty>({}),
   },

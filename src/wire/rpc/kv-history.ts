@@ -37,7 +37,9 @@ export const KV_HISTORY_CODECS = {
     args: struct<KeyAtRequest>({ ...KEY_READ, ...POINT, Recurse: bool, KeysOnly: bool, Separator: text }),
     reply: struct<IndexedPastEntries & Consistency>({
       ...QUERY_META,
-      ...{ Entries: list(dirEntry), Keys: list(text), Gone: historyGone },
+      Entries: list(dirEntry),
+      Keys: list(text),
+      Gone: historyGone,
     }),
   },
   'KVS.Changes': {
@@ -51,7 +53,12 @@ export const KV_HISTORY_CODECS = {
     }),
     reply: struct<IndexedKeyChanges & Consistency>({
       ...QUERY_META,
-      ...{ Changes: list(keyVersion), Through: int, ThroughKey: text, Checked: int, More: bool, Gone: historyGone },
+      Changes: list(keyVersion),
+      Through: int,
+      ThroughKey: text,
+      Checked: int,
+      More: bool,
+      Gone: historyGone,
     }),
   },
   'KVS.Restore': { args: keyRestoreRequest, reply: keyRestoreReply },

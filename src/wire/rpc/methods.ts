@@ -140,7 +140,9 @@ const configEntryList = extendedStruct<ConfigEntryListAllRequest>(
 )
 /** A request without `Legacy` comes from a datacenter that replicates legacy intentions (core/methods/mesh/intention.ts). */
 const intentionList = struct<IntentionListRequest>({
-  ...{ ...QUERY_OPTIONS, ...TO_DATACENTER, ...NODE_FILTER },
+  ...QUERY_OPTIONS,
+  ...TO_DATACENTER,
+  ...NODE_FILTER,
   Legacy: optional(bool),
 })
 const nodeSpecific = struct<NodeSpecificRequest>({

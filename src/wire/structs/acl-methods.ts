@@ -39,8 +39,11 @@ const roleBatch = struct<AclMethods['ACL.RoleResolve']['args']>({ ...READ_FIELDS
 const roles = struct<AclMethods['ACL.RoleResolve']['reply']>({ ...QUERY_META, Roles: list(aclRole) })
 const authorization = { Resource: text, Segment: text, Access: text }
 const casObjects = {
-  ...{ ACLToken: pointer<AclToken>(aclToken), Policy: pointer(aclPolicy), Role: pointer(aclRole) },
-  ...{ BindingRule: pointer(aclBindingRule), AuthMethod: pointer(aclAuthMethod) },
+  ACLToken: pointer<AclToken>(aclToken),
+  Policy: pointer(aclPolicy),
+  Role: pointer(aclRole),
+  BindingRule: pointer(aclBindingRule),
+  AuthMethod: pointer(aclAuthMethod),
 }
 
 export const ACL_METHOD_CODECS: Codecs = {
@@ -66,8 +69,13 @@ export const ACL_METHOD_CODECS: Codecs = {
   'ACL.TokenDelete': { args: struct({ ...WRITE_FIELDS, TokenID: text }), reply: text },
   'ACL.TokenList': {
     args: struct({
-      ...{ ...READ_FIELDS, IncludeLocal: bool, IncludeGlobal: bool },
-      ...{ Policy: text, Role: text, AuthMethod: text, ServiceName: text },
+      ...READ_FIELDS,
+      IncludeLocal: bool,
+      IncludeGlobal: bool,
+      Policy: text,
+      Role: text,
+      AuthMethod: text,
+      ServiceName: text,
     }),
     reply: struct({ ...QUERY_META, Tokens: list(tokenListed) }),
   },
@@ -119,8 +127,16 @@ export const ACL_METHOD_CODECS: Codecs = {
   },
   'ACL.CheckAndSet': {
     args: struct<AclCasRequest>({
-      ...{ ...WRITE_FIELDS, ...casObjects, Method: textOf<AclCasMethod>(), Index: int, Create: bool },
-      ...{ TokenID: text, PolicyID: text, RoleID: text, BindingRuleID: text, AuthMethodName: text },
+      ...WRITE_FIELDS,
+      ...casObjects,
+      Method: textOf<AclCasMethod>(),
+      Index: int,
+      Create: bool,
+      TokenID: text,
+      PolicyID: text,
+      RoleID: text,
+      BindingRuleID: text,
+      AuthMethodName: text,
     }),
     reply: struct<AclCasObjects>(casObjects),
   },
@@ -142,7 +158,10 @@ export const ACL_METHOD_CODECS: Codecs = {
     args: struct({
       ...WRITE_FIELDS,
       Auth: struct<AclOidcAuthUrlRequest['Auth']>({
-        ...{ AuthMethod: text, RedirectURI: text, ClientNonce: text, Meta: map(text) },
+        AuthMethod: text,
+        RedirectURI: text,
+        ClientNonce: text,
+        Meta: map(text),
       }),
     }),
     reply: text,
@@ -151,7 +170,11 @@ export const ACL_METHOD_CODECS: Codecs = {
     args: struct({
       ...WRITE_FIELDS,
       Auth: struct<AclOidcCallbackRequest['Auth']>({
-        ...{ AuthMethod: text, State: text, Code: text, ClientNonce: text, Meta: map(text) },
+        AuthMethod: text,
+        State: text,
+        Code: text,
+        ClientNonce: text,
+        Meta: map(text),
       }),
     }),
     reply: aclToken,
@@ -163,10 +186,16 @@ export const ACL_METHOD_CODECS: Codecs = {
   'ACL.ReplicationStatus': {
     args: struct(READ_FIELDS),
     reply: struct<AclReplicationStatus>({
-      ...{ Enabled: bool, Running: bool, SourceDatacenter: text },
+      Enabled: bool,
+      Running: bool,
+      SourceDatacenter: text,
       ReplicationType: textOf<AclReplicationStatus['ReplicationType']>(),
-      ...{ ReplicatedIndex: int, ReplicatedRoleIndex: int, ReplicatedTokenIndex: int },
-      ...{ LastSuccess: time, LastError: time, LastErrorMessage: text },
+      ReplicatedIndex: int,
+      ReplicatedRoleIndex: int,
+      ReplicatedTokenIndex: int,
+      LastSuccess: time,
+      LastError: time,
+      LastErrorMessage: text,
     }),
   },
 }

@@ -109,8 +109,16 @@ export const healthHistoryRequest = struct<HealthHistoryRequest>({
 })
 
 const TIMED_CHECK = {
-  ...{ Node: text, CheckID: text, Name: text, ServiceID: text, ServiceName: text, PeerName: text },
-  ...{ Status: text, Output: text, Time: int, Exact: bool },
+  Node: text,
+  CheckID: text,
+  Name: text,
+  ServiceID: text,
+  ServiceName: text,
+  PeerName: text,
+  Status: text,
+  Output: text,
+  Time: int,
+  Exact: bool,
 }
 
 export const indexedHealthHistory = struct<IndexedHealthHistory & Consistency>({

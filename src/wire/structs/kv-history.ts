@@ -33,31 +33,51 @@ export const retentionRule = struct<RetentionRule>(RULE)
 
 export const retentionStatus = struct<RetentionStatus>({
   ...RULE,
-  ...{ UsedVersions: int, UsedBytes: int, OldestIndex: int, OldestTime: int },
+  UsedVersions: int,
+  UsedBytes: int,
+  OldestIndex: int,
+  OldestTime: int,
 })
 
 export const keyVersion = struct<KeyVersion>({
   ...RAFT_INDEX,
-  ...{ LockIndex: int, Key: text, Flags: u64, Value: bytes, Session: text },
-  ...{ Deleted: bool, Time: int, AccessorID: text },
+  LockIndex: int,
+  Key: text,
+  Flags: u64,
+  Value: bytes,
+  Session: text,
+  Deleted: bool,
+  Time: int,
+  AccessorID: text,
 })
 
 export const historyGone = pointer(struct<HistoryGone>({ Reason: text, OldestIndex: int, OldestTime: int }))
 
 export const kvHistoryCommand = struct<KVHistoryCommand>({
   Op: textOf<KVHistoryCommand['Op']>(),
-  ...{ Rules: list(retentionRule), RulesIndex: int, LoadedIndex: int, Key: text, Recurse: bool },
+  Rules: list(retentionRule),
+  RulesIndex: int,
+  LoadedIndex: int,
+  Key: text,
+  Recurse: bool,
 })
 
 export const keyRestoreRequest = struct<KeyRestoreRequest>({
   ...WRITE_REQUEST,
   ...POINT,
-  ...{ Key: text, Recurse: bool, DryRun: bool },
+  Key: text,
+  Recurse: bool,
+  DryRun: bool,
   SkipExcluded: sparse(bool),
 })
 
 export const keyRestoreReply = struct<KeyRestoreReply>({
-  ...{ Index: int, Created: int, Updated: int, Deleted: int, Gone: historyGone, Conflict: text },
+  Index: int,
+  Created: int,
+  Updated: int,
+  Deleted: int,
+  Gone: historyGone,
+  Conflict: text,
   Changes: list(struct<RestoredKey>({ Key: text, Action: textOf<RestoredKey['Action']>() })),
   Skipped: sparse(list(text)),
 })

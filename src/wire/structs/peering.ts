@@ -55,9 +55,13 @@ export const peering = openMessage<Peering>({
   StreamStatus: optional(
     13,
     openMessage<StreamStatus>({
-      ...{ ImportedServices: texts(1), ExportedServices: texts(2) },
-      ...{ LastHeartbeat: optional(3, SPAN), LastReceive: optional(4, SPAN), LastSend: optional(5, SPAN) },
-      ...{ FailingSince: maybe(1000, SPAN), LastError: { ...text<string>(1001), zero: () => undefined } },
+      ImportedServices: texts(1),
+      ExportedServices: texts(2),
+      LastHeartbeat: optional(3, SPAN),
+      LastReceive: optional(4, SPAN),
+      LastSend: optional(5, SPAN),
+      FailingSince: maybe(1000, SPAN),
+      LastError: { ...text<string>(1001), zero: () => undefined },
     }),
   ),
   Remote: optional(17, remoteCluster),

@@ -24,7 +24,10 @@ export interface Consistency {
 }
 
 export const QUERY_META = {
-  ...{ Index: int, LastContact: int, KnownLeader: bool, ConsistencyLevel: text },
+  Index: int,
+  LastContact: int,
+  KnownLeader: bool,
+  ConsistencyLevel: text,
   ResultsFilteredByACLs: sparse(bool),
 }
 

@@ -36,13 +36,15 @@ export const serviceVirtualIp: Codec<ServiceVirtualIp> = {
 export const freeVirtualIp = openStruct<FreeVirtualIp>({ IP: bytes, IsCounter: bool })
 
 export const virtualIpRequest = struct<VirtualIpRequest>({
-  ...{ ...QUERY_OPTIONS, ...TO_DATACENTER },
+  ...QUERY_OPTIONS,
+  ...TO_DATACENTER,
   ServiceName: text,
   PeerName: sparse(text),
 })
 
 export const assignVirtualIpsRequest = struct<AssignVirtualIpsRequest>({
-  ...{ ...QUERY_OPTIONS, ...TO_DATACENTER },
+  ...QUERY_OPTIONS,
+  ...TO_DATACENTER,
   Service: text,
   ManualVIPs: list(text),
 })

@@ -201,7 +201,8 @@ suite('Envoy overrides', () => {
 
   test('a stored override cannot be changed without mesh:write', async () => {
     const entry = (Script: string) => ({
-      ...{ Kind: 'service-defaults', Name: 'scripted' },
+      Kind: 'service-defaults',
+      Name: 'scripted',
       EnvoyExtensions: [{ ...LUA, Arguments: { ...LUA.Arguments, Script } }],
     })
     await server.must('PUT', '/v1/config', entry('a'))
@@ -215,7 +216,9 @@ suite('Envoy overrides', () => {
       Config: { envoy_tracing_json: '[]' },
     })
     await server.must('PUT', '/v1/config', {
-      ...{ Kind: 'service-defaults', Name: 'merged', EnvoyExtensions: [LUA] },
+      Kind: 'service-defaults',
+      Name: 'merged',
+      EnvoyExtensions: [LUA],
       UpstreamConfig: { Defaults: { EnvoyClusterJSON: '[]' } },
     })
     const service = { Name: 'merged', Port: 1, Connect: { SidecarService: { Proxy: upstream({}) } } }
@@ -228,8 +231,11 @@ suite('Envoy overrides', () => {
 
   test('the settings that Nomad and Kubernetes register do not need mesh:write', async () => {
     const Config = {
-      ...{ bind_address: '0.0.0.0', envoy_stats_tags: ['nomad.job=web'], envoy_prometheus_bind_addr: '0.0.0.0:9102' },
-      ...{ envoy_telemetry_collector_bind_socket_dir: '/consul/connect-inject', envoy_local_cluster_json: '' },
+      bind_address: '0.0.0.0',
+      envoy_stats_tags: ['nomad.job=web'],
+      envoy_prometheus_bind_addr: '0.0.0.0:9102',
+      envoy_telemetry_collector_bind_socket_dir: '/consul/connect-inject',
+      envoy_local_cluster_json: '',
     }
     const owner = await tokenFor(server, OWNER)
     for (const [path, body] of registrations({ Config })) await server.must('PUT', path, body, owner)

@@ -165,7 +165,8 @@ suite('endpoint permissions', () => {
     }
     await manage('PUT', '/v1/catalog/register', { Node: NAME, Address: '127.0.0.1', Service: { Service: 'spare' } })
     await manage('PUT', '/v1/catalog/register', {
-      ...{ Node: NAME, Address: '127.0.0.1' },
+      Node: NAME,
+      Address: '127.0.0.1',
       Check: { Name: NAME, Status: 'passing', ServiceID: NAME },
     })
     for (const each of [service, { Name: 'other', Check: { TTL: '1h' } }]) {

@@ -20,10 +20,7 @@ suite('explaining an ACL decision', () => {
     const tokens = `initial_management = "${ROOT}" agent = "${ROOT}" default = "${ROOT}" agent_recovery = "${RECOVERY}"`
     const acl = `acl { enabled = true default_policy = "deny" tokens { ${tokens} } }`
     agent = await startAgentProcess(['-dev', '-node=x', '-log-level=err', `-hcl=${acl}`])
-    const body = JSON.stringify({
-      ...{ AccessorID: ACCESSOR, SecretID: SECRET },
-      ServiceIdentities: [{ ServiceName: 'web' }],
-    })
+    const body = JSON.stringify({ AccessorID: ACCESSOR, SecretID: SECRET, ServiceIdentities: [{ ServiceName: 'web' }] })
     assert.equal((await agent.http('PUT', '/v1/acl/token', body, { 'X-Consul-Token': ROOT })).status, 200)
   })
   after(() => agent?.kill())

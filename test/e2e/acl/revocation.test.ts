@@ -39,7 +39,11 @@ suite('revocation', { timeout: 240_000 }, () => {
     const [client, secondary] = await Promise.all([
       all.start({ ...common, name: 'client', lan: [server] }),
       all.start({
-        ...{ ...common, name: 'secondary', server: true, datacenter: 'dc2', wan: [server] },
+        ...common,
+        name: 'secondary',
+        server: true,
+        datacenter: 'dc2',
+        wan: [server],
         acl: { ...acl, tokens: { ...acl.tokens, master: '' } },
       }),
     ])

@@ -90,7 +90,8 @@ suite('responses for different tokens', () => {
       await manage('POST', '/v1/query', { Name, Service: { Service: Name } })
       await manage('PUT', `/v1/event/fire/${Name}`, '')
       await manage('PUT', '/v1/coordinate/update', {
-        ...{ Node: Name, Coord: { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 1e-5 } },
+        Node: Name,
+        Coord: { Vec: Array(8).fill(0), Error: 1, Adjustment: 0, Height: 1e-5 },
       })
     }
     await manage('POST', '/v1/query', { Name: 'shared', Service: { Service: 'shared' } })

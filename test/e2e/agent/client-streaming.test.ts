@@ -54,9 +54,17 @@ suite('service health through a client agent', { timeout: 120_000 }, () => {
 
   test("matches the server's response for every kind of query", async () => {
     const full = {
-      ...{ Node: 'Full', Address: '10.0.0.1', NodeMeta: { rack: '1' }, TaggedAddresses: { wan: '1.2.3.4' } },
+      Node: 'Full',
+      Address: '10.0.0.1',
+      NodeMeta: { rack: '1' },
+      TaggedAddresses: { wan: '1.2.3.4' },
       Service: {
-        ...{ ID: 'w1', Service: 'web', Tags: ['A', 'b'], Port: 80, Address: '10.1.0.1', Meta: { version: '2' } },
+        ID: 'w1',
+        Service: 'web',
+        Tags: ['A', 'b'],
+        Port: 80,
+        Address: '10.1.0.1',
+        Meta: { version: '2' },
         TaggedAddresses: { lan: { Address: '10.0.0.9', Port: 81 } },
         Weights: { Passing: 3, Warning: 2 },
       },

@@ -49,7 +49,9 @@ suite('service definitions through a client agent', { timeout: 300_000 }, () => 
     }
     const files = { ca_file: pems.ca, cert_file: pems.cert, key_file: pems.key }
     const config = {
-      ...{ node_name: name, bind_addr: '127.0.0.1', data_dir: join(folder, name) },
+      node_name: name,
+      bind_addr: '127.0.0.1',
+      data_dir: join(folder, name),
       ports: { http, dns, server: rpc, serf_lan: serfLan, serf_wan: -1 },
       acl: { enabled: true, default_policy: 'deny', tokens },
       tls: { internal_rpc: { ...files, verify_incoming: true, verify_outgoing: true } },

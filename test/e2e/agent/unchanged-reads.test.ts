@@ -31,7 +31,10 @@ test('an unchanged result is not encoded, decoded or compressed again', { timeou
   await server.ready
   const client = await startAgent({
     config: {
-      ...{ node_name: 'client', bind_addr: '127.0.0.1', data_dir: folder, start_join: [`127.0.0.1:${serfLan}`] },
+      node_name: 'client',
+      bind_addr: '127.0.0.1',
+      data_dir: folder,
+      start_join: [`127.0.0.1:${serfLan}`],
       ports: { http: 0, dns: -1, serf_lan: 0 },
     },
   })

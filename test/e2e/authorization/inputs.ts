@@ -84,7 +84,10 @@ export class Inputs {
 
   instance = (): NodeService =>
     aService({
-      ...{ ID: this.serviceId(), Service: this.service(), Port: 1, Meta: { k: this.content() } },
+      ID: this.serviceId(),
+      Service: this.service(),
+      Port: 1,
+      Meta: { k: this.content() },
       ...(this.chance(0.1) && {
         Kind: 'connect-proxy',
         Proxy: { ...NO_SERVICE.Proxy, DestinationServiceName: this.service() },
@@ -119,8 +122,12 @@ export class Inputs {
   intentionNames = () => ({ SourceName: this.service(), DestinationName: this.service() })
 
   intention = (): Intention => ({
-    ...{ ...NO_INTENTION, ...this.intentionNames(), SourceNS: 'default', DestinationNS: 'default' },
-    ...{ Action: this.pick(['allow', 'deny'] as const), Description: this.content() },
+    ...NO_INTENTION,
+    ...this.intentionNames(),
+    SourceNS: 'default',
+    DestinationNS: 'default',
+    Action: this.pick(['allow', 'deny'] as const),
+    Description: this.content(),
   })
 
   query = (): PreparedQuery => ({

@@ -50,7 +50,9 @@ suite('a token for node mine and service web', () => {
     for (const Node of ['mine', 'other']) {
       await call(MANAGEMENT, 'Catalog.Deregister', { Node })
       await call(MANAGEMENT, 'Catalog.Register', {
-        ...{ Node, Address, ID: Node === 'other' ? OTHER_ID : '' },
+        Node,
+        Address,
+        ID: Node === 'other' ? OTHER_ID : '',
         Service: aService({ ID: 'db1', Service: 'db' }),
         Check: aCheck({ CheckID: 'db-check', ServiceID: 'db1' }),
       })

@@ -31,10 +31,17 @@ suite('federated datacenters', { timeout: 240_000 }, () => {
 
   const start = (name: string, datacenter: string, options: Partial<SecuredAgentOptions>) =>
     all.start({
-      ...{ kind: 'ours', name, datacenter, server: true },
+      kind: 'ours',
+      name,
+      datacenter,
+      server: true,
       settings: {
-        ...{ primary_datacenter: 'dc1', retry_interval_wan: '200ms', gossip_wan: PATIENT_GOSSIP.gossip_wan },
-        ...{ raft_snapshot_threshold: 40, raft_snapshot_interval: '100ms', rpc: { enable_streaming: true } },
+        primary_datacenter: 'dc1',
+        retry_interval_wan: '200ms',
+        gossip_wan: PATIENT_GOSSIP.gossip_wan,
+        raft_snapshot_threshold: 40,
+        raft_snapshot_interval: '100ms',
+        rpc: { enable_streaming: true },
         performance: { raft_multiplier: 1, rpc_hold_timeout: '2s' },
       },
       acl: { enable_token_replication: true, tokens: { agent: MANAGEMENT, replication: MANAGEMENT } },

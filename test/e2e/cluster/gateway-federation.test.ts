@@ -38,7 +38,10 @@ suite('two datacenters federated through mesh gateways', { timeout: 120_000 }, (
     const files = writeAll(join(folder, datacenter), { ca: ca.cert, cert: pair.cert, key: pair.key })
     const agent = await startTestAgent({
       config: {
-        ...{ node_name: 's', datacenter, primary_datacenter: 'dc1', advertise_addr_wan: '127.0.0.2' },
+        node_name: 's',
+        datacenter,
+        primary_datacenter: 'dc1',
+        advertise_addr_wan: '127.0.0.2',
         connect: { enabled: true, enable_mesh_gateway_wan_federation: true },
         tls: { internal_rpc: { ca_file: files.ca, cert_file: files.cert, key_file: files.key } },
         // No server may be declared failed on a busy machine.

@@ -115,7 +115,9 @@ suite('operator RPCs', { timeout: 200_000 }, () => {
       })
       try {
         const stream = session.request({
-          ...{ ':method': 'POST', 'content-type': 'application/grpc', te: 'trailers' },
+          ':method': 'POST',
+          'content-type': 'application/grpc',
+          te: 'trailers',
           ':path': '/hashicorp.consul.internal.operator.OperatorService/TransferLeader',
         })
         stream.end(Buffer.concat([Buffer.of(0, 0, 0, 0, 38, 0x0a, 36), Buffer.from(target.id)]))

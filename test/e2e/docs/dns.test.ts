@@ -96,7 +96,9 @@ test('response codes, health, TTLs and truncation are as dns.md says', async (co
   const { catalog } = connect({ address: agent.http })
   const register = (Service: string, host: number, Status = 'passing') =>
     catalog.register({
-      ...{ Node: `n${host}`, Address: `10.0.0.${host}`, Service: { Service } },
+      Node: `n${host}`,
+      Address: `10.0.0.${host}`,
+      Service: { Service },
       Check: { Name: Service, ServiceID: Service, Status },
     })
   for (const host of [1, 2, 3, 4, 5]) await register('web', host)

@@ -27,7 +27,9 @@ suite('the reference and a running agent', () => {
     agent = await startTestAgent({ config: { node_name: 'a', telemetry, check: { name: 'alive', ttl: '1h' } } })
     consul = connect({ address: agent.http })
     await consul.catalog.register({
-      ...{ Node: 'n', Address: '10.0.0.1', Service: { ID: 'web-1', Service: 'web', Port: 80, Tags: ['v2'] } },
+      Node: 'n',
+      Address: '10.0.0.1',
+      Service: { ID: 'web-1', Service: 'web', Port: 80, Tags: ['v2'] },
       Check: { Name: 'web', ServiceID: 'web-1', Status: 'passing' },
     })
   })

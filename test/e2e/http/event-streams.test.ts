@@ -166,7 +166,10 @@ suite('event streams of all blocking endpoints', () => {
     await put('/v1/catalog/register', { ...node, Check: { CheckID: 'es-failing', Name: 'es', Status: 'warning' } })
     await put('/v1/kv/es/key', 'v')
     await put(`/v1/connect/intentions/${names.intention}`, {
-      ...{ ID: names.intention, SourceName: 'es-a', DestinationName: 'es-b', Action: 'deny' },
+      ID: names.intention,
+      SourceName: 'es-a',
+      DestinationName: 'es-b',
+      Action: 'deny',
     })
     await put('/v1/connect/intentions/exact?source=es-a&destination=es-service', { Action: 'deny' })
     await put('/v1/query', { Name: 'es', Service: { Service: 'es-service' } }, 'POST')

@@ -60,8 +60,10 @@ suite('a limit that is reached', () => {
         connect: { ca_config: { csr_max_per_second: 1 } },
         telemetry: { prometheus_retention_time: '1h' },
         limits: {
-          ...{ http_max_conns_per_client: 20, https_handshake_timeout: '1s' },
-          ...{ rpc_max_conns_per_client: 20, rpc_handshake_timeout: '1s' },
+          http_max_conns_per_client: 20,
+          https_handshake_timeout: '1s',
+          rpc_max_conns_per_client: 20,
+          rpc_handshake_timeout: '1s',
         },
       },
     })

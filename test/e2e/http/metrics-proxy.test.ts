@@ -68,7 +68,10 @@ function defineTests(command: string | undefined): void {
 
   test('forwards queries with the configured headers and without the token', async () => {
     const { status, body, headers } = await get('/api/v1/query?query=up%7Ba%3D%22%2F%22%7D&time=1', {
-      ...{ Authorization: 'Bearer of-the-user', Cookie: 'c=1', 'X-Org': 'theirs', Accept: 'a/b' },
+      Authorization: 'Bearer of-the-user',
+      Cookie: 'c=1',
+      'X-Org': 'theirs',
+      Accept: 'a/b',
     })
     assert.equal(status, 200)
     assert.equal(body, 'you asked for /api/v1/query?query=up%7Ba%3D%22%2F%22%7D&time=1')

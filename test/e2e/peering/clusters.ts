@@ -47,17 +47,21 @@ export function clusters() {
       const node_name = `${datacenter}-${++count}`
       const log: string[] = []
       const config = {
-        ...{ ...PATIENT_GOSSIP, datacenter, node_name, server, data_dir: join(folder, node_name), log_level: 'debug' },
-        ...{ bind_addr: '127.0.0.1', bootstrap: first === undefined },
+        ...PATIENT_GOSSIP,
+        datacenter,
+        node_name,
+        server,
+        data_dir: join(folder, node_name),
+        log_level: 'debug',
+        bind_addr: '127.0.0.1',
+        bootstrap: first === undefined,
         retry_join: first === undefined ? [] : [`127.0.0.1:${first.ports.serfLan}`],
         ports: {
-          ...{
-            http: ports.http,
-            dns: options.dns ? ports.dns : -1,
-            server: ports.server,
-            serf_lan: ports.serfLan,
-            serf_wan: -1,
-          },
+          http: ports.http,
+          dns: options.dns ? ports.dns : -1,
+          server: ports.server,
+          serf_lan: ports.serfLan,
+          serf_wan: -1,
           grpc_tls: server ? ports.grpcTls : -1,
         },
         performance: { raft_multiplier: 1, rpc_hold_timeout: '30s' },

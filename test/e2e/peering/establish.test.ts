@@ -64,7 +64,13 @@ suite('establishing a peering', () => {
   const stored = async (): Promise<Partial<Peering>[]> =>
     (await west.consul.peering.list()).map(
       ({ ID, Name, Meta, PeerID, PeerCAPems, PeerServerName, PeerServerAddresses }) => ({
-        ...{ ID, Name, Meta, PeerID, PeerCAPems, PeerServerName, PeerServerAddresses },
+        ID,
+        Name,
+        Meta,
+        PeerID,
+        PeerCAPems,
+        PeerServerName,
+        PeerServerAddresses,
       }),
     )
 

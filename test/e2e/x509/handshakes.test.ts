@@ -44,7 +44,10 @@ async function agentTls(ca: string, failed?: Parameters<typeof openTls>[1]): Pro
   const use = { options: { ...OWN, ca: [ca], minVersion: 'TLSv1.2', ciphers: [] }, verifyIncoming: true }
   const config = {
     tls: { internalRpc: { ...use, verifyOutgoing: true, verifyServerHostname: true }, https: use },
-    ...{ ports: { https: 0 }, datacenter: 'dc1', dns: { domain: 'consul.' }, autoConfig: { client: undefined } },
+    ports: { https: 0 },
+    datacenter: 'dc1',
+    dns: { domain: 'consul.' },
+    autoConfig: { client: undefined },
   }
   const tls = await openTls(config as unknown as Parameters<typeof openTls>[0], failed)
   await tls.updateAutoTls({ roots: [OWN.ca] })

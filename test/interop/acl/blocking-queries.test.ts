@@ -146,7 +146,10 @@ for (const kind of ['ours', '1.16.4'] as const) {
       const clients = await Promise.all(
         DOWN.map(({ policy }) =>
           cluster.start({
-            ...{ kind, name: policy, lan: [server], settings: { performance: { rpc_hold_timeout: '1s' } } },
+            kind,
+            name: policy,
+            lan: [server],
+            settings: { performance: { rpc_hold_timeout: '1s' } },
             acl: { down_policy: policy, token_ttl: '1s', policy_ttl: '1s' },
           }),
         ),

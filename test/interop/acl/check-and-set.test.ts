@@ -52,7 +52,11 @@ suite('conditional ACL writes', { timeout: 240_000 }, () => {
     const server = await all.start({ ...common, name: 'server', server: true })
     client = await all.start({ ...common, name: 'client', lan: [server] })
     secondary = await all.start({
-      ...{ ...common, name: 'secondary', server: true, datacenter: 'dc2', wan: [server] },
+      ...common,
+      name: 'secondary',
+      server: true,
+      datacenter: 'dc2',
+      wan: [server],
       acl: { enable_token_replication: true, tokens: { agent: MANAGEMENT, replication: MANAGEMENT, master: '' } },
     })
     consul = clientOf(client)

@@ -98,10 +98,15 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
   method('loose types', { Name: 'loose', Type: 'jwt', MaxTokenTTL: '5000h', Config: loose })
   method('a cluster', { Name: 'cluster', Type: 'kubernetes', Config: cluster })
   const good = {
-    ...{ Name: 'good', Type: 'jwt', DisplayName: 'Good', Description: 'd', MaxTokenTTL: '5m' },
+    Name: 'good',
+    Type: 'jwt',
+    DisplayName: 'Good',
+    Description: 'd',
+    MaxTokenTTL: '5m',
     Config: {
       JWTValidationPubKeys: [publicKeys.rsa, publicKeys.ec, publicKeys.ed],
-      ...{ BoundIssuer: 'me', BoundAudiences: ['consul', 'other'] },
+      BoundIssuer: 'me',
+      BoundAudiences: ['consul', 'other'],
       ClaimMappings: { name: 'name', num: 'num', '/deep/in': 'deep', flag: 'flag' },
       ListClaimMappings: { groups: 'groups', '/deep/list': 'list' },
     },
@@ -213,8 +218,16 @@ export async function loginCases(keys: Keys, publicKeys: Omit<Keys, 'certificate
 }
 
 const CLAIMS = {
-  ...{ iss: 'me', aud: 'consul', sub: 's', exp: LATER, iat: BEFORE },
-  ...{ name: 'Web', groups: ['a', 'b'], num: 42, flag: true, deep: { in: 'x', list: 'one' } },
+  iss: 'me',
+  aud: 'consul',
+  sub: 's',
+  exp: LATER,
+  iat: BEFORE,
+  name: 'Web',
+  groups: ['a', 'b'],
+  num: 42,
+  flag: true,
+  deep: { in: 'x', list: 'one' },
 }
 
 function encoded(value: object): string {

@@ -66,14 +66,12 @@ async function newKeys(): Promise<Keys> {
     rsa: pem(generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey),
     ed: pem(generateKeyPairSync('ed25519').privateKey),
     certificate: await makeCertificate({
-      ...{
-        subject: 'x',
-        serial: newSerial(),
-        publicKey: createPublicKey(key),
-        signer: { key },
-        use: 'authority',
-        ...times,
-      },
+      subject: 'x',
+      serial: newSerial(),
+      publicKey: createPublicKey(key),
+      signer: { key },
+      use: 'authority',
+      ...times,
     }),
   }
 }

@@ -177,7 +177,8 @@ function tokens(chance: Chance): Request[] {
       put('/v1/acl/token', {
         AccessorID: accessorOf(i),
         SecretID: secretOf(i),
-        ...{ Policies, Roles },
+        Policies,
+        Roles,
         ServiceIdentities: service === undefined ? undefined : [{ ServiceName: service }],
         NodeIdentities: node === undefined ? undefined : [{ NodeName: node, Datacenter: 'dc1' }],
       }),
@@ -208,12 +209,16 @@ function world(): Request[] {
     { Service: 'door', ID: 'door', Port: 6, Kind: 'terminating-gateway', Tags: ['t'], Meta: { m: 'v' } },
   ]
   const instances = services.flatMap((Service, i) =>
-    ['n-a', 'n-b'].slice(i % 2).map((Node) =>
-      put('/v1/catalog/register', {
-        ...{ Node, Address: `10.0.0.${Node.length}`, Service },
-        Check: { CheckID: `c-${Service.ID}`, Name: 'c', Status: 'passing', ServiceID: Service.ID },
-      }),
-    ),
+    ['n-a', 'n-b']
+      .slice(i % 2)
+      .map((Node) =>
+        put('/v1/catalog/register', {
+          Node,
+          Address: `10.0.0.${Node.length}`,
+          Service,
+          Check: { CheckID: `c-${Service.ID}`, Name: 'c', Status: 'passing', ServiceID: Service.ID },
+        }),
+      ),
   )
   const nodeCheck = { CheckID: 'c-node', Name: 'c', Status: 'warning' }
   const names = ['api', 'web', 'api-db']
@@ -403,7 +408,9 @@ class RequestGenerator {
       () => [put(`/v1/agent/service/deregister/${one(['none', 'api', own])}`)],
       () => [
         put('/v1/agent/check/register', {
-          ...{ Name: 'c', CheckID: one(['own-check', 'other', 'own-a-check']), TTL: '1h' },
+          Name: 'c',
+          CheckID: one(['own-check', 'other', 'own-a-check']),
+          TTL: '1h',
           ServiceID: this.#chance.is(0.5) ? one([...AGENT_SERVICES, 'none']) : undefined,
         }),
       ],
@@ -549,7 +556,8 @@ class RequestGenerator {
       ],
       [
         put('/v1/catalog/register', {
-          ...{ Node: 'n-a', SkipNodeUpdate: true },
+          Node: 'n-a',
+          SkipNodeUpdate: true,
           Check: { CheckID: 'c-new', Name: 'c', ServiceID: this.#one(['', ID, 'none']) },
         }),
       ],

@@ -35,7 +35,11 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
 
     const start = (kind: Kind, datacenter: string, wan: SecuredAgent[], acl: Record<string, unknown>) =>
       all.start({
-        ...{ kind, name: `s-${datacenter}`, datacenter, wan, server: true },
+        kind,
+        name: `s-${datacenter}`,
+        datacenter,
+        wan,
+        server: true,
         settings: { primary_datacenter: 'first' },
         acl: { token_ttl: '1s', policy_ttl: '1s', role_ttl: '1s', ...acl },
       })

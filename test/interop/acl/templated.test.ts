@@ -14,7 +14,9 @@ import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, PATIENT_GOSSIP, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const service = (Name: string, Datacenters?: string[]) => ({
-  ...{ TemplateName: 'builtin/service', TemplateVariables: { Name }, Datacenters },
+  TemplateName: 'builtin/service',
+  TemplateVariables: { Name },
+  Datacenters,
 })
 
 /** Whether the agent itself lets the token register the service. It decides without asking a server to. */
@@ -50,15 +52,23 @@ suite('templated policies', { timeout: 300_000 }, () => {
     const pair = await ca.issue({ names: ['dc1', 'dc2', 'dc3'].map((dc) => `server.${dc}.consul`) })
     const files = writeAll(all.folder, { ca: ca.cert, cert: pair.cert, key: pair.key })
     const internal_rpc = {
-      ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
-      ...{ verify_incoming: true, verify_outgoing: true, verify_server_hostname: true },
+      ca_file: files.ca,
+      cert_file: files.cert,
+      key_file: files.key,
+      verify_incoming: true,
+      verify_outgoing: true,
+      verify_server_hostname: true,
     }
     const settings = { ...PATIENT_GOSSIP, primary_datacenter: 'dc1', tls: { internal_rpc } }
     const common = { kind: 'ours', settings } as const
     server = await all.start({ ...common, name: 'server', server: true })
     const secondary = (datacenter: string, enable_token_replication: boolean) =>
       all.start({
-        ...{ ...common, name: datacenter, datacenter, server: true, wan: [server] },
+        ...common,
+        name: datacenter,
+        datacenter,
+        server: true,
+        wan: [server],
         acl: { enable_token_replication, tokens: { agent: MANAGEMENT, replication: MANAGEMENT } },
       })
     client = await all.start({ ...common, name: 'client', lan: [server] })
@@ -71,7 +81,8 @@ suite('templated policies', { timeout: 300_000 }, () => {
   test('of a token and its role apply on every agent, in their datacenters', async () => {
     const role = await client.must<AclRole>('PUT', '/v1/acl/role', { Name: 'db', TemplatedPolicies: [service('db')] })
     const token = await client.must<AclToken>('PUT', '/v1/acl/token', {
-      ...{ Roles: [{ ID: role.ID }], TemplatedPolicies: [service('web'), service('near', ['dc2'])] },
+      Roles: [{ ID: role.ID }],
+      TemplatedPolicies: [service('web'), service('near', ['dc2'])],
     })
     for (const each of [server, client, replica, remote]) {
       await all.until(`${each.name} knows the role`, () => mayRegister(each, 'db', token))

@@ -178,7 +178,8 @@ export const CASES: Record<string, Case> = {
   'no TLS': { check: { HTTP: 'https://AT/' }, serve: replyAndClose('HTTP/1.1 400 Bad Request\r\n\r\n') },
   'TLS where none is asked for': { ...http(echoes), tls: { key: PEM, cert: PEM } },
   'tcp: old TLS': {
-    ...{ check: { TCP: 'AT', TCPUseTLS: true, TLSSkipVerify: true }, serve: echoes },
+    check: { TCP: 'AT', TCPUseTLS: true, TLSSkipVerify: true },
+    serve: echoes,
     tls: { key: PEM, cert: PEM, ...OLD, maxVersion: 'TLSv1.1' },
   },
   'tcp: a port with a name': { check: { TCP: '127.0.0.86:tcpmux' }, serve: echoes },
@@ -218,7 +219,8 @@ export const CASES: Record<string, Case> = {
   'grpc: hangs up': { check: { GRPC: 'AT' }, serve: (socket) => socket.end() },
   'h2ping: answers': { check: { H2PING: 'AT', H2PingUseTLS: false }, serve: speaksHttp2 },
   'h2ping: answers over TLS': {
-    ...{ check: { H2PING: 'AT', TLSSkipVerify: true }, serve: speaksHttp2 },
+    check: { H2PING: 'AT', TLSSkipVerify: true },
+    serve: speaksHttp2,
     tls: { key: PEM, cert: PEM, ALPNProtocols: ['h2'] },
   },
   'udp: nobody': { check: { UDP: '127.0.0.86:1' }, serve: echoes },

@@ -171,7 +171,9 @@ suite('checks, compared with Consul', { skip }, () => {
     try {
       for (const ID of Object.keys(definitions)) {
         const pick = ({ Status, Output, Type }: Check) => ({
-          ...{ ID, Status, Type },
+          ID,
+          Status,
+          Type,
           Output: Output.replace(/(current time )\S+/, '$1T'),
         })
         // A check with a short timeout can give a different result on a busy machine, so wait for its next run.

@@ -54,7 +54,10 @@ for (const { servers, client } of TOPOLOGIES) {
     for (const [n, version] of versions.entries()) {
       const agent = await cluster.start({
         ...(version === 'previous' ? { kind: 'ours', command: previous } : { kind: version }),
-        ...{ name: `a${n}`, server: n < servers.length, expect: n === 0 ? 1 : 0, lan: agents.slice(0, 1) },
+        name: `a${n}`,
+        server: n < servers.length,
+        expect: n === 0 ? 1 : 0,
+        lan: agents.slice(0, 1),
       })
       agents.push(agent)
       await cluster.until(`a${n} has registered`, async () => {

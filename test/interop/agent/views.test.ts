@@ -45,7 +45,9 @@ for (const { kind, acls, viewed } of SETUPS) {
     const write = (path: string, body: unknown) => leader.must<{ ID: string }>('PUT', path, body)
     const register = (Node: string, Port: number) =>
       write('/v1/catalog/register', {
-        ...{ Node, Address: `10.0.0.${Node.charCodeAt(0)}`, NodeMeta: { rack: Node } },
+        Node,
+        Address: `10.0.0.${Node.charCodeAt(0)}`,
+        NodeMeta: { rack: Node },
         Service: { Service: 'web', Port, Tags: [Node], Meta: { version: '1' } },
         Checks: [
           { Node, CheckID: 'web', Name: 'web', ServiceID: 'web', Status: 'passing' },

@@ -77,7 +77,10 @@ suite('AWS auto-join', { timeout: 300_000, skip: NO_MOTO }, () => {
     async function run(cluster: string, taskDefinition: string, value: string) {
       type Task = { taskArn: string; attachments: { details: { name: string; value: string }[] }[] }
       const { tasks } = await moto.call<{ tasks: Task[] }>('ecs', 'run_task', {
-        ...{ cluster, taskDefinition, launchType: 'FARGATE', tags: [{ key: 'consul role', value }] },
+        cluster,
+        taskDefinition,
+        launchType: 'FARGATE',
+        tags: [{ key: 'consul role', value }],
         networkConfiguration: { awsvpcConfiguration: { subnets, securityGroups } },
       })
       const { taskArn, attachments } = tasks[0]!
@@ -143,7 +146,10 @@ suite('AWS auto-join', { timeout: 300_000, skip: NO_MOTO }, () => {
     await launch('server', { SubnetId: await newSubnet('127.87.70.0/24'), PrivateIpAddress: address })
     const server = await cluster.start({ kind: 'ours', name: 'server', server: true, expect: 1, address })
     const client = await cluster.start({
-      ...{ kind: 'ours', name: 'client', address: '127.87.70.11', serfLanPort: server.ports.serfLan },
+      kind: 'ours',
+      name: 'client',
+      address: '127.87.70.11',
+      serfLanPort: server.ports.serfLan,
       settings: {
         retry_join: ['provider=aws tag_key="consul role" tag_value=server'],
         retry_interval: '200ms',

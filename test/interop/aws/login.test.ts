@@ -64,8 +64,12 @@ for (const kind of ['ours', '1.16.4'] as const) {
       const files = writeAll(cluster.folder, { ca: authority.cert, cert, key })
       const settings = {
         ...PATIENT_GOSSIP,
-        ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
-        ...{ verify_incoming_rpc: true, verify_outgoing: true, verify_server_hostname: true },
+        ca_file: files.ca,
+        cert_file: files.cert,
+        key_file: files.key,
+        verify_incoming_rpc: true,
+        verify_outgoing: true,
+        verify_server_hostname: true,
       }
       const env = awsEnvironment(aws.url)
       server = await cluster.start({ kind, name: 'server', server: true, grpc: true, settings, env })
@@ -77,8 +81,11 @@ for (const kind of ['ours', '1.16.4'] as const) {
         'details',
         aws.url,
         {
-          ...{ BoundIAMPrincipalARNs: ['arn:aws:iam::111111111111:*'], ServerIDHeaderValue: SERVER_ID },
-          ...{ EnableIAMEntityDetails: true, IAMEntityTags: ['service-name', 'team'], MaxRetries: 1 },
+          BoundIAMPrincipalARNs: ['arn:aws:iam::111111111111:*'],
+          ServerIDHeaderValue: SERVER_ID,
+          EnableIAMEntityDetails: true,
+          IAMEntityTags: ['service-name', 'team'],
+          MaxRetries: 1,
         },
         ['{entity_tags.service-name}', 'entity_tags.team == "R&D"'],
         ['{entity_name}', 'entity_path == "/people/" and entity_tags.team == ""'],
@@ -158,7 +165,9 @@ for (const kind of ['ours', '1.16.4'] as const) {
       const moto = await startMoto()
       t.after(moto.stop)
       const { Role } = await moto.call<{ Role: { Arn: string } }>('iam', 'create_role', {
-        ...{ RoleName: 'api', Path: '/apps/', AssumeRolePolicyDocument: '{}' },
+        RoleName: 'api',
+        Path: '/apps/',
+        AssumeRolePolicyDocument: '{}',
         Tags: [{ Key: 'team', Value: 'red' }],
       })
       type Session = { Credentials: Record<'AccessKeyId' | 'SecretAccessKey' | 'SessionToken', string> }

@@ -35,7 +35,9 @@ async function setup(t: TestContext, url: string) {
   return {
     start: (options: Omit<SecuredAgentOptions, 'kind'>, hasCertificate = true) =>
       cluster.start({
-        ...{ kind: 'ours', env, ...options },
+        kind: 'ours',
+        env,
+        ...options,
         settings: {
           primary_datacenter: 'dc1',
           ...PATIENT_GOSSIP,

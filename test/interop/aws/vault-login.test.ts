@@ -38,8 +38,13 @@ suite("Vault's AWS auth method", { timeout: 300_000, skip: NO_MOTO || NO_VAULT }
     await vault.api('PUT', 'sys/policies/acl/ca', { policy: `path "*" { ${all} }` })
     await vault.api('POST', 'sys/auth/aws', { type: 'aws' })
     await vault.api('POST', 'auth/aws/config/client', {
-      ...{ access_key: own.accessKeyId, secret_key: own.secretAccessKey, iam_server_id_header_value: SERVER_ID },
-      ...{ endpoint: moto.url, iam_endpoint: moto.url, sts_endpoint: moto.url, sts_region: MOTO_REGION },
+      access_key: own.accessKeyId,
+      secret_key: own.secretAccessKey,
+      iam_server_id_header_value: SERVER_ID,
+      endpoint: moto.url,
+      iam_endpoint: moto.url,
+      sts_endpoint: moto.url,
+      sts_region: MOTO_REGION,
     })
     await vault.api('POST', 'auth/aws/role/ca', {
       auth_type: 'iam',
@@ -58,11 +63,11 @@ suite("Vault's AWS auth method", { timeout: 300_000, skip: NO_MOTO || NO_VAULT }
     const server = makeCaServer()
     await server.start({ dirs, env: env ?? awsEnvironment(moto.url) })
     await server.configure({
-      ...{ Address: vault.address, RootPKIPath: `root-${++serial}`, IntermediatePKIPath: `intermediate-${serial}` },
-      ...{
-        CSRMaxPerSecond: 0,
-        AuthMethod: { Type: 'aws', Params: { role: 'ca', header_value: SERVER_ID, ...params } },
-      },
+      Address: vault.address,
+      RootPKIPath: `root-${++serial}`,
+      IntermediatePKIPath: `intermediate-${serial}`,
+      CSRMaxPerSecond: 0,
+      AuthMethod: { Type: 'aws', Params: { role: 'ca', header_value: SERVER_ID, ...params } },
     })
     assert.ok(chainsTo(await server.leaf(), server.activeRoot().RootCert))
     const login = server.requests.find(({ url }) => url.endsWith('/auth/aws/login'))!

@@ -28,7 +28,8 @@ suite('backups of the servers', { skip: NO_MINIO }, () => {
   let block: object | undefined
 
   const settings = () => ({
-    ...{ ...tls, telemetry: { prometheus_retention_time: '1h', disable_hostname: true } },
+    ...tls,
+    telemetry: { prometheus_retention_time: '1h', disable_hostname: true },
     ...(block && { proconsul: { snapshot_agent: { token: SERVICE_TOKEN, ...block } } }),
   })
   /** The configuration file of each server. */

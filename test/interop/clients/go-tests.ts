@@ -60,7 +60,9 @@ export async function goTests(module: string): Promise<GoTests> {
       const names = stdout.split('\n').filter((line) => line.startsWith('Test'))
       const options = [`-test.run=${pattern}`, `-test.parallel=${parallel}`, `-test.timeout=${timeoutMs}ms`]
       const child = spawn('go', ['tool', 'test2json', binary, '-test.v=test2json', ...options], {
-        ...{ cwd: source, env, stdio: ['ignore', 'pipe', 'ignore'] },
+        cwd: source,
+        env,
+        stdio: ['ignore', 'pipe', 'ignore'],
       })
       return read(createInterface({ input: child.stdout! }), names)
     },

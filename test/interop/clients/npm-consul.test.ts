@@ -105,7 +105,10 @@ const AGENT: Scenario = async (consul, step) => {
   await step(
     'register with checks',
     service.register({
-      ...{ name: 'npm-web', id: 'npm-web-2', address: '10.0.0.2', port: 81 },
+      name: 'npm-web',
+      id: 'npm-web-2',
+      address: '10.0.0.2',
+      port: 81,
       checks: [{ name: 'beat', ttl: '1h', timeout: '', notes: 'says so' }],
     }),
   )

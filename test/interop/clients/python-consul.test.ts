@@ -21,7 +21,9 @@ const skip = modules === undefined && needs('python-consul')
 
 async function steps(agent: AgentProcess): Promise<Step[]> {
   const { code, stdout, stderr } = await runCommand(['-W', 'ignore', SCENARIO, String(agent.ports.http)], {
-    ...{ command: PYTHON, env: { PYTHONPATH: modules!, PYTHONDONTWRITEBYTECODE: '1' }, timeoutMs: TIMEOUT_MS },
+    command: PYTHON,
+    env: { PYTHONPATH: modules!, PYTHONDONTWRITEBYTECODE: '1' },
+    timeoutMs: TIMEOUT_MS,
   })
   assert.equal(code, 0, `${stdout}\n${stderr}`)
   const mask = makeMasker(agent)

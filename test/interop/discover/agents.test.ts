@@ -39,8 +39,13 @@ suite('cloud auto-join', { timeout: 300_000 }, () => {
 
   async function start(name: string, settings: object, env: Record<string, string> = {}): Promise<AgentProcess> {
     const file = write(`${name}.json`, {
-      ...{ node_name: name, data_dir: join(folder, name), bind_addr: `127.87.60.${agents.length + 1}` },
-      ...{ log_level: 'trace', retry_interval: '200ms', retry_interval_wan: '200ms', primary_datacenter: 'dc1' },
+      node_name: name,
+      data_dir: join(folder, name),
+      bind_addr: `127.87.60.${agents.length + 1}`,
+      log_level: 'trace',
+      retry_interval: '200ms',
+      retry_interval_wan: '200ms',
+      primary_datacenter: 'dc1',
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
       tls: { internal_rpc: { ca_file: join(folder, 'ca.pem'), verify_outgoing: true, verify_server_hostname: true } },
       ...PATIENT_GOSSIP,
@@ -58,7 +63,10 @@ suite('cloud auto-join', { timeout: 300_000 }, () => {
     const files = writeAll(join(folder, `${datacenter}-tls`), { cert, key })
     const own = { ca_file: join(folder, 'ca.pem'), cert_file: files.cert, key_file: files.key }
     return start(`server-${datacenter}`, {
-      ...{ datacenter, server: true, bootstrap: true, performance: { raft_multiplier: 1 } },
+      datacenter,
+      server: true,
+      bootstrap: true,
+      performance: { raft_multiplier: 1 },
       tls: { internal_rpc: { ...own, verify_incoming: true, verify_outgoing: true, verify_server_hostname: true } },
       ...settings,
     })

@@ -159,7 +159,9 @@ for (const kind of ['ours', '1.16.4'] as const) {
           envoy_telemetry_collector_bind_socket_dir: mesh.folder,
         }
         const { envoy } = await mesh.service(`metrics-${version}`, {
-          ...{ version, proxy: { Config }, env: { HOST_IP: '127.0.0.1' } },
+          version,
+          proxy: { Config },
+          env: { HOST_IP: '127.0.0.1' },
           args: [
             ...Object.entries(files).map(([name, path]) => `-prometheus-${name}-file=${path}`),
             ...[

@@ -68,7 +68,8 @@ describe('extensions', { skip: NO_ENVOY }, () => {
       const authz = await mesh.app('authz')
       authz.onRequest = ({ path, headers }) => (path === '/check/' || headers['x-key'] === 'secret' ? 200 : 401)
       const HttpService = {
-        ...{ Target: { URI: `127.0.0.1:${authz.port}`, Timeout: '30s' }, PathPrefix: '/check' },
+        Target: { URI: `127.0.0.1:${authz.port}`, Timeout: '30s' },
+        PathPrefix: '/check',
         AuthorizationRequest: { AllowedHeaders: [{ Exact: 'x-key' }] },
       }
       const Filename = join(mesh.folder, 'plugin.wasm')
@@ -101,7 +102,9 @@ describe('extensions', { skip: NO_ENVOY }, () => {
   test("outbound Lua and overrides apply, and a failing required extension keeps the proxy's configuration", async () => {
     const patch = (ResourceType: string, Path: string, Value: unknown) => ({
       ResourceFilter: { ResourceType, TrafficDirection: 'outbound', Services: [{ Name: 'newest' }] },
-      ...{ Op: 'add', Path, Value },
+      Op: 'add',
+      Path,
+      Value,
     })
     const Patches = [
       patch('route', '/request_headers_to_remove', ['x-internal']),
@@ -146,7 +149,8 @@ describe('extensions', { skip: NO_ENVOY }, () => {
         defaults('function', { Name: 'builtin/aws/lambda', Arguments: { ARN, PayloadPassthrough: true } }),
         { Kind: 'terminating-gateway', Name: 'gateway', Services: [{ Name: 'function' }] },
         {
-          ...{ Kind: 'service-intentions', Name: 'function' },
+          Kind: 'service-intentions',
+          Name: 'function',
           Sources: [
             { Name: long('name.'), Permissions },
             { Name: 'n'.repeat(56), Action: 'allow' },

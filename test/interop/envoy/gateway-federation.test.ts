@@ -39,7 +39,9 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       gateway1 = await mesh.gateway('mesh', { args: ['-expose-servers'] })
       await gateway1.envoy.listening(gateway1.port)
       const dc2 = await mesh.addDatacenter('dc2', {
-        ...{ serverKind: secondaryKind, clientKind: secondaryKind, joinWan: false },
+        serverKind: secondaryKind,
+        clientKind: secondaryKind,
+        joinWan: false,
         serverSettings: { ...FEDERATED, primary_gateways: [`127.0.0.1:${gateway1.port}`] },
       })
       gateway2 = await mesh.gateway('mesh', { agent: dc2.client, args: ['-expose-servers'] })

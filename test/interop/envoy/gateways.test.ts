@@ -54,7 +54,8 @@ describe('gateways', { skip: NO_ENVOY }, () => {
     }
     ;[mesh, sds] = await Promise.all([startMesh(), startSdsServer(external)])
     await mesh.config(protocol(LONG_NAME, 'http'), protocol('web', 'http'), protocol('api', 'http'), {
-      ...{ Kind: 'proxy-defaults', Name: 'global' },
+      Kind: 'proxy-defaults',
+      Name: 'global',
       Config: { envoy_extra_static_clusters_json: sds.clusterJson },
     })
     await mesh.allow('ingress-gateway', '*')
@@ -126,7 +127,9 @@ describe('gateways', { skip: NO_ENVOY }, () => {
     test("serves certificates from the user's SDS server, selected by SNI", async () => {
       const Port = await freePort()
       await write({
-        ...{ Port, Protocol: 'http', TLS: { SDS: { ClusterName: 'sds', CertResource: 'listener-certificate' } } },
+        Port,
+        Protocol: 'http',
+        TLS: { SDS: { ClusterName: 'sds', CertResource: 'listener-certificate' } },
         Services: [
           { Name: 'web', Hosts: ['web.sds.test'] },
           {

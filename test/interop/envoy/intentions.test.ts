@@ -177,11 +177,17 @@ describe('intentions', { skip: NO_ENVOY }, () => {
       const names = { local: `local-${version}`, remote: `remote-${version}` }
       await mesh.config(
         {
-          ...{ Kind: 'jwt-provider', Name: names.local, Issuer: 'local', Audiences: ['api'] },
-          ...{ JSONWebKeySet: { Local: { JWKS: btoa(local.jwks) } }, Forwarding: { HeaderName: 'x-claims' } },
+          Kind: 'jwt-provider',
+          Name: names.local,
+          Issuer: 'local',
+          Audiences: ['api'],
+          JSONWebKeySet: { Local: { JWKS: btoa(local.jwks) } },
+          Forwarding: { HeaderName: 'x-claims' },
         },
         {
-          ...{ Kind: 'jwt-provider', Name: names.remote, Locations: [{ QueryParam: { Name: 'token' } }] },
+          Kind: 'jwt-provider',
+          Name: names.remote,
+          Locations: [{ QueryParam: { Name: 'token' } }],
           JSONWebKeySet: { Remote: { URI, JWKSCluster } },
         },
       )

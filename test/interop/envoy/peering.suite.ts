@@ -39,7 +39,8 @@ const imported = (DestinationName: string, Mode: string) => ({
 const intentions = (Name: string, ...Sources: object[]) => ({ Kind: 'service-intentions', Name, Sources })
 const fromWest = (Name: string, Action = 'allow') => ({ Name, Peer: 'west', Action })
 const exportsOf = (names: string[]) => ({
-  ...{ Kind: 'exported-services', Name: 'default' },
+  Kind: 'exported-services',
+  Name: 'default',
   Services: names.map((Name) => ({ Name, Consumers: [{ Peer: 'west' }] })),
 })
 

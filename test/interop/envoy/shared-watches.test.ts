@@ -13,7 +13,8 @@ describe('shared watches', { skip: NO_ENVOY }, () => {
 
   const addInstance = (name: string, Port: number) =>
     mesh.client.must('PUT', '/v1/catalog/register', {
-      ...{ Node: 'elsewhere', Address: '127.0.0.1' },
+      Node: 'elsewhere',
+      Address: '127.0.0.1',
       Service: {
         ID: `${name}-${Port}`,
         Service: `${name}-proxy`,

@@ -91,7 +91,8 @@ describe('sidecars', { skip: NO_ENVOY }, () => {
     assert.deepEqual([(await http(port, request)).status, failures], [200, -1])
 
     const LoadBalancer = {
-      ...{ Policy: 'ring_hash', RingHashConfig: { MinimumRingSize: 64 } },
+      Policy: 'ring_hash',
+      RingHashConfig: { MinimumRingSize: 64 },
       HashPolicies: [{ Field: 'cookie', FieldValue: 'sticky', CookieConfig: { Session: true } }],
     }
     await mesh.config(resolver({ Subsets, LoadBalancer }))
@@ -160,7 +161,10 @@ describe('sidecars', { skip: NO_ENVOY }, () => {
   test('overrides, tracing and a Unix socket', async () => {
     const type = (name: string) => ({ '@type': `type.googleapis.com/envoy.${name}` })
     const cluster = {
-      ...{ ...type('config.cluster.v3.Cluster'), name: 'own-db', type: 'EDS', connect_timeout: '1s' },
+      ...type('config.cluster.v3.Cluster'),
+      name: 'own-db',
+      type: 'EDS',
+      connect_timeout: '1s',
       eds_cluster_config: { eds_config: { ads: {}, resource_api_version: 'V3' } },
     }
     const tracing = {
@@ -175,14 +179,20 @@ describe('sidecars', { skip: NO_ENVOY }, () => {
       cluster: 'local_app',
     }
     const listener = {
-      ...{ ...type('config.listener.v3.Listener'), name: 'own' },
+      ...type('config.listener.v3.Listener'),
+      name: 'own',
       address: { socket_address: { address: '127.0.0.1', port_value: publicPort } },
       filter_chains: [{ filters: [{ name: 'envoy.filters.network.tcp_proxy', typed_config }] }],
     }
     await mesh.client.must('PUT', '/v1/agent/service/register', {
-      ...{ Kind: 'connect-proxy', ID: other.proxyId, Name: 'web-sidecar-proxy', Port: publicPort },
+      Kind: 'connect-proxy',
+      ID: other.proxyId,
+      Name: 'web-sidecar-proxy',
+      Port: publicPort,
       Proxy: {
-        ...{ DestinationServiceName: 'web', DestinationServiceID: other.id, LocalServicePort: other.app.port },
+        DestinationServiceName: 'web',
+        DestinationServiceID: other.id,
+        LocalServicePort: other.app.port,
         Config: {
           envoy_public_listener_json: JSON.stringify(listener),
           envoy_listener_tracing_json: JSON.stringify(tracing),

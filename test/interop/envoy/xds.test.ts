@@ -52,9 +52,12 @@ describe('the xDS stream', { skip: NO_ENVOY }, () => {
     const otherPort = await freePort()
     const register = (Config: object) =>
       mesh.client.must('PUT', '/v1/agent/service/register', {
-        ...{ Kind: 'connect-proxy', Name: shop.proxyId, Port: shop.port },
+        Kind: 'connect-proxy',
+        Name: shop.proxyId,
+        Port: shop.port,
         Proxy: {
-          ...{ DestinationServiceName: 'shop', LocalServicePort: shop.app.port },
+          DestinationServiceName: 'shop',
+          LocalServicePort: shop.app.port,
           Upstreams: [
             { DestinationName: 'api', LocalBindPort: shop.upstream('api'), Config },
             { DestinationName: 'other', LocalBindPort: otherPort },

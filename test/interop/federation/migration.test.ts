@@ -25,8 +25,13 @@ suite('migrating a federation server by server', { skip, timeout: 200_000 }, () 
       const all = secured()
       const start = (kind: Kind, datacenter: string, lan: SecuredAgent[], wan: SecuredAgent[]) =>
         all.start({
-          ...{ kind, name: `${kind === 'ours' ? 'new' : 'old'}-${datacenter}`, datacenter, lan, wan, server: true },
-          ...{ expect: lan.length === 0 ? 1 : 0 },
+          kind,
+          name: `${kind === 'ours' ? 'new' : 'old'}-${datacenter}`,
+          datacenter,
+          lan,
+          wan,
+          server: true,
+          expect: lan.length === 0 ? 1 : 0,
           settings: { primary_datacenter: 'first', connect: { enabled: true } },
           acl: { enable_token_replication: true, tokens: { agent: MANAGEMENT, replication: MANAGEMENT } },
         })

@@ -52,13 +52,24 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const { cert, key } = await ca.issue(serverNames(datacenter))
       const files = writeAll(join(all.folder, 'papers', datacenter), { ca: ca.cert, cert, key })
       const agent = await all.start({
-        ...{ kind, name: `s-${datacenter}`, datacenter, wan, server: true },
+        kind,
+        name: `s-${datacenter}`,
+        datacenter,
+        wan,
+        server: true,
         settings: {
-          ...{ primary_datacenter: 'first', connect: { enabled: true }, ...VERIFY },
-          ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
+          primary_datacenter: 'first',
+          connect: { enabled: true },
+          ...VERIFY,
+          ca_file: files.ca,
+          cert_file: files.cert,
+          key_file: files.key,
         },
         acl: {
-          ...{ enable_token_replication: true, token_ttl: '1s', policy_ttl: '1s', role_ttl: '1s' },
+          enable_token_replication: true,
+          token_ttl: '1s',
+          policy_ttl: '1s',
+          role_ttl: '1s',
           tokens: { agent: MANAGEMENT, default: MANAGEMENT, replication: MANAGEMENT },
         },
         ...overrides,

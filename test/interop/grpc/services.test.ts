@@ -61,7 +61,12 @@ for (const [leaderKind, followerKind] of PAIRS) {
       await cluster.until('the CA', hasRoots)
       await cluster.until('ACLs', async () => (await leader.request('GET', '/v1/acl/token/self')).status === 200)
       follower = await cluster.start({
-        ...{ kind: followerKind, name: 'follower', server: true, expect: 0, grpc: true, lan: [leader] },
+        kind: followerKind,
+        name: 'follower',
+        server: true,
+        expect: 0,
+        grpc: true,
+        lan: [leader],
         settings: { ...settings, advertise_addr_wan: '127.0.0.2' },
         acl: { tokens: { agent: MANAGEMENT, default: '' } },
       })
@@ -160,8 +165,14 @@ for (const [leaderKind, followerKind] of PAIRS) {
         const request = { ...node, serviceId: 'p1' }
         const { accessLogs, ...params } = await api.call<{ accessLogs: string[] }>('bootstrap', request, token)
         assert.deepEqual(params, {
-          ...{ kind: 2, service: 'web', namespace: 'default', partition: 'default', datacenter: 'dc1' },
-          ...{ nodeId: NODE_ID, nodeName: 'pod', config: { fields: { a: { text: 'central' }, b: { number: 2 } } } },
+          kind: 2,
+          service: 'web',
+          namespace: 'default',
+          partition: 'default',
+          datacenter: 'dc1',
+          nodeId: NODE_ID,
+          nodeName: 'pod',
+          config: { fields: { a: { text: 'central' }, b: { number: 2 } } },
         })
         assert.deepEqual(
           accessLogs.map((text) => JSON.parse(text).name),

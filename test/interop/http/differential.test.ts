@@ -143,13 +143,14 @@ test('the comparison detects exactly the differences in status, headers, body, I
     '/4': row(8, id('c')),
   })
   const theirs = await fake({
-    ...{
-      '/same': { body: 'x' },
-      '/status': { status: 201 },
-      '/header': { header: ['x-a', 'b'] },
-      '/body': { body: 'y' },
-    },
-    ...{ '/1': row(50, id('d')), '/2': row(70, id('e')), '/3': row(71, id('e')), '/4': row(60, id('f')) },
+    '/same': { body: 'x' },
+    '/status': { status: 201 },
+    '/header': { header: ['x-a', 'b'] },
+    '/body': { body: 'y' },
+    '/1': row(50, id('d')),
+    '/2': row(70, id('e')),
+    '/3': row(71, id('e')),
+    '/4': row(60, id('f')),
   })
   const both = new SideBySide(ours.agent, theirs.agent, [])
   const found = await both.differences(get('', ['/same', '/status', '/header', '/body', '/1', '/2', '/3', '/4', '/1']))

@@ -82,7 +82,12 @@ async function assemble(
     return stdout
   }
   return {
-    ...{ api, folder, pods, runs, helm: tool('helm'), kubectl: tool('kubectl') },
+    api,
+    folder,
+    pods,
+    runs,
+    helm: tool('helm'),
+    kubectl: tool('kubectl'),
     until: makeUntil(WAIT_MS, diagnostics),
     stop: () => disposables.disposeAsync(),
   }

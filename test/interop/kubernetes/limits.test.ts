@@ -76,7 +76,11 @@ suite("the chart's limits", { skip: NO_CHART, timeout: 3_600_000 }, () => {
   function connect(pod: number, token: string): void {
     const host = servers[pod % servers.length]!.pod.status.podIP!
     const proxy = new SimulatedProxy({
-      ...{ host, port: 8502, serviceId: `pod-${pod}-proxy`, nodeName: 'virtual', token },
+      host,
+      port: 8502,
+      serviceId: `pod-${pod}-proxy`,
+      nodeName: 'virtual',
+      token,
       onEvent(error) {
         if (error === undefined) return
         proxy.stop()

@@ -121,8 +121,14 @@ export async function startRelease(): Promise<Release> {
     },
     async consul(method, path, body, server = ready('server')[0]) {
       const options = {
-        ...{ host: server!.status.podIP, port: 8501, servername: 'server.dc1.consul', ca: credentials.ca },
-        ...{ method, path, headers: { 'x-consul-token': credentials.token }, signal: AbortSignal.timeout(60_000) },
+        host: server!.status.podIP,
+        port: 8501,
+        servername: 'server.dc1.consul',
+        ca: credentials.ca,
+        method,
+        path,
+        headers: { 'x-consul-token': credentials.token },
+        signal: AbortSignal.timeout(60_000),
       }
       const response = await new Promise<IncomingMessage>((done, fail) => {
         request(options, done).on('error', fail).end(JSON.stringify(body))

@@ -89,11 +89,15 @@ const GATEWAY_API = 'gateway.networking.k8s.io/v1beta1'
 /** An API gateway with a route to the service `api`. */
 export const API_GATEWAY = [
   {
-    ...{ apiVersion: GATEWAY_API, kind: 'Gateway', metadata: { name: 'edge' } },
+    apiVersion: GATEWAY_API,
+    kind: 'Gateway',
+    metadata: { name: 'edge' },
     spec: { gatewayClassName: 'consul', listeners: [{ name: 'http', protocol: 'HTTP', port: 8080 }] },
   },
   {
-    ...{ apiVersion: GATEWAY_API, kind: 'HTTPRoute', metadata: { name: 'to-api' } },
+    apiVersion: GATEWAY_API,
+    kind: 'HTTPRoute',
+    metadata: { name: 'to-api' },
     spec: { parentRefs: [{ name: 'edge' }], rules: [{ backendRefs: [{ name: 'api', port: 80 }] }] },
   },
 ]

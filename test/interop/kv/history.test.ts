@@ -212,7 +212,11 @@ for (const [kind, skip] of [
     const ours = await startServer(cluster)
     await deleteAndRestore(ours)
     const older = await cluster.start({
-      ...{ kind, name: 'older', server: true, expect: 0, lan: [ours] },
+      kind,
+      name: 'older',
+      server: true,
+      expect: 0,
+      lan: [ours],
       ...(kind === 'ours' && {
         command: unpackPreviousRelease(join(cluster.folder, 'previous'), FEATURE_LEVEL_1_RELEASE),
       }),
@@ -259,7 +263,10 @@ for (const [kind, skip] of [
     const home = kind === 'ours' ? 'older-ours' : 'replaced'
     const settings = { ...PATIENT_GOSSIP, node_id: ID }
     const upgraded = await cluster.start({
-      ...{ kind: 'ours', name: 'older', server: true, expect: 0 },
+      kind: 'ours',
+      name: 'older',
+      server: true,
+      expect: 0,
       lan: [ours],
       after: older,
       home,

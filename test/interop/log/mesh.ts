@@ -107,7 +107,11 @@ export function autopilot(gen: CommandGenerator): Command {
 export const CLUSTER: Command = {
   type: 'ConnectCA',
   body: {
-    ...{ Datacenter: 'dc1', Op: 'set-config', Index: 0, Roots: null, ProviderState: null },
+    Datacenter: 'dc1',
+    Op: 'set-config',
+    Index: 0,
+    Roots: null,
+    ProviderState: null,
     Config: {
       ClusterID: 'c0',
       Provider: 'consul',

@@ -71,8 +71,13 @@ export function peerings(gen: CommandGenerator): Command {
       type: 'PeeringTrustBundleWrite',
       body: {
         PeeringTrustBundle: {
-          ...{ TrustDomain: 'x.consul', PeerName: Name, Partition: '', ExportedPartition: '' },
-          ...{ RootPEMs: gen.maybe(() => ['pem', 'pem\n']), CreateIndex: 0, ModifyIndex: 0 },
+          TrustDomain: 'x.consul',
+          PeerName: Name,
+          Partition: '',
+          ExportedPartition: '',
+          RootPEMs: gen.maybe(() => ['pem', 'pem\n']),
+          CreateIndex: 0,
+          ModifyIndex: 0,
         },
       },
     }),

@@ -18,7 +18,10 @@ export type Records = Map<number, string[]>
 
 /** Record types that are protobuf messages. */
 const MESSAGES: Readonly<Record<number, Codec<unknown>>> = {
-  ...{ 35: peeringRecord, 38: trustBundleRecord, 40: peeringSecretsRecord, 42: resourceRecord },
+  35: peeringRecord,
+  38: trustBundleRecord,
+  40: peeringSecretsRecord,
+  42: resourceRecord,
 }
 const REGISTER = 0
 const CHUNKING = 29

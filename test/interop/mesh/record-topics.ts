@@ -25,19 +25,32 @@ const Meta = { k: 'v' }
 const TLS = { TLSMinVersion: 'TLSv1_1', TLSMaxVersion: 'TLSv1_2', CipherSuites: ['TLS_RSA_WITH_AES_128_CBC_SHA'] }
 const LIMITS = { MaxConnections: 1, MaxPendingRequests: 2, MaxConcurrentRequests: 3 }
 const PassiveHealthCheck = {
-  ...{ Interval: '1.5s', MaxFailures: 2, EnforcingConsecutive5xx: 3, MaxEjectionPercent: 4, BaseEjectionTime: '5s' },
+  Interval: '1.5s',
+  MaxFailures: 2,
+  EnforcingConsecutive5xx: 3,
+  MaxEjectionPercent: 4,
+  BaseEjectionTime: '5s',
 }
 const HEADERS = { Add: { a: '1' }, Set: { s: '' }, Remove: ['r', 'q'] }
 const UPSTREAM = {
-  ...{ EnvoyListenerJSON: '{}', EnvoyClusterJSON: '{ }', Protocol: 'http', ConnectTimeoutMs: 6, Limits: LIMITS },
-  ...{ PassiveHealthCheck, MeshGateway: { Mode: 'remote' }, BalanceOutboundConnections: 'exact_balance' },
+  EnvoyListenerJSON: '{}',
+  EnvoyClusterJSON: '{ }',
+  Protocol: 'http',
+  ConnectTimeoutMs: 6,
+  Limits: LIMITS,
+  PassiveHealthCheck,
+  MeshGateway: { Mode: 'remote' },
+  BalanceOutboundConnections: 'exact_balance',
 }
 const JWT = { Providers: [{ Name: 'remote', VerifyClaims: [{ Path: ['a', 'b'], Value: 'c' }] }] }
 const SDS = { ClusterName: 'sds', CertResource: 'cert' }
 const Filters = { Headers: [HEADERS], URLRewrite: { Path: '/new' } }
 const remoteJwks = (TLSCertificates: object) => ({
   Remote: {
-    ...{ URI: 'https://127.0.0.1/keys', RequestTimeoutMs: 2, CacheDuration: '3s', FetchAsynchronously: true },
+    URI: 'https://127.0.0.1/keys',
+    RequestTimeoutMs: 2,
+    CacheDuration: '3s',
+    FetchAsynchronously: true,
     RetryPolicy: { NumRetries: 1, RetryPolicyBackOff: { BaseInterval: '1s', MaxInterval: '2s' } },
     JWKSCluster: { DiscoveryType: 'STATIC', ConnectTimeout: '4s', TLSCertificates },
   },
@@ -47,23 +60,28 @@ const gateway = { Kind: 'api-gateway', Name: 'gate' }
 
 const ENTRIES = [
   {
-    ...{ Kind: 'mesh', Meta, TransparentProxy: { MeshDestinationsOnly: true }, AllowEnablingPermissiveMutualTLS: true },
-    ...{ TLS: { Incoming: TLS, Outgoing: { TLSMinVersion: 'TLSv1_3' } }, HTTP: { SanitizeXForwardedClientCert: true } },
+    Kind: 'mesh',
+    Meta,
+    TransparentProxy: { MeshDestinationsOnly: true },
+    AllowEnablingPermissiveMutualTLS: true,
+    TLS: { Incoming: TLS, Outgoing: { TLSMinVersion: 'TLSv1_3' } },
+    HTTP: { SanitizeXForwardedClientCert: true },
     Peering: { PeerThroughMeshGateways: true },
   },
   {
-    ...{
-      Kind: 'service-defaults',
-      Name: 'web',
-      Meta,
-      Protocol: 'http',
-      Mode: 'transparent',
-      MutualTLSMode: 'permissive',
-    },
-    ...{ TransparentProxy: { OutboundListenerPort: 15002, DialedDirectly: true }, MeshGateway: { Mode: 'local' } },
+    Kind: 'service-defaults',
+    Name: 'web',
+    Meta,
+    Protocol: 'http',
+    Mode: 'transparent',
+    MutualTLSMode: 'permissive',
+    TransparentProxy: { OutboundListenerPort: 15002, DialedDirectly: true },
+    MeshGateway: { Mode: 'local' },
     Expose: { Checks: true, Paths: [{ ListenerPort: 1, Path: '/p', LocalPathPort: 2, Protocol: 'http2' }] },
     UpstreamConfig: { Defaults: UPSTREAM, Overrides: [{ Name: 'api', Peer: 'west', MeshGateway: { Mode: 'none' } }] },
-    ...{ MaxInboundConnections: 9, LocalConnectTimeoutMs: 10, LocalRequestTimeoutMs: -1 },
+    MaxInboundConnections: 9,
+    LocalConnectTimeoutMs: 10,
+    LocalRequestTimeoutMs: -1,
     BalanceInboundConnections: 'exact_balance',
     EnvoyExtensions: [
       {
@@ -79,14 +97,12 @@ const ENTRIES = [
   { Kind: 'service-defaults', Name: 'sni', ExternalSNI: 'sni.example' },
   { Kind: 'service-defaults', Name: 'far', Protocol: 'tcp', Destination: { Addresses: ['a.example'], Port: 443 } },
   {
-    ...{
-      Kind: 'service-resolver',
-      Name: 'api',
-      Meta,
-      DefaultSubset: 'v1',
-      ConnectTimeout: '7s',
-      RequestTimeout: '8ms',
-    },
+    Kind: 'service-resolver',
+    Name: 'api',
+    Meta,
+    DefaultSubset: 'v1',
+    ConnectTimeout: '7s',
+    RequestTimeout: '8ms',
     Subsets: { v1: { Filter: 'Service.Meta.v == 1', OnlyPassing: true } },
     Failover: {
       v1: {
@@ -97,7 +113,8 @@ const ENTRIES = [
       },
     },
     LoadBalancer: {
-      ...{ Policy: 'ring_hash', RingHashConfig: { MinimumRingSize: 1, MaximumRingSize: 2 ** 40 } },
+      Policy: 'ring_hash',
+      RingHashConfig: { MinimumRingSize: 1, MaximumRingSize: 2 ** 40 },
       HashPolicies: [
         { Field: 'cookie', FieldValue: 'c', CookieConfig: { TTL: '1h', Path: '/' }, Terminal: true },
         { Field: 'cookie', FieldValue: 'd', CookieConfig: { Session: true } },
@@ -106,20 +123,34 @@ const ENTRIES = [
     },
   },
   {
-    ...{ Kind: 'service-resolver', Name: 'db', Failover: { '*': { Service: 'db2', Datacenters: ['dc2', 'dc3'] } } },
+    Kind: 'service-resolver',
+    Name: 'db',
+    Failover: { '*': { Service: 'db2', Datacenters: ['dc2', 'dc3'] } },
     LoadBalancer: { Policy: 'least_request', LeastRequestConfig: { ChoiceCount: 3 } },
   },
   { Kind: 'service-resolver', Name: 'moved', Redirect: { Service: 'db', Datacenter: 'dc2' } },
   { Kind: 'service-resolver', Name: 'peered', Redirect: { Service: 'db', Peer: 'west' } },
   {
-    ...{ Kind: 'ingress-gateway', Name: 'in', Meta, TLS: { SDS, ...TLS }, Defaults: { ...LIMITS, PassiveHealthCheck } },
+    Kind: 'ingress-gateway',
+    Name: 'in',
+    Meta,
+    TLS: { SDS, ...TLS },
+    Defaults: { ...LIMITS, PassiveHealthCheck },
     Listeners: [
       {
-        ...{ Port: 80, Protocol: 'http', TLS: { SDS } },
+        Port: 80,
+        Protocol: 'http',
+        TLS: { SDS },
         Services: [
           {
-            ...{ Name: 'web', Hosts: ['a.example'], TLS: { SDS }, Meta, ...LIMITS, PassiveHealthCheck },
-            ...{ RequestHeaders: HEADERS, ResponseHeaders: { Remove: ['x'] } },
+            Name: 'web',
+            Hosts: ['a.example'],
+            TLS: { SDS },
+            Meta,
+            ...LIMITS,
+            PassiveHealthCheck,
+            RequestHeaders: HEADERS,
+            ResponseHeaders: { Remove: ['x'] },
           },
         ],
       },
@@ -127,14 +158,20 @@ const ENTRIES = [
   },
   { Kind: 'ingress-gateway', Name: 'tls', TLS: { Enabled: true } },
   {
-    ...{ Kind: 'jwt-provider', Name: 'remote', Meta, Issuer: 'i', Audiences: ['a'], ClockSkewSeconds: 8 },
+    Kind: 'jwt-provider',
+    Name: 'remote',
+    Meta,
+    Issuer: 'i',
+    Audiences: ['a'],
+    ClockSkewSeconds: 8,
     JSONWebKeySet: remoteJwks({ TrustedCA: { Filename: '/ca' } }),
     Locations: [
       { Header: { Name: 'h', ValuePrefix: 'p', Forward: true } },
       { QueryParam: { Name: 'q' } },
       { Cookie: { Name: 'c' } },
     ],
-    ...{ Forwarding: { HeaderName: 'f', PadForwardPayloadHeader: true }, CacheConfig: { Size: 5 } },
+    Forwarding: { HeaderName: 'f', PadForwardPayloadHeader: true },
+    CacheConfig: { Size: 5 },
   },
   ...[
     remoteJwks({ CaCertificateProviderInstance: { InstanceName: 'i', CertificateName: 'c' } }),
@@ -145,7 +182,10 @@ const ENTRIES = [
     { Local: { Filename: '/jwks' } },
   ].map((JSONWebKeySet, i) => ({ Kind: 'jwt-provider', Name: `keys-${i}`, JSONWebKeySet })),
   {
-    ...{ Kind: 'service-intentions', Name: 'web', Meta, JWT },
+    Kind: 'service-intentions',
+    Name: 'web',
+    Meta,
+    JWT,
     Sources: [
       { Name: 'a', Action: 'allow', Description: 'd' },
       { Name: 'b', Action: 'deny', Peer: 'west' },
@@ -167,12 +207,18 @@ const ENTRIES = [
   },
   { Kind: 'inline-certificate', Name: 'cert', Meta, Certificate: cert, PrivateKey: key },
   {
-    ...{ ...gateway, Meta },
+    ...gateway,
+    Meta,
     Listeners: [
       {
-        ...{ Name: 'https', Hostname: '*.example', Port: 443, Protocol: 'http' },
+        Name: 'https',
+        Hostname: '*.example',
+        Port: 443,
+        Protocol: 'http',
         TLS: {
-          ...{ MinVersion: 'TLSv1_1', MaxVersion: 'TLSv1_2', CipherSuites: TLS.CipherSuites },
+          MinVersion: 'TLSv1_1',
+          MaxVersion: 'TLSv1_2',
+          CipherSuites: TLS.CipherSuites,
           Certificates: [{ Kind: 'inline-certificate', Name: 'cert' }],
         },
       },
@@ -180,16 +226,15 @@ const ENTRIES = [
   },
   { Kind: 'api-gateway', Name: 'tcp', Listeners: [{ Name: 'tcp', Port: 1, Protocol: 'tcp' }] },
   {
-    ...{
-      Kind: 'http-route',
-      Name: 'http',
-      Meta,
-      Parents: [{ ...gateway, SectionName: 'https' }],
-      Hostnames: ['a.example'],
-    },
+    Kind: 'http-route',
+    Name: 'http',
+    Meta,
+    Parents: [{ ...gateway, SectionName: 'https' }],
+    Hostnames: ['a.example'],
     Rules: [
       {
-        ...{ Filters, Services: [{ Name: 'web', Weight: 2, Filters }] },
+        Filters,
+        Services: [{ Name: 'web', Weight: 2, Filters }],
         Matches: [
           {
             Headers: ['exact', 'prefix', 'present', 'regex', 'suffix'].map((Match) => ({

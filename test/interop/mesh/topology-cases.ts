@@ -38,7 +38,9 @@ function proxied(Node: string, name: string, upstreams: string[], extra: object 
 
 const Sources = (...sources: [Name: string, Action: string][]) => sources.map(([Name, Action]) => ({ Name, Action }))
 const Intentions = (Name: string, ...sources: [string, string][]) => ({
-  ...{ Kind: 'service-intentions', Name, Sources: Sources(...sources) },
+  Kind: 'service-intentions',
+  Name,
+  Sources: Sources(...sources),
 })
 
 export const STEPS: Step[] = [
@@ -71,7 +73,8 @@ export const STEPS: Step[] = [
     does: 'a gateway into the mesh',
     entries: [
       {
-        ...{ Kind: 'ingress-gateway', Name: 'gate' },
+        Kind: 'ingress-gateway',
+        Name: 'gate',
         Listeners: [
           { Port: 8080, Protocol: 'http', Services: [{ Name: 'web', Hosts: ['web.test'] }, { Name: 'old' }] },
         ],
@@ -96,7 +99,9 @@ export const STEPS: Step[] = [
       Intentions('db', ['web', 'deny'], ['free', 'allow'], ['*', 'deny']),
       Intentions('*', ['native', 'deny']),
       {
-        ...{ Kind: 'service-intentions', Name: 'api', Meta: { 'external-source': 'kubernetes' } },
+        Kind: 'service-intentions',
+        Name: 'api',
+        Meta: { 'external-source': 'kubernetes' },
         Sources: [{ Name: 'web', Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/' } }] }],
       },
     ],

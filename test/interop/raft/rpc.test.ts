@@ -162,8 +162,14 @@ suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => 
     const Service = aService({ ID: 'ts', Service: 'ts', Port: 7 })
     Service.Weights = { Passing: 1, Warning: 1 }
     const Node = {
-      ...{ ID: '', Node: 'txn', Address: '10.0.0.9', Datacenter, TaggedAddresses: null, Meta: { k: 'v' } },
-      ...{ CreateIndex: 0, ModifyIndex: 0 },
+      ID: '',
+      Node: 'txn',
+      Address: '10.0.0.9',
+      Datacenter,
+      TaggedAddresses: null,
+      Meta: { k: 'v' },
+      CreateIndex: 0,
+      ModifyIndex: 0,
     }
     const Check = aCheck({ Node: 'txn', CheckID: 'c', Name: 'c', Status: 'passing', ServiceID: 'ts' })
     const Ops = [
@@ -188,11 +194,20 @@ suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => 
     const op = (Op: IntentionOp, extra: Partial<Intention> = {}): TxnOp => ({
       ...NO_OP,
       Intention: {
-        ...{ Datacenter, Op },
+        Datacenter,
+        Op,
         Intention: {
           ...NO_INTENTION,
-          ...{ ID, SourceNS: 'default', SourceName: 'txn-a', DestinationNS: 'default', DestinationName: 'txn-b' },
-          ...{ SourceType: 'consul', Action: 'allow', Meta: {}, Precedence: 9, ...extra },
+          ID,
+          SourceNS: 'default',
+          SourceName: 'txn-a',
+          DestinationNS: 'default',
+          DestinationName: 'txn-b',
+          SourceType: 'consul',
+          Action: 'allow',
+          Meta: {},
+          Precedence: 9,
+          ...extra,
         },
       },
     })
@@ -237,11 +252,13 @@ suite('RPCs to Consul and Proconsul servers', { skip, timeout: 400_000 }, () => 
     }))
     await same('PreparedQuery.ExecuteRemote', { Datacenter, Query: rendered!, Limit: 1 })
     await same('PreparedQuery.Apply', ({ session }) => ({
-      ...{ Datacenter, Op: 'update' as const },
+      Datacenter,
+      Op: 'update' as const,
       Query: { ...query, ID: session, Service: { ...query.Service, Service: '\x24{name.none}' } },
     }))
     await same('PreparedQuery.Apply', ({ session }) => ({
-      ...{ Datacenter, Op: 'delete' as const },
+      Datacenter,
+      Op: 'delete' as const,
       Query: { ...query, ID: session },
     }))
     await same('PreparedQuery.List', { Datacenter })

@@ -42,7 +42,10 @@ export interface ProjectOptions {
 export async function initProject({ datacenter, token, configuration, signal }: ProjectOptions): Promise<Project> {
   const cwd = mkdtempSync(join(datacenter.mesh.folder, 'tofu-'))
   const env = {
-    ...{ HOME: cwd, TF_CLI_CONFIG_FILE: join(cwd, 'tofurc'), TF_CLI_ARGS: '-no-color', CHECKPOINT_DISABLE: '1' },
+    HOME: cwd,
+    TF_CLI_CONFIG_FILE: join(cwd, 'tofurc'),
+    TF_CLI_ARGS: '-no-color',
+    CHECKPOINT_DISABLE: '1',
     ...datacenter.env(token),
   }
   const project: Project = {

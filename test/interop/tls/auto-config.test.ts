@@ -60,16 +60,18 @@ function defineTests(serverCommand: string, real: string, network: string): void
   ): Promise<AgentProcess> {
     const path = join(folder, `${node}.json`)
     const all = {
-      ...{ node_name: node, data_dir: join(folder, node), log_level: 'debug', ca_file: join(folder, 'ca.pem') },
-      ...{ bind_addr: `${network}.${2 + clients.length}`, client_addr: '127.0.0.1', verify_outgoing: true },
+      node_name: node,
+      data_dir: join(folder, node),
+      log_level: 'debug',
+      ca_file: join(folder, 'ca.pem'),
+      bind_addr: `${network}.${2 + clients.length}`,
+      client_addr: '127.0.0.1',
+      verify_outgoing: true,
       auto_config: { enabled: true, server_addresses: [`${network}.1:${server.ports.server}`], ...settings },
       ...extra,
     }
     writeFileSync(path, JSON.stringify(all))
-    const client = await startAgentProcess([`-config-file=${path}`], {
-      ...{ command, wait: false },
-      ...(ports && { ports }),
-    })
+    const client = await startAgentProcess([`-config-file=${path}`], { command, wait: false, ...(ports && { ports }) })
     clients.push(client)
     return client
   }
@@ -89,12 +91,23 @@ function defineTests(serverCommand: string, real: string, network: string): void
     const files = writeAll(folder, { ca: authority.cert, cert, key })
     const management = serverCommand === realConsul() ? 'master' : 'initial_management'
     const settings = {
-      ...{ node_name: 'server', server: true, bootstrap: true, data_dir: join(folder, 'server') },
-      ...{ bind_addr: `${network}.1`, client_addr: '127.0.0.1', log_level: 'debug', encrypt: KEY },
-      ...{ connect: { enabled: true }, performance: { raft_multiplier: 1 } },
+      node_name: 'server',
+      server: true,
+      bootstrap: true,
+      data_dir: join(folder, 'server'),
+      bind_addr: `${network}.1`,
+      client_addr: '127.0.0.1',
+      log_level: 'debug',
+      encrypt: KEY,
+      connect: { enabled: true },
+      performance: { raft_multiplier: 1 },
       acl: { enabled: true, default_policy: 'deny', tokens: { [management]: SECRET, agent: SECRET } },
-      ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
-      ...{ verify_incoming: true, verify_outgoing: true, verify_server_hostname: true },
+      ca_file: files.ca,
+      cert_file: files.cert,
+      key_file: files.key,
+      verify_incoming: true,
+      verify_outgoing: true,
+      verify_server_hostname: true,
       auto_config: {
         authorization: {
           enabled: true,

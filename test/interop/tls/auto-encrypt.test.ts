@@ -66,9 +66,15 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
       const ports = { ...(await freePorts()), server: SERVER_PORT }
       const https = (await freePorts()).http
       const settings = {
-        ...{ node_name: `of-${kind}`, data_dir: join(folder, kind), ca_file: join(folder, 'ca.pem') },
-        ...{ bind_addr: `${network}.${100 + clients.length}`, client_addr: '127.0.0.1', log_level: 'debug' },
-        ...{ ports: { https }, verify_outgoing: true, auto_encrypt: { tls: true, dns_san: ['agent.test'] } },
+        node_name: `of-${kind}`,
+        data_dir: join(folder, kind),
+        ca_file: join(folder, 'ca.pem'),
+        bind_addr: `${network}.${100 + clients.length}`,
+        client_addr: '127.0.0.1',
+        log_level: 'debug',
+        ports: { https },
+        verify_outgoing: true,
+        auto_encrypt: { tls: true, dns_san: ['agent.test'] },
         retry_join: [`${follower.host}:${LAN_PORT}`],
       }
       writeFileSync(path, JSON.stringify(settings))
@@ -78,7 +84,9 @@ suite('a follower', { skip: NO_CONSUL, timeout: 300_000 }, () => {
       const { body } = await client.http('GET', '/v1/connect/ca/roots')
       const { Roots } = JSON.parse(body) as { Roots: { RootCert: string }[] }
       const socket = connectTls({
-        ...{ host: '127.0.0.1', port: https, servername: 'agent.test' },
+        host: '127.0.0.1',
+        port: https,
+        servername: 'agent.test',
         ca: Roots.map(({ RootCert }) => RootCert),
       })
       await once(socket, 'secureConnect')
@@ -111,9 +119,16 @@ function defineTests(serverCommand: string, clientCommand: string, network: stri
     const ports = { ...(await freePorts()), server: server.ports.server }
     const ca = join(folder, 'ca.pem')
     const common = {
-      ...{ node_name: node, data_dir: join(folder, node), bind_addr: `${network}.${2 + clients.length}` },
-      ...{ client_addr: '127.0.0.1', log_level: 'debug', ca_file: ca, encrypt: KEY, connect: { enabled: true } },
-      ...{ retry_join: [`${network}.1:${server.ports.serfLan}`], retry_interval: '300ms' },
+      node_name: node,
+      data_dir: join(folder, node),
+      bind_addr: `${network}.${2 + clients.length}`,
+      client_addr: '127.0.0.1',
+      log_level: 'debug',
+      ca_file: ca,
+      encrypt: KEY,
+      connect: { enabled: true },
+      retry_join: [`${network}.1:${server.ports.serfLan}`],
+      retry_interval: '300ms',
       acl: { enabled: true, default_policy: 'deny', tokens: { agent: SECRET, default: SECRET } },
       auto_encrypt: { tls: true },
       verify_outgoing: true,
@@ -130,11 +145,22 @@ function defineTests(serverCommand: string, clientCommand: string, network: stri
     const files = writeAll(folder, { ca: authority.cert, cert, key })
     const management = serverCommand === realConsul() ? 'master' : 'initial_management'
     const path = write('server.json', {
-      ...{ node_name: 'server', server: true, bootstrap: true, data_dir: join(folder, 'server') },
-      ...{ bind_addr: `${network}.1`, client_addr: '127.0.0.1', log_level: 'debug', encrypt: KEY },
-      ...{ connect: { enabled: true }, auto_encrypt: { allow_tls: true }, performance: { raft_multiplier: 1 } },
+      node_name: 'server',
+      server: true,
+      bootstrap: true,
+      data_dir: join(folder, 'server'),
+      bind_addr: `${network}.1`,
+      client_addr: '127.0.0.1',
+      log_level: 'debug',
+      encrypt: KEY,
+      connect: { enabled: true },
+      auto_encrypt: { allow_tls: true },
+      performance: { raft_multiplier: 1 },
       acl: { enabled: true, default_policy: 'deny', tokens: { [management]: SECRET, agent: SECRET } },
-      ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key, ...VERIFY },
+      ca_file: files.ca,
+      cert_file: files.cert,
+      key_file: files.key,
+      ...VERIFY,
     })
     server = await startAgentProcess([`-config-file=${path}`], { command: serverCommand, token: SECRET })
   })

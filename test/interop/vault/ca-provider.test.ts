@@ -48,7 +48,9 @@ suite('the Vault CA provider', { timeout: 120_000, skip: NO_VAULT }, () => {
 
   /** A configuration with its own PKI mounts. */
   const configWith = (overrides: CaConfig = {}): CaConfig => ({
-    ...{ Address: vault.address, RootPKIPath: `root-${++serial}`, IntermediatePKIPath: `intermediate-${serial}` },
+    Address: vault.address,
+    RootPKIPath: `root-${++serial}`,
+    IntermediatePKIPath: `intermediate-${serial}`,
     // Disable the rate limit, which would wait for a timer.
     CSRMaxPerSecond: 0,
     ...('AuthMethod' in overrides ? {} : { Token: vault.token }),

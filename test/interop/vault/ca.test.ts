@@ -25,8 +25,13 @@ suite('the Vault CA', { timeout: 120_000, skip: NO_VAULT }, () => {
     const paths = { RootPKIPath: 'root', IntermediatePKIPath: 'inter' }
     const Config = { Address: vault.address, Token: vault.token, ...paths, ...overrides }
     const configuration: CaConfiguration = {
-      ...{ ClusterID: CLUSTER, Provider: 'vault', Config, State: null, ForceWithoutCrossSigning: false },
-      ...{ CreateIndex: 0, ModifyIndex: 0 },
+      ClusterID: CLUSTER,
+      Provider: 'vault',
+      Config,
+      State: null,
+      ForceWithoutCrossSigning: false,
+      CreateIndex: 0,
+      ModifyIndex: 0,
     }
     const host = { now: () => 0, date: Date.now, random: seededRandom(1), wake: () => () => {}, fetch: sendRequest }
     const log = makeLog(

@@ -23,15 +23,24 @@ export async function registerAgentless(mesh: Mesh, name: string, upstream?: str
   await register({ Service: { Service: name, Port: app.port } })
   await register({
     Service: {
-      ...{ Kind: 'connect-proxy', Service: proxyId, Address: '127.0.0.1', Port: port },
+      Kind: 'connect-proxy',
+      Service: proxyId,
+      Address: '127.0.0.1',
+      Port: port,
       Proxy: {
-        ...{ DestinationServiceName: name, DestinationServiceID: name, LocalServicePort: app.port },
+        DestinationServiceName: name,
+        DestinationServiceID: name,
+        LocalServicePort: app.port,
         Upstreams: upstream === undefined ? [] : [{ DestinationName: upstream, LocalBindPort: upstreamPort }],
       },
     },
   })
   return {
-    ...{ node, proxyId, app, port, upstreamPort },
+    node,
+    proxyId,
+    app,
+    port,
+    upstreamPort,
     setHealth: (Status) => register({ Check: { CheckID: 'ready', Name: 'ready', ServiceID: proxyId, Status } }),
   }
 }

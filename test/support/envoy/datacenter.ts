@@ -82,7 +82,13 @@ export async function startDatacenter(
     const { acl, ports, connect, ...settings } = own as Record<string, Settings | undefined>
     const tokens = { agent: token, ...(server && primary && { replication: MANAGEMENT, master: '' }) }
     const agentOptions: SecuredAgentOptions = {
-      ...{ kind, name: node, address, server, datacenter: name, expect: count, provokes },
+      kind,
+      name: node,
+      address,
+      server,
+      datacenter: name,
+      expect: count,
+      provokes,
       lan: [...servers],
       wan: server && joinWan ? primary?.servers : [],
       acl: { tokens, ...(primary && { enable_token_replication: true }), ...acl },
@@ -107,7 +113,12 @@ export async function startDatacenter(
     }
     let current = await cluster.start(agentOptions)
     const handle: MeshAgent = {
-      ...{ name: node, kind, address, ports: current.ports, datacenter: name, grpcPort },
+      name: node,
+      kind,
+      address,
+      ports: current.ports,
+      datacenter: name,
+      grpcPort,
       env: {
         CONSUL_HTTP_ADDR: `127.0.0.1:${current.ports.http}`,
         CONSUL_GRPC_ADDR: `https://${address}:${grpcPort}`,

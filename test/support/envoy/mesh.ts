@@ -207,7 +207,13 @@ function makeMesh(cluster: Secured, ca: TestCa, primary: Datacenter): Mesh {
       const definition = { ID: id, Name: name, Port: app.port, Connect: { SidecarService }, ...options.definition }
       await agent.must('PUT', '/v1/agent/service/register', definition, token)
       return {
-        ...{ id, proxyId, agent, token, app, port, upstreamPorts: [...ports.values()] },
+        id,
+        proxyId,
+        agent,
+        token,
+        app,
+        port,
+        upstreamPorts: [...ports.values()],
         upstream(key) {
           if (!ports.has(key)) throw new Error(`${id} has no upstream ${key}`)
           return ports.get(key)!

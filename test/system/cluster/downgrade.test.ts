@@ -25,9 +25,15 @@ async function writeConfig(folder: string): Promise<string> {
   writeFileSync(
     path,
     JSON.stringify({
-      ...{ ca_file: files.ca, cert_file: files.cert, key_file: files.key },
-      ...{ verify_incoming: true, verify_outgoing: true, verify_server_hostname: true },
-      ...{ raft_snapshot_threshold: 40, raft_snapshot_interval: '1s', retry_interval: '500ms' },
+      ca_file: files.ca,
+      cert_file: files.cert,
+      key_file: files.key,
+      verify_incoming: true,
+      verify_outgoing: true,
+      verify_server_hostname: true,
+      raft_snapshot_threshold: 40,
+      raft_snapshot_interval: '1s',
+      retry_interval: '500ms',
       encrypt: Buffer.alloc(32, 7).toString('base64'),
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT, agent: MANAGEMENT } },
       performance: { raft_multiplier: 1 },

@@ -114,7 +114,10 @@ export class Datacenter {
   /** Adds a process whose log, descriptors and memory are checked. The caller starts it. */
   addDaemon(name: string, args: string[], env: Record<string, string> = {}): Daemon {
     const daemon = new Daemon({
-      ...{ name, args, executable: this.executable, logFile: join(this.folder, `${name}.log`) },
+      name,
+      args,
+      executable: this.executable,
+      logFile: join(this.folder, `${name}.log`),
       env: { PATH: process.env.PATH ?? '', ...env },
       onLine: (line, stream) => this.errors.logged(name, line, stream),
       onUnexpectedExit: (status) => this.errors.add(name, `exited unexpectedly with ${status}`),

@@ -99,7 +99,9 @@ class Run {
     cleanups.defer(() => clients.stop())
     this.connections = clients.connections
     const soak: Soak = {
-      ...{ datacenter, clients, ledger },
+      datacenter,
+      clients,
+      ledger,
       defer: (cleanup) => cleanups.defer(cleanup),
       async withoutLoad(action) {
         await load.pause()

@@ -55,7 +55,12 @@ suite('web UI: access control in other clusters', { skip, timeout: 600_000 }, ()
   test("a secondary datacenter saves a policy against the primary's version", async () => {
     const primary = await all.start({ kind: 'ours', name: 'primary', server: true, settings: SETTINGS })
     const secondary = await all.start({
-      ...{ kind: 'ours', name: 'secondary', server: true, datacenter: 'dc2', wan: [primary], settings: WITH_UI },
+      kind: 'ours',
+      name: 'secondary',
+      server: true,
+      datacenter: 'dc2',
+      wan: [primary],
+      settings: WITH_UI,
       acl: { enable_token_replication: true, tokens: { agent: MANAGEMENT, replication: MANAGEMENT, master: '' } },
     })
     await checkConflict(secondary, 'dc2', primary)

@@ -46,14 +46,14 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
     team = await put('role', { Name: 'team', Policies: [{ ID: web.ID }] })
     member = await put('token', { Description: MARKUP, Roles: [{ ID: team.ID }] })
     await put('auth-method', {
-      ...{ Name: 'sso', Type: 'oidc' },
+      Name: 'sso',
+      Type: 'oidc',
       Config: {
-        ...{
-          OIDCDiscoveryURL: provider.url,
-          OIDCClientID: provider.client.id,
-          OIDCClientSecret: provider.client.secret,
-        },
-        ...{ AllowedRedirectURIs: [`${ui.origin}/ui/oidc/callback`], ListClaimMappings: { groups: 'groups' } },
+        OIDCDiscoveryURL: provider.url,
+        OIDCClientID: provider.client.id,
+        OIDCClientSecret: provider.client.secret,
+        AllowedRedirectURIs: [`${ui.origin}/ui/oidc/callback`],
+        ListClaimMappings: { groups: 'groups' },
       },
     })
     page = await open(ui.url('acls'), { ...ui.loggedIn(), permissions: ['clipboard-read', 'clipboard-write'] })

@@ -159,7 +159,12 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     await ui.must('PUT', '/v1/catalog/register', {
       ...node,
       Service: {
-        ...{ ID: ODD, Service: ODD, Tags: [ODD], Ports, Meta: { owner: ODD }, Locality: { Region: 'east', Zone: 'a' } },
+        ID: ODD,
+        Service: ODD,
+        Tags: [ODD],
+        Ports,
+        Meta: { owner: ODD },
+        Locality: { Region: 'east', Zone: 'a' },
         TaggedAddresses: { wan: { Address: '198.51.100.7', Port: 443 } },
       },
     })
@@ -167,7 +172,10 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     await ui.must('PUT', '/v1/catalog/register', {
       ...node,
       Service: {
-        ...{ ID: 'odd-proxy', Service: 'odd-proxy', Kind: 'connect-proxy', Port: 21_000 },
+        ID: 'odd-proxy',
+        Service: 'odd-proxy',
+        Kind: 'connect-proxy',
+        Port: 21_000,
         Proxy: { DestinationServiceName: ODD, DestinationServiceID: ODD, Expose },
       },
       Check: {
@@ -263,7 +271,9 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
     ]
     const phone = await open(ui.url('overview'), {
       ...ui.loggedIn(),
-      ...{ viewport: { width: 375, height: 700 }, colorScheme: 'dark', locale: 'zh-CN' },
+      viewport: { width: 375, height: 700 },
+      colorScheme: 'dark',
+      locale: 'zh-CN',
     })
     await phone.getByRole('heading', { name: '异常的服务' }).waitFor()
     for (const path of paths) {

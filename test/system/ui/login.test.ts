@@ -35,10 +35,15 @@ suite('web UI: login', { skip, timeout: 600_000 }, () => {
     const { id, secret } = provider.client
     const method = (Name: string, DisplayName: string, redirect: string) =>
       put('auth-method', {
-        ...{ Name, DisplayName, Type: 'oidc' },
+        Name,
+        DisplayName,
+        Type: 'oidc',
         Config: {
-          ...{ OIDCDiscoveryURL: provider.url, OIDCClientID: id, OIDCClientSecret: secret },
-          ...{ AllowedRedirectURIs: [redirect], ListClaimMappings: { groups: 'groups' } },
+          OIDCDiscoveryURL: provider.url,
+          OIDCClientID: id,
+          OIDCClientSecret: secret,
+          AllowedRedirectURIs: [redirect],
+          ListClaimMappings: { groups: 'groups' },
         },
       })
     await method('sso', 'Company', `${ui.origin}/ui/oidc/callback`)

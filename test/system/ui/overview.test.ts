@@ -16,7 +16,9 @@ import { expectRows, rowOf, visit } from './tables.ts'
 
 const WAIT_MS = 90_000
 const FAILING = {
-  ...{ Node: 'n1', Address: '10.0.0.1', Service: { Service: 'web' } },
+  Node: 'n1',
+  Address: '10.0.0.1',
+  Service: { Service: 'web' },
   Check: { CheckID: 'web', Name: 'HTTP', ServiceID: 'web', Status: 'critical', Output: 'connection refused' },
 }
 
@@ -160,7 +162,9 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       const settings = { ...PATIENT_GOSSIP, disable_update_check: true }
       const server = await cluster.start({ kind: serverKind, name: 'server', server: true, settings })
       const client = await cluster.start({
-        ...{ kind: 'ours', name: 'client', lan: [server] },
+        kind: 'ours',
+        name: 'client',
+        lan: [server],
         settings: { ...settings, ui_config: { enabled: true } },
       })
       await cluster.until('a write', async () => (await client.must('PUT', '/v1/catalog/register', FAILING)) === true)

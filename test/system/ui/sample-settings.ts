@@ -9,18 +9,23 @@ export const CONFIG_ENTRIES: readonly object[] = [
   { Kind: 'service-defaults', Name: 'redis', Protocol: 'tcp' },
   { Kind: 'service-defaults', Name: 'web', Protocol: 'http', Meta: { team: 'storefront' } },
   {
-    ...{ Kind: 'service-resolver', Name: 'api', DefaultSubset: 'v1', ConnectTimeout: '3s' },
+    Kind: 'service-resolver',
+    Name: 'api',
+    DefaultSubset: 'v1',
+    ConnectTimeout: '3s',
     Subsets: { v1: { Filter: 'Service.Meta.version == v1' }, v2: { Filter: 'Service.Meta.version == v2' } },
   },
   {
-    ...{ Kind: 'service-splitter', Name: 'api' },
+    Kind: 'service-splitter',
+    Name: 'api',
     Splits: [
       { Weight: 90, ServiceSubset: 'v1' },
       { Weight: 10, ServiceSubset: 'v2' },
     ],
   },
   {
-    ...{ Kind: 'service-router', Name: 'api' },
+    Kind: 'service-router',
+    Name: 'api',
     Routes: [
       { Match: { HTTP: { PathPrefix: '/search' } }, Destination: { Service: 'search', NumRetries: 2 } },
       { Match: { HTTP: { Header: [{ Name: 'x-canary', Exact: '1' }] } }, Destination: { ServiceSubset: 'v2' } },

@@ -37,7 +37,10 @@ export const SERVICES: Readonly<Record<string, SampleService>> = {
   cart: { port: 8081, count: 3, tags: ['v41'], upstreams: ['redis'], source: 'kubernetes' },
   catalog: { port: 8080, count: 3, tags: ['v28'], upstreams: ['postgres'], source: 'kubernetes' },
   checkout: {
-    ...{ port: 8080, count: 3, tags: ['v12', 'canary'], upstreams: ['cart', 'payments', 'inventory'] },
+    port: 8080,
+    count: 3,
+    tags: ['v12', 'canary'],
+    upstreams: ['cart', 'payments', 'inventory'],
     failing: [['critical', `${UNAVAILABLE}no connection to payments`]],
   },
   elasticsearch: { port: 9200, count: 3, tags: ['v8', 'data'], pool: 'db' },
@@ -56,7 +59,10 @@ export const SERVICES: Readonly<Record<string, SampleService>> = {
   notifications: { port: 8080, count: 2, tags: ['push', 'sms'], source: 'nomad' },
   orders: { port: 8080, count: 3, tags: ['v33'], upstreams: ['postgres', 'billing'], source: 'kubernetes' },
   payments: {
-    ...{ port: 8080, count: 2, tags: ['pci', 'v9'], upstreams: ['postgres'] },
+    port: 8080,
+    count: 2,
+    tags: ['pci', 'v9'],
+    upstreams: ['postgres'],
     failing: [
       ['critical', 'dial tcp 10.0.1.12:8080: connect: connection refused'],
       ['critical', `${UNAVAILABLE}database pool exhausted (100 of 100 connections in use)`],
@@ -68,7 +74,10 @@ export const SERVICES: Readonly<Record<string, SampleService>> = {
   redis: { port: 6379, count: 2, tags: ['cache'], pool: 'db' },
   reviews: { port: 8080, count: 2, tags: ['v4'], source: 'kubernetes' },
   search: {
-    ...{ port: 8080, count: 3, tags: ['v8'], upstreams: [] },
+    port: 8080,
+    count: 3,
+    tags: ['v8'],
+    upstreams: [],
     failing: [['warning', 'HTTP GET http://localhost:8080/health: 429 Too Many Requests']],
   },
   shipping: { port: 8080, count: 2, tags: ['v2'], failing: [['critical', 'TTL expired']] },
@@ -159,7 +168,11 @@ async function loadAcls(agent: Writer): Promise<Omit<Sample, 'query'>> {
   }
   const key = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ type: 'spki', format: 'pem' })
   await agent.must('PUT', '/v1/acl/auth-method', {
-    ...{ Name: 'ci', Type: 'jwt', DisplayName: 'CI jobs', Description: 'Tokens for builds', MaxTokenTTL: '1h' },
+    Name: 'ci',
+    Type: 'jwt',
+    DisplayName: 'CI jobs',
+    Description: 'Tokens for builds',
+    MaxTokenTTL: '1h',
     Config: { JWTValidationPubKeys: [key], JWTSupportedAlgs: ['ES256'], ClaimMappings: { project: 'project' } },
   })
   const rule = { AuthMethod: 'ci', Selector: 'value.project == "shop"', BindType: 'role', BindName: 'on-call' }

@@ -84,17 +84,27 @@ suite('on Windows', { skip: NO_WINE }, () => {
     mkdirSync(local('logs'))
     const pair = { cert_file: path('dc1-server-consul-0.pem'), key_file: path('dc1-server-consul-0-key.pem') }
     configure('server', {
-      ...{ server: true, bootstrap: true, auto_encrypt: { allow_tls: true } },
+      server: true,
+      bootstrap: true,
+      auto_encrypt: { allow_tls: true },
       // RSA keys are made by a child process of the agent.
       connect: { ca_config: { private_key_type: 'rsa', private_key_bits: 2048 } },
       tls: { internal_rpc: { ...pair, verify_incoming: true, verify_server_hostname: true } },
-      ...{ raft_snapshot_threshold: 20, raft_trailing_logs: 5, raft_snapshot_interval: '1s' },
-      ...{ log_file: path('logs\\'), log_rotate_bytes: 500, log_rotate_max_files: 2 },
+      raft_snapshot_threshold: 20,
+      raft_trailing_logs: 5,
+      raft_snapshot_interval: '1s',
+      log_file: path('logs\\'),
+      log_rotate_bytes: 500,
+      log_rotate_max_files: 2,
       audit: { enabled: true, sink: { file: { type: 'file', format: 'json', path: path('audit\\audit.json') } } },
     })
     configure('client', {
-      ...{ retry_join: [`127.0.0.1:${ports.server.serfLan}`], retry_interval: '1s', auto_encrypt: { tls: true } },
-      ...{ enable_script_checks: true, disable_remote_exec: false, disable_host_node_id: false },
+      retry_join: [`127.0.0.1:${ports.server.serfLan}`],
+      retry_interval: '1s',
+      auto_encrypt: { tls: true },
+      enable_script_checks: true,
+      disable_remote_exec: false,
+      disable_host_node_id: false,
       watches: [{ type: 'key', key: 'watched', token: TOKEN, handler: 'watch.bat "from watch.txt"' }],
     })
     wine.write('copy.js', "fs = require('fs'); fs.writeFileSync(process.argv[2], fs.readFileSync(0))")

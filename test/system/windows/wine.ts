@@ -50,7 +50,11 @@ export async function openWine(): Promise<Wine> {
   mkdirSync(folder.unix, { recursive: true })
   // Nothing else is inherited: Wine would pass SHELL on to Windows programs.
   const wineEnv = {
-    ...{ PATH: process.env.PATH, HOME: root, LC_ALL: 'C.UTF-8', WINEPREFIX: prefix, WINEDEBUG: '-all' },
+    PATH: process.env.PATH,
+    HOME: root,
+    LC_ALL: 'C.UTF-8',
+    WINEPREFIX: prefix,
+    WINEDEBUG: '-all',
     // No downloads of Mono and Gecko, no desktop menus, and no debugger that would keep a crashed process alive.
     WINEDLLOVERRIDES: 'mscoree,mshtml,winemenubuilder.exe,winedbg.exe=',
   }
@@ -101,7 +105,11 @@ export async function openWine(): Promise<Wine> {
   }
   const node = onDriveZ(NODE!)
   return {
-    ...{ folder, node, start, run, close },
+    folder,
+    node,
+    start,
+    run,
+    close,
     consul: EXECUTABLE
       ? [onDriveZ(EXECUTABLE)]
       : [node, '--disable-warning=ExperimentalWarning', onDriveZ(join(command, 'consul.cjs'))],

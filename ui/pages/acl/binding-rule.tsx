@@ -24,7 +24,12 @@ export function BindingRulePage({
   const linkTo = (ruleId?: string) =>
     aclLink(datacenter, 'auth-methods', method, 'binding-rules', ...(ruleId ? [ruleId] : []))
   const draft = useDocument<AclBindingRule>({
-    ...{ datacenter, kind: 'binding-rules', id, preset: { AuthMethod: method }, idOf: ({ ID }) => ID, linkTo },
+    datacenter,
+    kind: 'binding-rules',
+    id,
+    preset: { AuthMethod: method },
+    idOf: ({ ID }) => ID,
+    linkTo,
   })
   const name = draft.latest?.BindName
   const crumbs = [

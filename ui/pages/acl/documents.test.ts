@@ -5,11 +5,18 @@ import { check, type DocumentKind, draftOf, HIDDEN, removesGrants, requestOf, ve
 import * as policy from './policy-draft.ts'
 
 const TOKEN = {
-  ...{ AccessorID: 'accessor', SecretID: 'the-secret', Description: 'ops', Local: true },
+  AccessorID: 'accessor',
+  SecretID: 'the-secret',
+  Description: 'ops',
+  Local: true,
   Policies: [{ ID: 'id-1', Name: 'global-management' }],
   TemplatedPolicies: [{ TemplateID: 'id-2', TemplateName: 'builtin/dns', Later: 1 }],
-  ...{ ExpirationTime: '2030-01-01T00:00:00Z', CreateTime: '2020-01-01T00:00:00Z', Hash: 'h' },
-  ...{ CreateIndex: 1, ModifyIndex: 2, Unknown: { a: 1 } },
+  ExpirationTime: '2030-01-01T00:00:00Z',
+  CreateTime: '2020-01-01T00:00:00Z',
+  Hash: 'h',
+  CreateIndex: 1,
+  ModifyIndex: 2,
+  Unknown: { a: 1 },
 }
 const METHOD = { Name: 'sso', Type: 'oidc', Config: { oidcclientsecret: 'the-secret', OIDCClientID: 'id' } }
 

@@ -76,9 +76,16 @@ interface Schema {
 const SCHEMAS: Record<DocumentKind, Schema> = {
   tokens: {
     fields: {
-      ...{ Description: string, Policies: listOf(string), Roles: listOf(string), ...GRANTS },
-      ...{ Local: (value) => typeof value === 'boolean', ExpirationTTL: string, ExpirationTime: string },
-      ...{ AuthMethod: string, AccessorID: string, SecretID: string },
+      Description: string,
+      Policies: listOf(string),
+      Roles: listOf(string),
+      ...GRANTS,
+      Local: (value) => typeof value === 'boolean',
+      ExpirationTTL: string,
+      ExpirationTime: string,
+      AuthMethod: string,
+      AccessorID: string,
+      SecretID: string,
     },
     blank: { Description: '', Policies: [], Roles: [], ...NO_GRANTS, Local: false },
     initial: { ExpirationTTL: '' },
@@ -96,7 +103,11 @@ const SCHEMAS: Record<DocumentKind, Schema> = {
   },
   'binding-rules': {
     fields: {
-      ...{ AuthMethod: string, Description: string, Selector: string, BindType: string, BindName: string },
+      AuthMethod: string,
+      Description: string,
+      Selector: string,
+      BindType: string,
+      BindName: string,
       BindVars: objectOf({ Name: string }, ''),
     },
     blank: { AuthMethod: '', Description: '', Selector: '', BindType: 'role', BindName: '' },

@@ -143,13 +143,19 @@ export function Tokens({ datacenter }: { datacenter: string }) {
       cell: (row) => (row.Local ? texts.local : texts.global),
     },
     {
-      ...{ id: 'ExpirationTime', header: texts.expires, show: 'wide', width: '120px' },
+      id: 'ExpirationTime',
+      header: texts.expires,
+      show: 'wide',
+      width: '120px',
       sortBy: (row) => (row.ExpirationTime ? Date.parse(row.ExpirationTime) : Number.MAX_VALUE),
       cell: (row) =>
         row.ExpirationTime ? <RelativeTime time={row.ExpirationTime} /> : <span class="quiet">{texts.never}</span>,
     },
     {
-      ...{ id: 'CreateTime', header: texts.created, show: 'wide', width: '130px' },
+      id: 'CreateTime',
+      header: texts.created,
+      show: 'wide',
+      width: '130px',
       sortBy: (row) => Date.parse(row.CreateTime),
       cell: (row) => <RelativeTime time={row.CreateTime} />,
     },
@@ -203,7 +209,9 @@ export function Policies({ datacenter }: { datacenter: string }) {
       ),
     },
     {
-      ...{ id: 'Datacenters', header: texts.datacenters, width: '25%' },
+      id: 'Datacenters',
+      header: texts.datacenters,
+      width: '25%',
       cell: ({ Datacenters }) =>
         Datacenters?.length ? (
           <TagList tags={Datacenters} max={3} />

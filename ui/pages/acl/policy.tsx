@@ -42,7 +42,11 @@ export function PolicyPage({ datacenter, id }: ObjectProps) {
   const store = storeOf<AclPolicy>(datacenter, 'policies')
   const list = aclLink(datacenter, 'policies')
   const draft = useDraft<AclPolicy, PolicyDraft>({
-    ...{ id: `${datacenter}/policies/${id}`, isNew: id === undefined, draftOf, textOf, fromText },
+    id: `${datacenter}/policies/${id}`,
+    isNew: id === undefined,
+    draftOf,
+    textOf,
+    fromText,
     live: useLive(id === undefined ? undefined : aclRead(datacenter, ['policy', id])),
     read: async () => (id === undefined ? null : store.read(id)),
     write: (value, base) => store.write(id ?? '', requestOf(value, base), base),

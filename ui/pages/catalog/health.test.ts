@@ -57,8 +57,17 @@ test('services rank by availability, and by their checks if the agent counts no 
 })
 
 const failing = (ServiceName: string, Time: string, fields: Partial<FailingCheck> = {}): FailingCheck => ({
-  ...{ Node: 'n1', CheckID: Time, Name: '', ServiceID: ServiceName, ServiceName, PeerName: '', Output: '' },
-  ...{ Status: 'critical', Time, Exact: true, ...fields },
+  Node: 'n1',
+  CheckID: Time,
+  Name: '',
+  ServiceID: ServiceName,
+  ServiceName,
+  PeerName: '',
+  Output: '',
+  Status: 'critical',
+  Time,
+  Exact: true,
+  ...fields,
 })
 
 test("a service fails by its own checks, its proxies' and their nodes', and not by a peer's", () => {

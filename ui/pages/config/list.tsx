@@ -77,12 +77,19 @@ export function Entries({ datacenter }: { datacenter: string }) {
       ),
     },
     {
-      ...{ id: 'Kind', header: common.kind, show: 'always', width: '13rem', narrowWidth: '10.5rem' },
+      id: 'Kind',
+      header: common.kind,
+      show: 'always',
+      width: '13rem',
+      narrowWidth: '10.5rem',
       sortBy: ({ Kind }) => Kind,
       cell: ({ Kind }) => <Badge>{Kind}</Badge>,
     },
     {
-      ...{ id: 'summary', header: texts.summary, show: 'wide', width: '42%' },
+      id: 'summary',
+      header: texts.summary,
+      show: 'wide',
+      width: '42%',
       cell: (entry) => (
         <span class="quiet">{problemsOf(entry)[0]?.Message ?? (summaryOf(entry) || texts.kinds[entry.Kind])}</span>
       ),

@@ -14,8 +14,11 @@ const IMPORTED = { Name: 'api', Peer: 'west', ...DENY }
 const GROUPED = { Name: 'api', SamenessGroup: 'eu', ...DENY }
 
 const entryOf = (Sources: IntentionsEntry['Sources'], fields = {}): IntentionsEntry => ({
-  ...{ Kind: 'service-intentions', Name: 'web', ModifyIndex: 5 },
-  ...{ Sources, ...fields },
+  Kind: 'service-intentions',
+  Name: 'web',
+  ModifyIndex: 5,
+  Sources,
+  ...fields,
 })
 const put = (entry: IntentionsEntry) => ({ kind: 'put', entry })
 

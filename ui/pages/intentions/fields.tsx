@@ -72,8 +72,10 @@ export function RuleFields(props: Shared & { draft: Draft; onChange(draft: Draft
         label={texts.action}
         value={draft.access ?? ('' as Access)}
         options={ACCESSES.map((value) => ({
-          ...{ value, icon: ACCESS_ICONS[value] },
-          ...{ label: texts.accesses[value], help: texts.accessHelp[value] },
+          value,
+          icon: ACCESS_ICONS[value],
+          label: texts.accesses[value],
+          help: texts.accessHelp[value],
         }))}
         onChange={choose}
       />

@@ -89,11 +89,15 @@ function Editor(props: FormProps & { live: Live<Intention[]>; opened: Pair | und
   const all = live.value ?? []
   const toList = () => navigate(linkTo(datacenter, listPath), { saved: true })
   const initial = opened ?? {
-    ...{ source: query.get('source') ?? '', peer: '', group: '' },
+    source: query.get('source') ?? '',
+    peer: '',
+    group: '',
     destination: query.get('destination') ?? props.destination ?? '',
   }
   const draft = useDraft<Stored, Values>({
-    ...{ id: `${datacenter} ${props.id}`, isNew, ...(!isNew && { live }) },
+    id: `${datacenter} ${props.id}`,
+    isNew,
+    ...(!isNew && { live }),
     read: ({ pair }) => read(datacenter, pair),
     draftOf: (stored) => ({ pair: stored?.pair ?? initial, fields: draftOf(stored?.rule) }),
     textOf: ({ pair, fields }) =>

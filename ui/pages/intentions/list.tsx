@@ -103,17 +103,25 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
       },
     },
     {
-      ...{ id: 'Action', header: texts.action, show: 'always', width: '9rem', narrowWidth: '7.25rem' },
+      id: 'Action',
+      header: texts.action,
+      show: 'always',
+      width: '9rem',
+      narrowWidth: '7.25rem',
       sortBy: (each) => ACCESS_ORDER[accessOf(each)],
       cell: (each) => <AccessBadge access={accessOf(each)} />,
     },
     {
-      ...{ id: 'DestinationName', header: texts.destination, show: 'always' },
+      id: 'DestinationName',
+      header: texts.destination,
+      show: 'always',
       sortBy: (each) => each.DestinationName,
       cell: (each) => <span title={each.DestinationName}>{nameLabel(each.DestinationName)}</span>,
     },
     {
-      ...{ id: 'Description', header: common.description, show: 'wide' },
+      id: 'Description',
+      header: common.description,
+      show: 'wide',
       cell: ({ Description }) => (
         <span class="quiet" title={Description}>
           {Description}
@@ -121,12 +129,19 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
       ),
     },
     {
-      ...{ id: 'Precedence', header: texts.precedence, width: '8rem', align: 'end' },
+      id: 'Precedence',
+      header: texts.precedence,
+      width: '8rem',
+      align: 'end',
       sortBy: (each) => each.Precedence,
       cell: (each) => each.Precedence,
     },
     {
-      ...{ id: 'delete', header: common.actions, hideHeader: true, width: '3.5rem', align: 'end' },
+      id: 'delete',
+      header: common.actions,
+      hideHeader: true,
+      width: '3.5rem',
+      align: 'end',
       cell: (each) => <DeleteButton intention={each} all={all} />,
     },
   ]

@@ -121,7 +121,10 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
               },
               ...changeColumns,
               mayWrite && {
-                ...{ id: 'actions', header: common.actions, hideHeader: true, width: '8.5rem' },
+                id: 'actions',
+                header: common.actions,
+                hideHeader: true,
+                width: '8.5rem',
                 show: 'always',
                 cell: buttons,
               },

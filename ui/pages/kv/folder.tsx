@@ -128,7 +128,10 @@ function Keys({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
                   cell: (key) => <span class="quiet">{isFolder(key) ? texts.folder : texts.key}</span>,
                 },
                 mayWrite && {
-                  ...{ id: 'actions', header: common.actions, hideHeader: true, width: '3.5rem' },
+                  id: 'actions',
+                  header: common.actions,
+                  hideHeader: true,
+                  width: '3.5rem',
                   show: 'always',
                   align: 'end',
                   cell: (key) => (

@@ -150,7 +150,10 @@ function Versions({ datacenter, name, all, limit, mayWrite, onMore, onRestored }
     choice('from'),
     choice('to'),
     mayWrite && {
-      ...{ id: 'actions', header: common.actions, hideHeader: true, width: '6.5rem' },
+      id: 'actions',
+      header: common.actions,
+      hideHeader: true,
+      width: '6.5rem',
       align: 'end',
       cell: (version) =>
         version !== all[0] &&

@@ -46,7 +46,9 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
     // Leaving the tab discards the draft, as the warning before it says.
     id: String(isHistoryTab),
     live: useLive(kvUrl(datacenter, name)),
-    ...{ draftOf, textOf, fromText },
+    draftOf,
+    textOf,
+    fromText,
     read: async () => (await kvAgent(datacenter).kv.get(name)).value,
     write: (value, base) => saveDraft(datacenter, name, value, base),
     remove: (base) => kvAgent(datacenter).kv.delete(name, { cas: base.ModifyIndex }),

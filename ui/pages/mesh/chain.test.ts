@@ -37,7 +37,8 @@ test('routes, splits, subsets, redirects and failover', () => {
     { Kind: 'service-resolver', Name: 'far', Redirect: { Datacenter: 'dc2' } },
     { Kind: 'service-splitter', Name: 'canary', Splits: [{ Weight: 100 }] },
     {
-      ...{ Kind: 'service-splitter', Name: 'web' },
+      Kind: 'service-splitter',
+      Name: 'web',
       Splits: [
         { Weight: 87.5, ServiceSubset: 'v1' },
         { Weight: 12.5, Service: 'canary' },
@@ -62,16 +63,20 @@ test('routes, splits, subsets, redirects and failover', () => {
 
 test("a gateway's match has the same conditions as a router's", () => {
   const conditions = conditionsOf({
-    ...{ PathPrefix: '/a', Methods: ['GET'] },
-    ...{ Header: [{ Name: 'h', Suffix: 'x' }], QueryParam: [{ Name: 'q', Present: true }] },
+    PathPrefix: '/a',
+    Methods: ['GET'],
+    Header: [{ Name: 'h', Suffix: 'x' }],
+    QueryParam: [{ Name: 'q', Present: true }],
   })
   assert.deepEqual(
     conditions.map(({ subject, name, operator, value }) => `${subject}|${name}|${operator}|${value}`),
     ['method||Exact|GET', 'path||Prefix|/a', 'header|h|Suffix|x', 'query|q|Present|'],
   )
   const match = fromGatewayMatch({
-    ...{ Method: 'GET', Path: { Match: 'prefix', Value: '/a' } },
-    ...{ Headers: [{ Name: 'h', Match: 'suffix', Value: 'x' }], Query: [{ Name: 'q', Match: 'present', Value: '' }] },
+    Method: 'GET',
+    Path: { Match: 'prefix', Value: '/a' },
+    Headers: [{ Name: 'h', Match: 'suffix', Value: 'x' }],
+    Query: [{ Name: 'q', Match: 'present', Value: '' }],
   })
   assert.deepEqual(conditionsOf(match), conditions)
 })

@@ -70,7 +70,9 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
       ),
     },
     {
-      ...{ id: 'Status', header: common.health, width: '10rem' },
+      id: 'Status',
+      header: common.health,
+      width: '10rem',
       sortBy: (each) => HEALTHS.indexOf(healthOfService(each)),
       cell: (each) => (
         <Status health={healthOfService(each)}>{each.InstanceCount > 0 ? undefined : all.noInstances}</Status>
@@ -84,7 +86,9 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
       cell: ({ Name }) => mappingOf.get(Name)?.Protocol,
     },
     isIngress && {
-      ...{ id: 'addresses', header: texts.addresses, width: '40%' },
+      id: 'addresses',
+      header: texts.addresses,
+      width: '40%',
       cell: ({ GatewayConfig }) =>
         GatewayConfig.Addresses?.map((address) => (
           <div key={address}>
@@ -93,7 +97,9 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
         )),
     },
     !isIngress && {
-      ...{ id: 'tls', header: texts.tls, width: '35%' },
+      id: 'tls',
+      header: texts.tls,
+      width: '35%',
       cell({ Name }) {
         const { CAFile, CertFile, SNI } = mappingOf.get(Name) ?? {}
         if (!mappingOf.has(Name)) return null

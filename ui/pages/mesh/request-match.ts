@@ -59,7 +59,11 @@ export function fromGatewayMatch({ Method, Path, Headers, Query }: GatewayMatch)
   }
   const path = valueMatch({ Name: '', ...Path })
   return {
-    ...{ PathExact: path.Exact, PathPrefix: path.Prefix, PathRegex: path.Regex },
-    ...{ Methods: Method ? [Method] : [], Header: Headers?.map(valueMatch), QueryParam: Query?.map(valueMatch) },
+    PathExact: path.Exact,
+    PathPrefix: path.Prefix,
+    PathRegex: path.Regex,
+    Methods: Method ? [Method] : [],
+    Header: Headers?.map(valueMatch),
+    QueryParam: Query?.map(valueMatch),
   }
 }

@@ -8,7 +8,8 @@ const read = <T>(value: T | undefined, failure?: string) => ({ value, missing: f
 const LEADER = read('10.0.0.1:8300')
 const autopilot = (FailureTolerance: number, ...healthy: boolean[]) =>
   ({
-    ...{ FailureTolerance, Healthy: healthy.every(Boolean) },
+    FailureTolerance,
+    Healthy: healthy.every(Boolean),
     Servers: Object.fromEntries(healthy.map((Healthy, at) => [at, { Healthy }])),
   }) as AutopilotState
 

@@ -34,8 +34,12 @@ export interface Quorum {
 }
 
 const QUORUM_VERDICTS: Record<QuorumState, Verdict> = {
-  ...{ leaderless: 'critical', exhausted: 'warning', single: 'warning', degraded: 'warning' },
-  ...{ dev: 'passing', healthy: 'passing' },
+  leaderless: 'critical',
+  exhausted: 'warning',
+  single: 'warning',
+  degraded: 'warning',
+  dev: 'passing',
+  healthy: 'passing',
 }
 
 /** @param isDev whether the datacenter's server runs in dev mode */
@@ -76,13 +80,21 @@ export function assessCertificates(
   const active = roots?.Roots?.filter(({ Active }) => Active) ?? []
   const all: Omit<Certificate, 'severity'>[] = [
     ...active.map(({ Name, NotAfter }) => ({
-      ...{ subtype: 'root' as const, name: Name, notAfter: NotAfter, isRenewed: false, failure: undefined },
+      subtype: 'root' as const,
+      name: Name,
+      notAfter: NotAfter,
+      isRenewed: false,
+      failure: undefined,
     })),
     // The report lists the root too, and again if it signs.
     ...(report?.certificates ?? [])
       .filter(({ subtype, id }) => subtype !== 'root' || (active.length === 0 && id === 'ca-root-primary'))
       .map(({ subtype, name, not_after, auto_renewable, renewal_failure }) => ({
-        ...{ subtype, name, notAfter: not_after, isRenewed: auto_renewable, failure: renewal_failure?.failure_reason },
+        subtype,
+        name,
+        notAfter: not_after,
+        isRenewed: auto_renewable,
+        failure: renewal_failure?.failure_reason,
       })),
   ]
   const severityOf = ({ notAfter, isRenewed, failure }: (typeof all)[number]): Severity => {

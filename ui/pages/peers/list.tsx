@@ -85,7 +85,9 @@ function PeerTable({ all }: { all: readonly Peering[] }) {
   }
   const columns: Column<Peering>[] = [
     {
-      ...{ id: 'Name', header: common.name, width: '22%' },
+      id: 'Name',
+      header: common.name,
+      width: '22%',
       sortBy: ({ Name }) => Name,
       cell: ({ Name, Remote }) => (
         <RowName
@@ -100,7 +102,9 @@ function PeerTable({ all }: { all: readonly Peering[] }) {
     counted('ImportedServices', texts.imported),
     counted('ExportedServices', texts.exported),
     {
-      ...{ id: 'heartbeat', header: texts.heartbeat, width: '10rem' },
+      id: 'heartbeat',
+      header: texts.heartbeat,
+      width: '10rem',
       cell: ({ StreamStatus }) =>
         StreamStatus?.LastHeartbeat ? <RelativeTime time={StreamStatus.LastHeartbeat} /> : '–',
     },
@@ -113,7 +117,8 @@ function PeerTable({ all }: { all: readonly Peering[] }) {
           name="state"
           label={texts.state}
           options={STATES.map((each) => ({
-            ...{ value: each.toLowerCase(), label: texts.states[each] },
+            value: each.toLowerCase(),
+            label: texts.states[each],
             count: all.filter(({ State }) => State === each).length,
           }))}
         />

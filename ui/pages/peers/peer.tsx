@@ -70,7 +70,8 @@ export function Peer({ name, tab }: { name: string; tab: string }) {
             <Tabs
               label={texts.sections}
               tabs={TAB_NAMES.map((each) => ({
-                ...{ label: texts.tabs[each], current: each === current },
+                label: texts.tabs[each],
+                current: each === current,
                 href: linkTo(datacenter, ['peers', name, each]),
               }))}
             />

@@ -51,11 +51,17 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
   )
   const columns: Column<UiService>[] = [
     {
-      ...{ id: 'Name', header: common.service, sortBy: ({ Name }) => Name },
+      id: 'Name',
+      header: common.service,
+      sortBy: ({ Name }) => Name,
       cell: ({ Name }) => <RowName href={serviceLink(settings.datacenter, Name, peer)}>{Name}</RowName>,
     },
     {
-      ...{ id: 'Status', header: common.health, show: 'always', width: '10rem', narrowWidth: '7.5rem' },
+      id: 'Status',
+      header: common.health,
+      show: 'always',
+      width: '10rem',
+      narrowWidth: '7.5rem',
       sortBy: (each) => HEALTHS.indexOf(healthOfService(each)),
       cell: (each) => <Status health={healthOfService(each)} />,
     },
@@ -108,7 +114,9 @@ export function Exports({ peering: { Name: peer } }: { peering: Peering }) {
   )
   const columns: Column<{ Name: string }>[] = [
     {
-      ...{ id: 'Name', header: common.service, sortBy: ({ Name }) => Name },
+      id: 'Name',
+      header: common.service,
+      sortBy: ({ Name }) => Name,
       cell: ({ Name }) => <RowName href={serviceLink(datacenter, Name)}>{Name}</RowName>,
     },
   ]

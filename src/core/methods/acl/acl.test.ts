@@ -11,8 +11,18 @@ const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIde
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 const POLICY = { ID: '', Name: 'p', Description: '', Syntax: 0, Datacenters: null, Hash: null, ...INDEXES }
 const TOKEN: AclToken = {
-  ...{ AccessorID: '', SecretID: '', Description: '', ...NO_LINKS, Type: '', Rules: '', Local: false, AuthMethod: '' },
-  ...{ ExpirationTime: null, ExpirationTTL: 0, CreateTime: ZERO_TIME, ...INDEXES },
+  AccessorID: '',
+  SecretID: '',
+  Description: '',
+  ...NO_LINKS,
+  Type: '',
+  Rules: '',
+  Local: false,
+  AuthMethod: '',
+  ExpirationTime: null,
+  ExpirationTTL: 0,
+  CreateTime: ZERO_TIME,
+  ...INDEXES,
 }
 
 suite('tokens and policies', () => {

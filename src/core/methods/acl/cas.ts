@@ -83,7 +83,9 @@ function targetOf(txn: ReadTxn, args: AclCasRequest): Target {
     isReplicated: false,
   })
   const method = (name: string) => ({
-    ...{ noun: 'auth method', row: txn.get('acl-auth-methods', fold(name)), isReplicated: false },
+    noun: 'auth method',
+    row: txn.get('acl-auth-methods', fold(name)),
+    isReplicated: false,
   })
   switch (args.Method) {
     case 'ACL.TokenSet':

@@ -46,10 +46,20 @@ export function loginCommand(
   )
   if (Object.values(bindings).every(({ length }) => length === 0)) throw new ConsulError('permission-denied')
   const draft: AclToken = {
-    ...{ AccessorID: '', SecretID: '', Description, ...bindings, Type: '', Rules: '' },
-    ...{ Local: method.TokenLocality !== 'global', AuthMethod: method.Name },
-    ...{ ExpirationTime: null, ExpirationTTL: method.MaxTokenTTL, CreateTime: ZERO_TIME, Hash: null },
-    ...{ CreateIndex: 0, ModifyIndex: 0 },
+    AccessorID: '',
+    SecretID: '',
+    Description,
+    ...bindings,
+    Type: '',
+    Rules: '',
+    Local: method.TokenLocality !== 'global',
+    AuthMethod: method.Name,
+    ExpirationTime: null,
+    ExpirationTTL: method.MaxTokenTTL,
+    CreateTime: ZERO_TIME,
+    Hash: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
   }
   requireFeature(env, tokenUse(draft), NO_PERMISSIONS)
   // A role or policy may be deleted before the command is applied. A token left without any permission is rejected.

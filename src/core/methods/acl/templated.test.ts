@@ -23,8 +23,10 @@ import { loginCommand, loginRules } from './login-token.ts'
 import { writtenToken } from './token.ts'
 
 const use = (template: string, Name?: string, Datacenters?: string[]): acl.AclTemplatedPolicy => ({
-  ...{ TemplateID: '', TemplateName: `builtin/${template}` },
-  ...{ TemplateVariables: Name === undefined ? null : { Name }, Datacenters: Datacenters ?? null },
+  TemplateID: '',
+  TemplateName: `builtin/${template}`,
+  TemplateVariables: Name === undefined ? null : { Name },
+  Datacenters: Datacenters ?? null,
 })
 const token = (...TemplatedPolicies: acl.AclTemplatedPolicy[]) => withDefaults(acl.aclToken, { TemplatedPolicies })
 

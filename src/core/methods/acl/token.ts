@@ -165,9 +165,13 @@ function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
 }
 
 const NOT_EXPANDED: ExpandedToken = {
-  ...{ ExpandedPolicies: null, ExpandedRoles: null },
-  ...{ NamespaceDefaultPolicyIDs: null, NamespaceDefaultRoleIDs: null },
-  ...{ AgentACLDefaultPolicy: '', AgentACLDownPolicy: '', ResolvedByAgent: '' },
+  ExpandedPolicies: null,
+  ExpandedRoles: null,
+  NamespaceDefaultPolicyIDs: null,
+  NamespaceDefaultRoleIDs: null,
+  AgentACLDefaultPolicy: '',
+  AgentACLDownPolicy: '',
+  ResolvedByAgent: '',
 }
 
 /**

@@ -232,7 +232,10 @@ function search(
   const all = inMesh ? connectInstances(txn, serviceQuery.Service) : checkServiceNodes(txn, serviceQuery.Service)
   const Nodes = (all.Nodes ?? []).filter((instance) => mayRead(reader, instance) && matches(instance))
   const found = {
-    ...{ Service: serviceQuery.Service, Nodes: shuffle(Nodes, random), DNS, Failovers: 0 },
+    Service: serviceQuery.Service,
+    Nodes: shuffle(Nodes, random),
+    DNS,
+    Failovers: 0,
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
   return reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found

@@ -11,7 +11,11 @@ const Ports = [port('grpc', 9090), port('http', 8080, true)]
 const web = (fields: Partial<NodeService>) => aService({ ID: 'web', Service: 'web', Port: 0, ...fields })
 const registration = (fields: Partial<NodeService>) => aRegistration({ Node: 'n', Service: web(fields) })
 const op = (Verb: 'set' | 'cas' | 'get' | 'delete', Service: NodeService) => ({
-  ...{ KV: null, Intention: null, Node: null, Check: null, Session: null },
+  KV: null,
+  Intention: null,
+  Node: null,
+  Check: null,
+  Session: null,
   Service: { Verb, Node: 'n', Service },
 })
 

@@ -194,8 +194,13 @@ export function* planRestore(
 }
 
 export const NOT_RESTORED: KeyRestoreReply = {
-  ...{ Index: 0, Created: 0, Updated: 0, Deleted: 0 },
-  ...{ Changes: null, Gone: null, Conflict: '' },
+  Index: 0,
+  Created: 0,
+  Updated: 0,
+  Deleted: 0,
+  Changes: null,
+  Gone: null,
+  Conflict: '',
 }
 
 function isSame(a: DirEntry | undefined, b: DirEntry | undefined): boolean {

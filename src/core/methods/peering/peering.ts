@@ -30,7 +30,11 @@ const DONE: Empty = {}
 
 /** Consul's agents require a `StreamStatus` on every peering. */
 const NO_STREAM: StreamStatus = {
-  ...{ ImportedServices: null, ExportedServices: null, LastHeartbeat: null, LastReceive: null, LastSend: null },
+  ImportedServices: null,
+  ExportedServices: null,
+  LastHeartbeat: null,
+  LastReceive: null,
+  LastSend: null,
 }
 
 /** The leader's status of a peering by its ID, with the index of its last change. */

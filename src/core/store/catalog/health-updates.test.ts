@@ -82,7 +82,9 @@ function aRandomService(random: Random): NodeService {
   switch (random.int(5)) {
     case 0:
       return aService({
-        ...{ ID, Service: 'proxy', Kind: 'connect-proxy' },
+        ID,
+        Service: 'proxy',
+        Kind: 'connect-proxy',
         Proxy: { ...plain.Proxy, DestinationServiceName: name },
       })
     case 1:

@@ -21,14 +21,12 @@ function catalog() {
         Service: { ...NO_SERVICE, ID: Service.Service ?? '', ...Service },
         Checks: checks.map(([CheckID, Status]) => ({
           ...NO_CHECK,
-          ...{
-            Node,
-            CheckID,
-            Name: CheckID,
-            Status,
-            ServiceID: Service.Service ?? '',
-            ServiceName: Service.Service ?? '',
-          },
+          Node,
+          CheckID,
+          Name: CheckID,
+          Status,
+          ServiceID: Service.Service ?? '',
+          ServiceName: Service.Service ?? '',
         })),
       },
     })
@@ -40,7 +38,9 @@ function catalog() {
   ])
   register('b', { Service: 'Web', ID: 'second', Connect: { Native: true, SidecarService: null } })
   register('b', {
-    ...{ Service: 'web-proxy', Kind: 'connect-proxy', Port: 1 },
+    Service: 'web-proxy',
+    Kind: 'connect-proxy',
+    Port: 1,
     Proxy: { ...NO_SERVICE.Proxy, DestinationServiceName: 'web' },
   })
   return store
@@ -54,8 +54,12 @@ suite('catalog statistics', () => {
       Services: 3,
       ServiceInstances: 5,
       ConnectServiceInstances: {
-        ...{ 'connect-proxy': 1, 'connect-native': 1, 'api-gateway': 0 },
-        ...{ 'ingress-gateway': 0, 'mesh-gateway': 0, 'terminating-gateway': 0 },
+        'connect-proxy': 1,
+        'connect-native': 1,
+        'api-gateway': 0,
+        'ingress-gateway': 0,
+        'mesh-gateway': 0,
+        'terminating-gateway': 0,
       },
       BillableServiceInstances: 3,
       Nodes: 2,

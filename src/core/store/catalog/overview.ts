@@ -40,7 +40,13 @@ function infoOf(txn: ReadTxn, { ID, Node, Address, TaggedAddresses, Meta, PeerNa
   const services = Array.from(txn.prefix('services', prefix), ({ Service }) => Service)
   const checks = [...txn.prefix('checks', prefix)]
   return {
-    ...{ ID, Node, Address, TaggedAddresses, Meta, Services: orNull(services), Checks: orNull(checks) },
+    ID,
+    Node,
+    Address,
+    TaggedAddresses,
+    Meta,
+    Services: orNull(services),
+    Checks: orNull(checks),
     ...(PeerName && { PeerName }),
   }
 }

@@ -45,7 +45,10 @@ suite('storing rows', () => {
       'service-virtual-ips': [
         {
           Service: { ServiceName: { Name: 'web' }, Peer: '' },
-          ...{ IP: new Uint8Array(16).fill(1, 12), ManualIPs: ['10.9.9.9'], CreateIndex: 1, ModifyIndex: 2 },
+          IP: new Uint8Array(16).fill(1, 12),
+          ManualIPs: ['10.9.9.9'],
+          CreateIndex: 1,
+          ModifyIndex: 2,
         },
       ],
       'free-virtual-ips': [{ IP: new Uint8Array(16).fill(2, 12), IsCounter: true }],

@@ -16,7 +16,9 @@ function mesh() {
     })
   const proxy = (name: string, ...upstreams: string[]) =>
     register('a', {
-      ...{ Service: `${name}-proxy`, Kind: 'connect-proxy', Port: 1 },
+      Service: `${name}-proxy`,
+      Kind: 'connect-proxy',
+      Port: 1,
       Proxy: {
         ...NO_SERVICE.Proxy,
         DestinationServiceName: name,
@@ -27,8 +29,14 @@ function mesh() {
 }
 
 const UPSTREAM = {
-  ...{ DestinationType: 'service', DestinationNamespace: '', DestinationName: '', Datacenter: '' },
-  ...{ LocalBindAddress: '', LocalBindPort: 0, Config: null, MeshGateway: { Mode: '' } },
+  DestinationType: 'service',
+  DestinationNamespace: '',
+  DestinationName: '',
+  Datacenter: '',
+  LocalBindAddress: '',
+  LocalBindPort: 0,
+  Config: null,
+  MeshGateway: { Mode: '' },
 } as unknown as NonNullable<NodeService['Proxy']['Upstreams']>[number]
 
 function readTopology(store: Store, service: string, kind: ServiceKind = '') {
@@ -41,8 +49,11 @@ function readTopology(store: Store, service: string, kind: ServiceKind = '') {
   const names = (sources: Record<string, string> | null) => Object.keys(sources ?? {}).sort()
   const { UpstreamSources, DownstreamSources } = value.value.ServiceTopology
   return {
-    ...{ index: value.value.Index, inSlices: value.whole, watchSet: watchSet },
-    ...{ calls: names(UpstreamSources), callers: names(DownstreamSources) },
+    index: value.value.Index,
+    inSlices: value.whole,
+    watchSet: watchSet,
+    calls: names(UpstreamSources),
+    callers: names(DownstreamSources),
   }
 }
 

@@ -17,11 +17,10 @@ const SESSION = '5ff4f2ea-6e3a-4a8b-9a0b-57b6a8f9a4d1'
 function registration(PeerName: string | undefined, Address: string, Status = 'passing'): RegisterRequest {
   const { Service } = sampleService('n1', 'web')
   return {
-    ...{ Node: 'n1', Address, ...(PeerName !== undefined && { PeerName }) },
-    Service: {
-      ...{ ...Service, Kind: 'connect-proxy' },
-      Proxy: { ...Service.Proxy, DestinationServiceName: 'web' },
-    },
+    Node: 'n1',
+    Address,
+    ...(PeerName !== undefined && { PeerName }),
+    Service: { ...Service, Kind: 'connect-proxy', Proxy: { ...Service.Proxy, DestinationServiceName: 'web' } },
     Checks: [sampleCheck('n1', 'alive', { Status }), sampleCheck('n1', 'own', { ServiceID: 'web' })],
   }
 }
@@ -51,8 +50,12 @@ suite('imported catalogs', () => {
     store.apply(4, { type: 'Register', body: registration('East', '10.8.0.1') })
     assert.deepEqual(readCatalog(store), local)
     assert.deepEqual(readCatalog(store, 'west'), {
-      ...{ nodes: ['10.9.0.1'], services: ['web'], listed: ['West'], instances: [['10.9.0.1', 'West', 2]] },
-      ...{ checks: ['warning', 'passing'], index: 3 },
+      nodes: ['10.9.0.1'],
+      services: ['web'],
+      listed: ['West'],
+      instances: [['10.9.0.1', 'West', 2]],
+      checks: ['warning', 'passing'],
+      index: 3,
     })
     assert.deepEqual(readCatalog(store, 'other').nodes, [])
     assert.deepEqual(

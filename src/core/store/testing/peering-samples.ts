@@ -24,16 +24,20 @@ export function samplePeeringRows(): { [T in PeeringTable]: Tables[T][] } {
   return {
     peerings: [
       {
-        ...{
-          ID,
-          Name: 'West',
-          Partition: '',
-          DeletedAt: { Seconds: 1_795_000_000, Nanos: 5 },
-          Meta: { k: 'v' },
-          State: 5,
-        },
-        ...{ PeerID: SECRET, PeerCAPems: ['pem\n'], PeerServerName: 's', PeerServerAddresses: ['127.0.0.1:8503'] },
-        ...{ StreamStatus: STREAM, ManualServerAddresses: null, ...AT, unknown: UNKNOWN_FIELD },
+        ID,
+        Name: 'West',
+        Partition: '',
+        DeletedAt: { Seconds: 1_795_000_000, Nanos: 5 },
+        Meta: { k: 'v' },
+        State: 5,
+        PeerID: SECRET,
+        PeerCAPems: ['pem\n'],
+        PeerServerName: 's',
+        PeerServerAddresses: ['127.0.0.1:8503'],
+        StreamStatus: STREAM,
+        ManualServerAddresses: null,
+        ...AT,
+        unknown: UNKNOWN_FIELD,
         Remote: { Partition: '', Datacenter: 'dc2', Locality: { Region: 'r', Zone: 'z' }, unknown: UNKNOWN_FIELD },
       },
     ],
@@ -51,11 +55,9 @@ export function samplePeeringRows(): { [T in PeeringTable]: Tables[T][] } {
     resources: [
       {
         ID: {
-          ...{
-            Uid: '01MA54P6',
-            Name: 'n1',
-            Type: { Group: 'catalog', GroupVersion: 'v1', Kind: 'Node', unknown: UNKNOWN_FIELD },
-          },
+          Uid: '01MA54P6',
+          Name: 'n1',
+          Type: { Group: 'catalog', GroupVersion: 'v1', Kind: 'Node', unknown: UNKNOWN_FIELD },
           Tenancy: { Partition: 'default', Namespace: 'default', PeerName: 'local' },
         },
         Version: '33',

@@ -20,7 +20,10 @@ test('a TCP service under default allow lists who is denied', async () => {
 
 test('permissions and JWT providers become ECDS filters and clusters', async () => {
   const local = {
-    ...{ Kind: 'jwt-provider', Name: 'local', Issuer: 'https://local.example', Audiences: ['api'] },
+    Kind: 'jwt-provider',
+    Name: 'local',
+    Issuer: 'https://local.example',
+    Audiences: ['api'],
     JSONWebKeySet: { Local: { JWKS: btoa('{"keys":[{"kty":"oct","k":"a2V5"}]}') } },
     Locations: [
       { Header: { Name: 'X-Token', ValuePrefix: 'Token ', Forward: true } },
@@ -28,10 +31,14 @@ test('permissions and JWT providers become ECDS filters and clusters', async () 
       { Cookie: { Name: 'session' } },
     ],
     Forwarding: { HeaderName: 'x-claims', PadForwardPayloadHeader: true },
-    ...{ ClockSkewSeconds: 10, CacheConfig: { Size: 50 } },
+    ClockSkewSeconds: 10,
+    CacheConfig: { Size: 50 },
   }
   const Remote = {
-    ...{ URI: 'https://keys.example/jwks', RequestTimeoutMs: 1500, CacheDuration: '10m', FetchAsynchronously: true },
+    URI: 'https://keys.example/jwks',
+    RequestTimeoutMs: 1500,
+    CacheDuration: '10m',
+    FetchAsynchronously: true,
     RetryPolicy: { NumRetries: 3, RetryPolicyBackOff: { BaseInterval: '200ms', MaxInterval: '2s' } },
     JWKSCluster: { ConnectTimeout: '2s', TLSCertificates: { TrustedCA: { Filename: '/etc/ssl/ca.pem' } } },
   }
@@ -45,7 +52,9 @@ test('permissions and JWT providers become ECDS filters and clusters', async () 
     local,
     { Kind: 'jwt-provider', Name: 'remote', JSONWebKeySet: { Remote } },
     {
-      ...{ Kind: 'service-intentions', Name: 'api', JWT: { Providers: [{ Name: 'local' }] } },
+      Kind: 'service-intentions',
+      Name: 'api',
+      JWT: { Providers: [{ Name: 'local' }] },
       Sources: [{ Name: 'web', Permissions }],
     },
   ]

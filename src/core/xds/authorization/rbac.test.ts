@@ -27,8 +27,14 @@ interface Request {
 // The generator
 
 const PROVIDER = {
-  ...{ Name: 'sso', Issuer: 'issuer', Audiences: null, Locations: null, Forwarding: null, CacheConfig: null },
-  ...{ ClockSkewSeconds: 0, JSONWebKeySet: { Local: { JWKS: '', Filename: 'keys.json' }, Remote: null } },
+  Name: 'sso',
+  Issuer: 'issuer',
+  Audiences: null,
+  Locations: null,
+  Forwarding: null,
+  CacheConfig: null,
+  ClockSkewSeconds: 0,
+  JSONWebKeySet: { Local: { JWKS: '', Filename: 'keys.json' }, Remote: null },
 }
 
 function generated(intentions: Intention[], defaultAllow: boolean) {
@@ -188,7 +194,8 @@ function randomPermission(random: Random): IntentionPermission {
   const PathRegex = pick(random, ['/admin(/.*)?', String.raw`.*\.css`, '/[^/]+'])
   const Header = some(random, 1, () => ({
     ...NO_HEADER,
-    ...{ Name: pick(random, ['X-Role', 'x-team']), Invert: random.int(3) === 0 },
+    Name: pick(random, ['X-Role', 'x-team']),
+    Invert: random.int(3) === 0,
     ...pick(random, [{ Present: true }, { Exact: value }, { Prefix: value }, { Suffix: value }, { Regex: '^user.*$' }]),
   }))
   const match = pick(random, [{}, { PathExact: path }, { PathPrefix: path }, { PathPrefix: path }, { PathRegex }])
@@ -201,7 +208,9 @@ function randomIntentions(random: Random): Intention[] {
     const Permissions = some(random, 5, () => randomPermission(random))
     return {
       ...NO_INTENTION,
-      ...{ SourceNS: 'default', SourceName: pick(random, ['*', ...SOURCES]), SourcePeer: random.int(8) ? '' : 'peer' },
+      SourceNS: 'default',
+      SourceName: pick(random, ['*', ...SOURCES]),
+      SourcePeer: random.int(8) ? '' : 'peer',
       ...(Permissions.length > 1 ? { Permissions } : { Action: pick(random, ['allow', 'deny']) }),
       JWT: randomJwt(random),
     }
@@ -212,7 +221,9 @@ function randomRequest(random: Random, intentions: Intention[]): Request {
   const named = intentions.map(({ SourceName }) => SourceName).filter((name) => name !== '*')
   return {
     source: pick(random, [...SOURCES, ...named, ...named, ...named]),
-    ...{ method: pick(random, METHODS), path: pick(random, PATHS), role: pick(random, [undefined, ...VALUES]) },
+    method: pick(random, METHODS),
+    path: pick(random, PATHS),
+    role: pick(random, [undefined, ...VALUES]),
     headers: Object.fromEntries(some(random, 3, () => [pick(random, ['x-role', 'x-team']), [pick(random, VALUES)]])),
   }
 }

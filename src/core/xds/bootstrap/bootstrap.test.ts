@@ -6,8 +6,14 @@ import { bootstrapJson } from './bootstrap.ts'
 import type { BootstrapOptions } from './options.ts'
 
 const SIDECAR: BootstrapOptions = {
-  ...{ proxyId: 'web-sidecar-proxy', nodeName: '', cluster: 'web', service: 'web' },
-  ...{ namespace: '', partition: '', datacenter: 'dc1', token: 'secret' },
+  proxyId: 'web-sidecar-proxy',
+  nodeName: '',
+  cluster: 'web',
+  service: 'web',
+  namespace: '',
+  partition: '',
+  datacenter: 'dc1',
+  token: 'secret',
   agent: { host: '127.0.0.1', port: 8502 },
   agentCa: undefined,
   admin: { host: '127.0.0.1', port: 19000 },
@@ -105,7 +111,10 @@ test('a template gets the generated parts, and names stay text in it', () => {
   }`
   const config = { envoy_bootstrap_json_tpl, envoy_extra_static_clusters_json: '{"name": "a"}' }
   assert.deepEqual(generate({ config, proxyId: 'a", "b": "', agentCa: 'PEM\n' }), {
-    ...{ id: 'a", "b": "', token: 'secret', port: 8502, ca: 'PEM\n' },
+    id: 'a", "b": "',
+    token: 'secret',
+    port: 8502,
+    ca: 'PEM\n',
     clusters: [{ name: 'local_agent' }, { name: 'a' }],
   })
 })

@@ -13,7 +13,10 @@ function resource(spec: string): ModelResource {
   const [name, version = '1'] = id.split('@') as [string, string?]
   const children = words.filter((word) => word.includes('/')).map((word) => word.split('/') as [ResourceType, string])
   return {
-    ...{ name, version: [version, ...words].join(' '), bytes: new Uint8Array(), invalid: version === 'bad' },
+    name,
+    version: [version, ...words].join(' '),
+    bytes: new Uint8Array(),
+    invalid: version === 'bad',
     children: children.map(([type, name]) => ({ type, name })),
     targets: words.filter((word) => word.startsWith('>')).map((word) => word.slice(1)),
   }

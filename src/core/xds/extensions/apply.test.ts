@@ -44,7 +44,8 @@ test('an HTTP sidecar gets its own extensions, and only Lambda from its upstream
   const InsertOptions = { Location: 'BeforeFirstMatch', FilterName: 'envoy.filters.http.rbac' }
   const Remote = {
     HttpURI: { Service: { Name: 'files' }, URI: 'https://files/plugin.wasm', Timeout: '1500ms' },
-    ...{ SHA256: 'abc', RetryPolicy: { NumRetries: 2, RetryBackOff: { MaxInterval: '10s' } } },
+    SHA256: 'abc',
+    RetryPolicy: { NumRetries: 2, RetryBackOff: { MaxInterval: '10s' } },
   }
   const PluginConfig = { Name: 'waf', Configuration: '{"level":2}', VmConfig: { Code: { Remote } } }
   const own = defaults(
@@ -77,7 +78,9 @@ test('a TCP sidecar gets network filters, and overrides of the selected resource
       TrafficDirection: service ? 'outbound' : 'inbound',
       Services: service ? [{ Name: service }] : [],
     },
-    ...{ Op: Value === undefined ? 'remove' : 'add', Path, Value },
+    Op: Value === undefined ? 'remove' : 'add',
+    Path,
+    Value,
   })
   const Patches = [
     patch('cluster', '', '/connect_timeout/seconds', 2),
@@ -101,7 +104,10 @@ test('a TCP sidecar gets network filters, and overrides of the selected resource
     ...filtersOf(generated),
     statPrefixes: generated.listeners.map(({ stat_prefix }) => stat_prefix ?? ''),
     clusters: generated.clusters.map(({ name, connect_timeout, outlier_detection, upstream_connection_options }) => ({
-      ...{ name, connect_timeout, outlier_detection, upstream_connection_options },
+      name,
+      connect_timeout,
+      outlier_detection,
+      upstream_connection_options,
     })),
     endpoints: generated.endpoints,
   })

@@ -77,9 +77,13 @@ function rankedRoutes(gateway: EntryPoints, { Name, Rules }: HttpRoute): RankedR
 function convertMatch({ Path, Method, Headers, Query }: RuleMatch, warn: Warn): RouteMatch | undefined {
   const valueIf = ({ Match, Value }: RuleMatch['Path'], kind: string) => (Match === kind ? Value : '')
   const named = (each: RuleMatch['Path'] & { Name: string }) => ({
-    ...{ Name: each.Name, Present: each.Match === 'present', Invert: false },
-    ...{ Exact: valueIf(each, 'exact'), Regex: valueIf(each, 'regex') },
-    ...{ Prefix: valueIf(each, 'prefix'), Suffix: valueIf(each, 'suffix') },
+    Name: each.Name,
+    Present: each.Match === 'present',
+    Invert: false,
+    Exact: valueIf(each, 'exact'),
+    Regex: valueIf(each, 'regex'),
+    Prefix: valueIf(each, 'prefix'),
+    Suffix: valueIf(each, 'suffix'),
   })
   const match: HttpMatch = {
     PathExact: valueIf(Path, 'exact'),

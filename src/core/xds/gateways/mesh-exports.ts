@@ -60,7 +60,12 @@ export function addExports(context: MeshContext, proxy: ProxyInput, peers: reado
         return [{ filter_chain_match, filters: [tcpProxy({ statPrefix, cluster: to, accessLogs })] }]
       addPeerCallersSecret(config, bundle)
       const manager = httpConnectionManager({
-        ...{ statPrefix, protocol, routes: service, accessLogs, fetchTimeoutMs, forwardClientCert: 'SANITIZE_SET' },
+        statPrefix,
+        protocol,
+        routes: service,
+        accessLogs,
+        fetchTimeoutMs,
+        forwardClientCert: 'SANITIZE_SET',
         // The subject and DNS names are free text of the peer's CA, which could be made to look like another identity.
         fields: { set_current_client_cert_details: { cert: true, chain: true, uri: true } },
       })

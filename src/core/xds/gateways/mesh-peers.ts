@@ -91,8 +91,10 @@ export function addPeerServerClusters(context: MeshContext): string[] {
       addEdsCluster(context, name, derivation(fixedEndpoints, { name, addresses }), keepalive(settings))
     } else {
       config.clusters.push({
-        ...{ ...baseCluster(name, settings), ...keepalive(settings) },
-        ...{ type: 'STRICT_DNS', dns_lookup_family: 'V4_PREFERRED' },
+        ...baseCluster(name, settings),
+        ...keepalive(settings),
+        type: 'STRICT_DNS',
+        dns_lookup_family: 'V4_PREFERRED',
         load_assignment: staticAssignment(name, addresses),
       })
     }

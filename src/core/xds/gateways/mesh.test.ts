@@ -10,7 +10,11 @@ const golden = (name: string) => new URL(`testdata/${name}.yaml`, import.meta.ur
 const GATEWAY = { Kind: 'mesh-gateway', Service: 'gateway', Address: '10.0.0.1', Port: 8443 }
 
 const sidecar = (service: string, Port: number, Meta = {}) => ({
-  ...{ Kind: 'connect-proxy', Service: `${service}-proxy`, ID: `${service}-${Port}`, Port, Meta },
+  Kind: 'connect-proxy',
+  Service: `${service}-proxy`,
+  ID: `${service}-${Port}`,
+  Port,
+  Meta,
   Proxy: { DestinationServiceName: service },
 })
 
@@ -43,7 +47,10 @@ test('local services with subsets, other datacenters, and settings', async () =>
   const generated = await generateFor({
     entries: [
       {
-        ...{ Kind: 'service-resolver', Name: 'api', ConnectTimeout: '3s', DefaultSubset: 'v1' },
+        Kind: 'service-resolver',
+        Name: 'api',
+        ConnectTimeout: '3s',
+        DefaultSubset: 'v1',
         Subsets: { v1: { Filter: 'Service.Meta.version == 1' }, v2: { Filter: 'Service.Meta.version == 2' } },
         LoadBalancer: { Policy: 'random' },
       },

@@ -90,8 +90,11 @@ function targetsOf({ reader, scope, config }: Context, link: GatewayService): Ta
   const { Addresses, Port: port } = defaults.Destination
   const destinations = (Addresses ?? []).map(
     (address): Target => ({
-      ...{ name: destinationSni(service, address, scope), link, protocol },
-      ...{ resolver: null, source: { address, port } },
+      name: destinationSni(service, address, scope),
+      link,
+      protocol,
+      resolver: null,
+      source: { address, port },
     }),
   )
   if (link.ServiceKind === 'destination') return destinations
@@ -187,8 +190,14 @@ function instanceDiscovery({ reader, proxy, config, settings }: Context, target:
     ([key]) => key === (subset || resolver?.DefaultSubset),
   )?.[1]
   const endpoints: ServiceEndpoints = {
-    ...{ name, service: link.Service.Name, datacenter, localDatacenter: datacenter, connect: false, gatewayMode: '' },
-    ...{ filter: selected?.Filter ?? '', onlyPassing: selected?.OnlyPassing ?? false },
+    name,
+    service: link.Service.Name,
+    datacenter,
+    localDatacenter: datacenter,
+    connect: false,
+    gatewayMode: '',
+    filter: selected?.Filter ?? '',
+    onlyPassing: selected?.OnlyPassing ?? false,
   }
   const hostname = reader.derive(instanceWithHostname, endpoints)
   if (hostname === null) {

@@ -9,17 +9,19 @@ import { trustedPeers } from './trust.ts'
 const golden = (name: string) => new URL(`testdata/${name}.yaml`, import.meta.url)
 
 const bundle = (peer: string, fields: Partial<PeerBundle> = {}): PeerBundle => ({
-  ...{ peer, trustDomain: `${peer}.consul`, partition: '', roots: [`ROOT of ${peer}\n`], ...fields },
+  peer,
+  trustDomain: `${peer}.consul`,
+  partition: '',
+  roots: [`ROOT of ${peer}\n`],
+  ...fields,
 })
 
 const GATEWAY = { Kind: 'mesh-gateway', Service: 'gateway', Address: '10.0.0.1', Port: 8443 }
 const sidecar = (service: string, fields = {}) => ({
-  ...{
-    Kind: 'connect-proxy',
-    Service: `${service}-proxy`,
-    Port: 21000,
-    Proxy: { DestinationServiceName: service, ...fields },
-  },
+  Kind: 'connect-proxy',
+  Service: `${service}-proxy`,
+  Port: 21000,
+  Proxy: { DestinationServiceName: service, ...fields },
 })
 
 /** A gateway of the peer `east`, as the proxy of one of its services. */
@@ -27,7 +29,8 @@ function imported(service: string, { address = '198.51.100.1', meta = {}, tags =
   const PeerMeta = {
     SNI: [`${service}.default.default.west.external.east.consul`],
     SpiffeID: [`spiffe://east.consul/ns/default/dc/dc1/svc/${service}`],
-    ...{ Protocol: 'tcp', ...meta },
+    Protocol: 'tcp',
+    ...meta,
   }
   const TaggedAddresses = { wan: { Address: address, Port: 443 }, ...tags }
   return {
@@ -44,7 +47,9 @@ function peered(
 ): NonNullable<MeshCase['answer']> {
   const results: Record<string, unknown> = {
     importedServices: Object.keys(imports).map((service) => ({ peer: 'east', service })),
-    ...{ hasExports: true, peerBundles: [], ...others },
+    hasExports: true,
+    peerBundles: [],
+    ...others,
   }
   return (query, { peer, service }) => {
     if (query === 'peerBundle') return peer === 'east' ? bundle('east') : null

@@ -18,13 +18,17 @@ function golden(name: string, value: object): void {
 
 function sidecarOf(service: string, proxy: Fields = {}, fields: Fields = {}): Fields {
   return {
-    ...{ Kind: 'connect-proxy', Service: `${service}-proxy`, Port: 21000, ...fields },
+    Kind: 'connect-proxy',
+    Service: `${service}-proxy`,
+    Port: 21000,
+    ...fields,
     Proxy: { DestinationServiceName: service, LocalServicePort: 8080, ...proxy },
   }
 }
 
 const upstream = (DestinationName: string, LocalBindPort: number, fields: Fields = {}) => ({
-  ...{ DestinationName, LocalBindPort },
+  DestinationName,
+  LocalBindPort,
   ...fields,
 })
 
@@ -63,7 +67,9 @@ const instance = (service: string, Datacenter: string, Address: string, fields: 
 describe('sidecar', () => {
   test('a TCP service with an upstream whose instances differ in health and weight', async () => {
     const api = (ID: string, Address: string, Status: string) => ({
-      ...{ Node: ID, Address, Check: { Name: 'health', ServiceID: ID, Status } },
+      Node: ID,
+      Address,
+      Check: { Name: 'health', ServiceID: ID, Status },
       Service: sidecarOf('api', {}, { ID, Weights: { Passing: 500, Warning: 3 } }),
     })
     const services = [
@@ -79,11 +85,17 @@ describe('sidecar', () => {
     const entries = [
       { ...HTTP, AccessLogs: { Enabled: true, Type: 'stderr', TextFormat: '%START_TIME%' } },
       {
-        ...{ Kind: 'service-defaults', Name: 'web', Protocol: 'http', MaxInboundConnections: 10 },
-        ...{ LocalConnectTimeoutMs: 1500, LocalRequestTimeoutMs: 2000, BalanceInboundConnections: 'exact_balance' },
+        Kind: 'service-defaults',
+        Name: 'web',
+        Protocol: 'http',
+        MaxInboundConnections: 10,
+        LocalConnectTimeoutMs: 1500,
+        LocalRequestTimeoutMs: 2000,
+        BalanceInboundConnections: 'exact_balance',
       },
       {
-        ...{ Kind: 'mesh', HTTP: { SanitizeXForwardedClientCert: true } },
+        Kind: 'mesh',
+        HTTP: { SanitizeXForwardedClientCert: true },
         TLS: { Incoming: { TLSMinVersion: 'TLSv1_2', CipherSuites: ['TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256'] } },
       },
     ]
@@ -105,23 +117,29 @@ describe('sidecar', () => {
     const entries = [
       HTTP,
       {
-        ...{ Kind: 'service-resolver', Name: 'api', ConnectTimeout: '250ms', RequestTimeout: '3s' },
+        Kind: 'service-resolver',
+        Name: 'api',
+        ConnectTimeout: '250ms',
+        RequestTimeout: '3s',
         Subsets: { v1: { Filter: 'Service.Meta.version == v1' }, v2: { OnlyPassing: true } },
         Failover: { v2: { Service: 'backup' } },
         LoadBalancer: {
-          ...{ Policy: 'ring_hash', RingHashConfig: { MaximumRingSize: 512 } },
+          Policy: 'ring_hash',
+          RingHashConfig: { MaximumRingSize: 512 },
           HashPolicies: [{ Field: 'cookie', FieldValue: 'id', CookieConfig: { Session: true } }, { SourceIP: true }],
         },
       },
       {
-        ...{ Kind: 'service-splitter', Name: 'api' },
+        Kind: 'service-splitter',
+        Name: 'api',
         Splits: [
           { Weight: 66.67, ServiceSubset: 'v1', ResponseHeaders: { Set: { version: '1' } } },
           { Weight: 33.33, ServiceSubset: 'v2' },
         ],
       },
       {
-        ...{ Kind: 'service-router', Name: 'api' },
+        Kind: 'service-router',
+        Name: 'api',
         Routes: [
           route(
             {
@@ -130,8 +148,14 @@ describe('sidecar', () => {
               Header: [{ Name: 'x-debug', Present: true, Invert: true }],
             },
             {
-              ...{ Service: 'admin', PrefixRewrite: '/', RequestTimeout: '1m', IdleTimeout: '1.5s' },
-              ...{ NumRetries: 2, RetryOnConnectFailure: true, RetryOn: ['reset'], RetryOnStatusCodes: [503] },
+              Service: 'admin',
+              PrefixRewrite: '/',
+              RequestTimeout: '1m',
+              IdleTimeout: '1.5s',
+              NumRetries: 2,
+              RetryOnConnectFailure: true,
+              RetryOn: ['reset'],
+              RetryOnStatusCodes: [503],
               RequestHeaders: { Add: { from: '%DOWNSTREAM_REMOTE_ADDRESS% 100%' }, Remove: ['cookie', 'host'] },
             },
           ),
@@ -194,7 +218,9 @@ describe('sidecar', () => {
 
   test('a transparent proxy', async () => {
     const destination = (Name: string, Protocol: string, Addresses: string[], Port: number) => ({
-      ...{ Kind: 'service-defaults', Name, Protocol },
+      Kind: 'service-defaults',
+      Name,
+      Protocol,
       Destination: { Addresses, Port },
     })
     const shared = { TaggedAddresses: { virtual: { Address: '172.16.0.1', Port: 80 } } }
@@ -239,7 +265,9 @@ describe('sidecar', () => {
       http_filters: [{ name: 'own' }],
     }
     const publicListener = {
-      ...{ name: 'custom', address: address(9003), filter_chains: [{ filters: [{ name: 'http', typed_config }] }] },
+      name: 'custom',
+      address: address(9003),
+      filter_chains: [{ filters: [{ name: 'http', typed_config }] }],
       default_filter_chain: { filters: [{ name: 'own' }] },
     }
     const overriding = (name: string, port: number, key: string, json: unknown) =>

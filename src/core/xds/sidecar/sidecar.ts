@@ -18,7 +18,10 @@ export function generateSidecar(reader: ProxyReader, proxy: ProxyInput): ProxyCo
   const settings = parseProxyConfig(own.Config, warn)
   const config = emptyConfig()
   const sidecar: Sidecar = {
-    ...{ reader, proxy, settings, config },
+    reader,
+    proxy,
+    settings,
+    config,
     shared: {
       localDatacenter: proxy.datacenter,
       accessLogs: own.AccessLogs?.Enabled ? own.AccessLogs : undefined,

@@ -195,7 +195,10 @@ function serviceTraffic(reader: CatalogReader, destination: Destination): Traffi
   const clusters = chainClusters(reader, chain, { ...shared, limits, passiveHealthCheck })
   const statPrefix = upstreamStatPrefix(name, datacenter)
   const describe = (own: readonly Cluster[]): ProxyUpstream => ({
-    ...{ service: name, datacenter, clusters: own.map((cluster) => cluster.name ?? ''), routes: [id] },
+    service: name,
+    datacenter,
+    clusters: own.map((cluster) => cluster.name ?? ''),
+    routes: [id],
     extensions: chain.EnvoyExtensions ?? [],
   })
   const [first] = clusters

@@ -112,7 +112,12 @@ export async function decodeRegister(exchange: Exchange): Promise<RegisterReques
 const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
   // `Address` is obsolete but still accepted.
   {
-    ...{ Datacenter: text, Node: text, ServiceID: text, CheckID: textOf('types.CheckID'), Token: text, Address: text },
+    Datacenter: text,
+    Node: text,
+    ServiceID: text,
+    CheckID: textOf('types.CheckID'),
+    Token: text,
+    Address: text,
     PeerName: sparse(text),
   },
   { type: 'structs.DeregisterRequest', customUnmarshaler: true },

@@ -82,7 +82,10 @@ const ROUTING: Request[] = [
     router({
       Match: { HTTP: { PathPrefix: '/x', Methods: ['get'] } },
       Destination: {
-        ...{ RetryOn: ['5xx', 'reset'], IdleTimeout: '90s', PrefixRewrite: '/y', NumRetries: 2 },
+        RetryOn: ['5xx', 'reset'],
+        IdleTimeout: '90s',
+        PrefixRewrite: '/y',
+        NumRetries: 2,
         RequestHeaders: { Add: { a: 'b' }, Set: { c: 'd' }, Remove: ['e'] },
         ResponseHeaders: { Remove: ['f'] },
       },
@@ -99,7 +102,8 @@ const ROUTING: Request[] = [
     }),
     resolver({
       LoadBalancer: {
-        ...{ Policy: 'ring_hash', RingHashConfig: { MinimumRingSize: 20, MaximumRingSize: '4000' } },
+        Policy: 'ring_hash',
+        RingHashConfig: { MinimumRingSize: 20, MaximumRingSize: '4000' },
         HashPolicies: [{ Field: 'cookie', FieldValue: 'c', CookieConfig: { TTL: '10s', Path: '/' }, Terminal: true }],
       },
       RequestTimeout: '7s',
@@ -283,7 +287,8 @@ const INTENTIONS: Request[] = [
     { ...intentions({ Name: 'web', Action: 'allow' }), JWT: { Providers: [{ Name: 'okta' }] }, Meta: { a: 'b' } },
     { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'deny' }] },
     {
-      ...{ Kind: 'service-intentions', Name: 'web' },
+      Kind: 'service-intentions',
+      Name: 'web',
       Sources: [
         {
           Name: 'api',

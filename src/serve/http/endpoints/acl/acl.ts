@@ -210,8 +210,12 @@ export const tokens = listHandler(
   ({ Tokens }) => Tokens,
   aclTokenListedJson,
   ({ params }) => ({
-    ...{ IncludeLocal: true, IncludeGlobal: true, Policy: params.get('policy'), Role: params.get('role') },
-    ...{ AuthMethod: params.get('authmethod'), ServiceName: params.get('servicename') },
+    IncludeLocal: true,
+    IncludeGlobal: true,
+    Policy: params.get('policy'),
+    Role: params.get('role'),
+    AuthMethod: params.get('authmethod'),
+    ServiceName: params.get('servicename'),
   }),
 )
 

@@ -7,8 +7,14 @@ const WEIGHTS = { Weights: { Passing: 1, Warning: 1 }, EnableTagOverride: false 
 
 test("a service's hash matches Consul's", () => {
   const service = {
-    ...{ ID: 'foo', Service: 'foo', Tags: ['bar', 'baz'], Meta: { a: 'b' }, Port: 8000, Address: '' },
-    ...{ TaggedAddresses: { lan: { Address: '1.2.3.4', Port: 5 } }, ...WEIGHTS },
+    ID: 'foo',
+    Service: 'foo',
+    Tags: ['bar', 'baz'],
+    Meta: { a: 'b' },
+    Port: 8000,
+    Address: '',
+    TaggedAddresses: { lan: { Address: '1.2.3.4', Port: 5 } },
+    ...WEIGHTS,
   }
   assert.equal(serviceHash(JSON.stringify(service)), 'e348db89b7cbada8')
   assert.equal(
@@ -20,11 +26,19 @@ test("a service's hash matches Consul's", () => {
 
 test("a proxy's hash matches Consul's", () => {
   const proxy = {
-    ...{ Kind: 'connect-proxy', ID: 'foo-sidecar-proxy', Service: 'foo-sidecar-proxy', Tags: ['bar', 'baz'] },
-    ...{ Meta: { a: 'b' }, Port: 21000, Address: '', ...WEIGHTS },
+    Kind: 'connect-proxy',
+    ID: 'foo-sidecar-proxy',
+    Service: 'foo-sidecar-proxy',
+    Tags: ['bar', 'baz'],
+    Meta: { a: 'b' },
+    Port: 21000,
+    Address: '',
+    ...WEIGHTS,
     Proxy: {
-      ...{ DestinationServiceName: 'foo', DestinationServiceID: 'foo' },
-      ...{ LocalServiceAddress: '127.0.0.1', LocalServicePort: 8000 },
+      DestinationServiceName: 'foo',
+      DestinationServiceID: 'foo',
+      LocalServiceAddress: '127.0.0.1',
+      LocalServicePort: 8000,
       Config: { a: 1, b: 'x', c: { d: [1, true] } },
       Upstreams: [
         { DestinationType: 'service', DestinationName: 'db', LocalBindPort: 99, Config: { t: 5 }, MeshGateway: {} },

@@ -8,14 +8,19 @@ import { makeTestHttpApi } from '../../../../../test/support/http-api.ts'
 
 const LUA = { ProxyType: 'connect-proxy', Listener: 'inbound', Script: 'x' }
 const ALL = {
-  ...{ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http', deep: { a: [1] } } },
+  Kind: 'proxy-defaults',
+  Name: 'global',
+  Config: { protocol: 'http', deep: { a: [1] } },
   MeshGateway: { Mode: 'remote' },
   AccessLogs: { Enabled: true, Type: 'file', Path: '/tmp/x' },
   TransparentProxy: { OutboundListenerPort: 15002, DialedDirectly: true },
   EnvoyExtensions: [{ Name: 'builtin/lua', Arguments: LUA }],
 }
 const WEB = {
-  ...{ Kind: 'service-defaults', Name: 'web', Protocol: 'http', MaxInboundConnections: 7 },
+  Kind: 'service-defaults',
+  Name: 'web',
+  Protocol: 'http',
+  MaxInboundConnections: 7,
   UpstreamConfig: {
     Defaults: { ConnectTimeoutMs: 300, Limits: { MaxConnections: 5 } },
     Overrides: [
@@ -51,7 +56,8 @@ async function mergedProxy(
   }
   for (const entry of entries) await put('/v1/config', entry)
   await put('/v1/catalog/register', {
-    ...{ Node: 'n', Address: '10.0.0.1' },
+    Node: 'n',
+    Address: '10.0.0.1',
     Service: { Kind, Service: 'proxy', Port: 1, Proxy: registered },
   })
   const { text } = await api.request('GET', `/v1/health/service/proxy${merge ? '?merge-central-config' : ''}`)

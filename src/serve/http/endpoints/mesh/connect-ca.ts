@@ -40,8 +40,14 @@ export function configuration(exchange: Exchange): HttpResponse | Promise<HttpRe
 
 const configurationBody = struct<ConfigurationBody>(
   {
-    ...{ ClusterID: text, Provider: text, Config: map(untyped, 'map[string]interface {}'), State: textMap },
-    ...{ ForceWithoutCrossSigning: bool, force_without_cross_signing: bool, CreateIndex: uint64, ModifyIndex: uint64 },
+    ClusterID: text,
+    Provider: text,
+    Config: map(untyped, 'map[string]interface {}'),
+    State: textMap,
+    ForceWithoutCrossSigning: bool,
+    force_without_cross_signing: bool,
+    CreateIndex: uint64,
+    ModifyIndex: uint64,
   },
   { type: 'structs.CAConfiguration', customUnmarshaler: true },
 )
@@ -53,7 +59,12 @@ async function configure(exchange: Exchange): Promise<HttpResponse> {
   const body = (await readJson(exchange, configurationBody, makeError)) ?? {}
   const { force_without_cross_signing: force = false, ...fields } = body
   const Config: CaConfiguration = {
-    ...{ ClusterID: '', Provider: '', Config: null, State: null, CreateIndex: 0, ModifyIndex: 0 },
+    ClusterID: '',
+    Provider: '',
+    Config: null,
+    State: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
     ...fields,
     ForceWithoutCrossSigning: force || fields.ForceWithoutCrossSigning === true,
   }

@@ -56,12 +56,22 @@ suite('operator endpoints', () => {
   test('returns the autopilot state', async () => {
     const server = makeTestHttpApi({ dev: false })
     server.stubs.set('Operator.AutopilotState', () => ({
-      ...{ Healthy: true, FailureTolerance: 0, Leader: 'i', Voters: ['i'] },
+      Healthy: true,
+      FailureTolerance: 0,
+      Leader: 'i',
+      Voters: ['i'],
       Servers: {
         i: {
           Server: {
-            ...{ ID: 'i', Name: 's', Address: '10.0.0.1:8300', NodeStatus: 'alive', Version: '1.16.4', Meta: null },
-            ...{ RaftVersion: 3, IsLeader: true, NodeType: 'voter' },
+            ID: 'i',
+            Name: 's',
+            Address: '10.0.0.1:8300',
+            NodeStatus: 'alive',
+            Version: '1.16.4',
+            Meta: null,
+            RaftVersion: 3,
+            IsLeader: true,
+            NodeType: 'voter',
           },
           State: 'leader',
           Stats: { LastContact: 0, LastTerm: 2, LastIndex: 9 },

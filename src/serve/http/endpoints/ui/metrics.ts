@@ -50,7 +50,9 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
   const relayRequest = {
     url: query === undefined ? target.url : `${target.url}?${query}`,
     headers: forwardedHeaders(request.headers?.() ?? [], request.remote.host, metrics.headers),
-    ...{ timeoutMs: TIMEOUT_MS, bodyBytesMax: BODY_BYTES_MAX, signal: controller.signal },
+    timeoutMs: TIMEOUT_MS,
+    bodyBytesMax: BODY_BYTES_MAX,
+    signal: controller.signal,
   }
   log.debug('proxying request', { to: target.url })
   try {

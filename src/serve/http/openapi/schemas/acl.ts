@@ -67,9 +67,13 @@ const TOKEN: View<AclToken> = {
   as: { ...grants, ExpirationTTL: goDuration },
 }
 const EXPANDED = {
-  ...{ ExpandedPolicies: listOrNull(ref('AclPolicy')), ExpandedRoles: listOrNull(ref('AclRole')) },
-  ...{ NamespaceDefaultPolicyIDs: listOrNull(string), NamespaceDefaultRoleIDs: listOrNull(string) },
-  ...{ AgentACLDefaultPolicy: string, AgentACLDownPolicy: string, ResolvedByAgent: string },
+  ExpandedPolicies: listOrNull(ref('AclPolicy')),
+  ExpandedRoles: listOrNull(ref('AclRole')),
+  NamespaceDefaultPolicyIDs: listOrNull(string),
+  NamespaceDefaultRoleIDs: listOrNull(string),
+  AgentACLDefaultPolicy: string,
+  AgentACLDownPolicy: string,
+  ResolvedByAgent: string,
 }
 
 export const ACL_SCHEMAS = {
@@ -81,16 +85,18 @@ export const ACL_SCHEMAS = {
   AclTokenRead: anyOf(ref('AclToken'), ref('AclTokenExpanded')),
   AclTokenListed: object(
     {
-      ...{
-        AccessorID: string,
-        SecretID: string,
-        Description: string,
-        ...grants,
-        Local: boolean,
-        AuthMethod: string,
-        ExpirationTime: time,
-      },
-      ...{ CreateTime: time, Hash: string, CreateIndex: integer, ModifyIndex: integer, Legacy: boolean },
+      AccessorID: string,
+      SecretID: string,
+      Description: string,
+      ...grants,
+      Local: boolean,
+      AuthMethod: string,
+      ExpirationTime: time,
+      CreateTime: time,
+      Hash: string,
+      CreateIndex: integer,
+      ModifyIndex: integer,
+      Legacy: boolean,
     },
     [...OPTIONAL, 'Legacy'],
   ),
@@ -137,19 +143,22 @@ export const ACL_SCHEMAS = {
     ['AuthMethod', 'State', 'Code'],
   ),
   AclReplication: object({
-    ...{
-      Enabled: boolean,
-      Running: boolean,
-      SourceDatacenter: string,
-      ReplicationType: string,
-      ReplicatedIndex: integer,
-    },
-    ...{ ReplicatedRoleIndex: integer, ReplicatedTokenIndex: integer, LastSuccess: time, LastError: time },
+    Enabled: boolean,
+    Running: boolean,
+    SourceDatacenter: string,
+    ReplicationType: string,
+    ReplicatedIndex: integer,
+    ReplicatedRoleIndex: integer,
+    ReplicatedTokenIndex: integer,
+    LastSuccess: time,
+    LastError: time,
     LastErrorMessage: string,
   }),
   AclBootstrap: body({ BootstrapSecret: string }),
   AclExplained: object({
-    ...{ ...RESOURCE, Allow: boolean, AccessorID: string },
+    ...RESOURCE,
+    Allow: boolean,
+    AccessorID: string,
     Reason: object({ Kind: string, ID: string, Name: string, Role: ref('AclLink'), Rule: string }, [
       'ID',
       'Role',

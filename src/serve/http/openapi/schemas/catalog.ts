@@ -40,19 +40,36 @@ const DURATIONS = ['Interval', 'Timeout', 'DeregisterCriticalServiceAfter'] as c
 const durations = (as: typeof goDuration) => Object.fromEntries(DURATIONS.map((name) => [name, as]))
 
 const TIMED_CHECK = {
-  ...{ Node: string, CheckID: string, Name: string, ServiceID: string, ServiceName: string, PeerName: string },
-  ...{ Status: string, Output: string, Time: time, Exact: boolean },
+  Node: string,
+  CheckID: string,
+  Name: string,
+  ServiceID: string,
+  ServiceName: string,
+  PeerName: string,
+  Status: string,
+  Output: string,
+  Time: time,
+  Exact: boolean,
 }
 
 const SUMMARY = {
-  ...{ Kind: string, Name: string, Datacenter: string, Tags: listOrNull(string), Nodes: listOrNull(string) },
+  Kind: string,
+  Name: string,
+  Datacenter: string,
+  Tags: listOrNull(string),
+  Nodes: listOrNull(string),
   InstanceCount: integer,
-  ...{ ProxyFor: list(string), ChecksPassing: integer, ChecksWarning: integer, ChecksCritical: integer },
+  ProxyFor: list(string),
+  ChecksPassing: integer,
+  ChecksWarning: integer,
+  ChecksCritical: integer,
   ExternalSources: listOrNull(string),
   GatewayConfig: object({ AssociatedServiceCount: integer, Addresses: list(string) }, [
     ...['AssociatedServiceCount', 'Addresses'],
   ]),
-  ...{ TransparentProxy: boolean, ConnectNative: boolean, PeerName: string },
+  TransparentProxy: boolean,
+  ConnectNative: boolean,
+  PeerName: string,
 }
 const INSTANCE_HEALTH = object({ Passing: integer, Warning: integer, Critical: integer, Maintenance: integer })
 const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName']
@@ -113,8 +130,11 @@ export const CATALOG_SCHEMAS = {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
   }),
   HealthHistory: object({
-    ...{ Failing: list(object(TIMED_CHECK)), FailingCount: integer },
-    ...{ Changes: list(object({ ...TIMED_CHECK, Previous: string })), RecordedSince: time, Complete: boolean },
+    Failing: list(object(TIMED_CHECK)),
+    FailingCount: integer,
+    Changes: list(object({ ...TIMED_CHECK, Previous: string })),
+    RecordedSince: time,
+    Complete: boolean,
   }),
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
   UiService: object(
@@ -122,20 +142,22 @@ export const CATALOG_SCHEMAS = {
     [...SUMMARY_OPTIONAL, ...['ConnectedWithProxy', 'ConnectedWithGateway', 'InstanceHealth']],
   ),
   ServiceTopology: object({
-    ...{ Protocol: string, TransparentProxy: boolean, FilteredByACLs: boolean },
-    ...{ Upstreams: list(ref('TopologyEnd')), Downstreams: list(ref('TopologyEnd')) },
+    Protocol: string,
+    TransparentProxy: boolean,
+    FilteredByACLs: boolean,
+    Upstreams: list(ref('TopologyEnd')),
+    Downstreams: list(ref('TopologyEnd')),
   }),
   TopologyEnd: object(
     {
-      ...{ ...SUMMARY, Source: string },
+      ...SUMMARY,
+      Source: string,
       Intention: object({
-        ...{
-          Allowed: boolean,
-          HasPermissions: boolean,
-          ExternalSource: string,
-          HasExact: boolean,
-          DefaultAllow: boolean,
-        },
+        Allowed: boolean,
+        HasPermissions: boolean,
+        ExternalSource: string,
+        HasExact: boolean,
+        DefaultAllow: boolean,
       }),
     },
     SUMMARY_OPTIONAL,

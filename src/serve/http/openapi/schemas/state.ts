@@ -33,8 +33,13 @@ import {
 
 /** Query metadata that some response bodies repeat from the headers. */
 export const META = {
-  ...{ Index: integer, LastContact: integer, KnownLeader: boolean, ConsistencyLevel: string },
-  ...{ NotModified: boolean, Backend: integer, ResultsFilteredByACLs: boolean },
+  Index: integer,
+  LastContact: integer,
+  KnownLeader: boolean,
+  ConsistencyLevel: string,
+  NotModified: boolean,
+  Backend: integer,
+  ResultsFilteredByACLs: boolean,
 }
 
 const results = {
@@ -64,8 +69,14 @@ export const STATE_SCHEMAS = {
   ),
   KVPurge: object({ Purged: integer }),
   KVRetention: object({
-    ...{ Prefix: string, Versions: integer, Age: goDuration, Bytes: integer },
-    ...{ UsedVersions: integer, UsedBytes: integer, OldestIndex: integer, OldestTime: orNull(time) },
+    Prefix: string,
+    Versions: integer,
+    Age: goDuration,
+    Bytes: integer,
+    UsedVersions: integer,
+    UsedBytes: integer,
+    OldestIndex: integer,
+    OldestTime: orNull(time),
   }),
   Session: row(session, { optional: ['Checks'], as: { LockDelay: nanos } }),
   SessionRequest: requestBody(session, {
