@@ -58,7 +58,7 @@ export const aclTemplateVariables = plainStruct('ACLTemplatedPolicyVariables', {
 export interface AclTemplateVariables extends Infer<typeof aclTemplateVariables> {}
 
 export const aclTemplatedPolicy = plainStruct('ACLTemplatedPolicy', {
-  /** Set by the servers, and not used: the name selects the template (acl-templates.ts). */
+  /** Set by the servers, and not used: the name selects the template (templates.ts). */
   TemplateID: string,
   TemplateName: string,
   TemplateVariables: pointer(aclTemplateVariables),
