@@ -10,6 +10,7 @@ import { messageOf } from '../base/message-of.ts'
 import type { Interval } from '../base/metrics.ts'
 import { type Index, type Instant, NANOS_PER_MS } from '../base/units.ts'
 import type { Address, Host, Listener } from '../host/host.ts'
+import { sleep } from '../host/sleep.ts'
 import { makeCertSigner } from '../host/x509/signer.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { Caller } from '../model/rpc.ts'
@@ -262,7 +263,7 @@ async function whenReady(
     } catch (error) {
       const isRetryable = error instanceof ConsulError && STARTUP_ERRORS.has(error.code)
       if (!isRetryable || leftMs < 0) throw error
-      await new Promise<void>((done) => void host.wake(host.now() + READY_RETRY_MS, done))
+      await sleep(host, READY_RETRY_MS)
     }
   }
 }

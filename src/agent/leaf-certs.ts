@@ -9,6 +9,7 @@ import type { Instant, Millis, WallMs } from '../base/units.ts'
 import { NANOS_PER_MS } from '../base/units.ts'
 import { type MeshId, meshIdText } from '../core/mesh/ids.ts'
 import type { Host } from '../host/host.ts'
+import { sleep } from '../host/sleep.ts'
 import type { AlternativeName } from '../host/x509/certificate.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import { ConsulError, isAclError } from '../model/errors.ts'
@@ -179,20 +180,6 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     return Math.min(entry.renewAt, entry.rotateAt)
   }
 
-  /** Resolves after the delay or when the signal aborts. */
-  function sleep(ms: Millis, signal: CancelSignal): Promise<void> {
-    return new Promise((done) => {
-      const end = () => {
-        cancel()
-        signal.removeEventListener('abort', end)
-        done()
-      }
-      const cancel = host.wake(host.now() + ms, end)
-      signal.addEventListener('abort', end)
-      if (signal.aborted) end()
-    })
-  }
-
   /** Waits until the CA roots change, the entry is renewed, the timeout expires or the caller cancels. */
   async function waitForChange(
     entry: Entry,
@@ -205,8 +192,8 @@ export function makeLeafCerts({ datacenter, host, caller, cache, signer, observe
     const end = () => done.abort()
     for (const signal of [ended.signal, callerSignal]) signal?.addEventListener('abort', end)
     entry.waiters.add(end)
-    const change = roots(known.Index, ms, done.signal).catch(() => sleep(ms, done.signal))
-    await Promise.race([change, sleep(ms, done.signal)])
+    const change = roots(known.Index, ms, done.signal).catch(() => sleep(host, ms, done.signal))
+    await Promise.race([change, sleep(host, ms, done.signal)])
     for (const signal of [ended.signal, callerSignal]) signal?.removeEventListener('abort', end)
     entry.waiters.delete(end)
     done.abort()

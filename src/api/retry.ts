@@ -1,12 +1,13 @@
 /** What everything that reconnects shares: which errors to retry, the backoff, and waiting with a signal. */
+
+import { type BackoffPolicy, backoffMs } from '../base/backoff.ts'
 import type { Millis } from '../base/units.ts'
 import { ApiDecodeError, ApiError } from './client.ts'
 import { UnsupportedFeatureError } from './features.ts'
 import { LockConflict } from './lock-format.ts'
 import { onAbort } from './signals.ts'
 
-const RETRY_MS_MIN: Millis = 100
-const RETRY_MS_MAX: Millis = 5000
+const BACKOFF: BackoffPolicy = { firstMs: 100, maxMs: 5000, jitter: 0.5 }
 
 /** True for a missing response, and for a status that may pass, such as that of a cluster without a leader. */
 export function isTransient(error: unknown): boolean {
@@ -16,22 +17,20 @@ export function isTransient(error: unknown): boolean {
 
 /** Exponential backoff. Its jitter spreads the reconnects of an agent's clients. */
 export class Backoff {
-  #ms = RETRY_MS_MIN
+  #failures = 0
 
   /** The delay before the next attempt. */
   next(): Millis {
-    const delayMs = Math.round(this.#ms * (0.5 + Math.random() / 2))
-    this.#ms = Math.min(2 * this.#ms, RETRY_MS_MAX)
-    return delayMs
+    return Math.round(backoffMs(BACKOFF, ++this.#failures, Math.random()))
   }
 
   reset(): void {
-    this.#ms = RETRY_MS_MIN
+    this.#failures = 0
   }
 }
 
-/** Resolves after `ms`, or as soon as the signal aborts. */
-export function pause(ms: Millis, signal: AbortSignal | undefined): Promise<void> {
+/** Resolves after `ms`, or as soon as the signal aborts. Code that has a `Host` uses its clock (host/sleep.ts). */
+export function pause(ms: Millis, signal?: AbortSignal): Promise<void> {
   if (signal?.aborted) return Promise.resolve()
   return new Promise((resolve) => {
     const timer = setTimeout(done, ms)

@@ -4,15 +4,16 @@
  */
 import type { SecureContext } from 'node:tls'
 import { ApiError, type Consul, follow, type ReadOptions, type Reply } from '../api/index.ts'
+import { pause } from '../api/retry.ts'
+import { type BackoffPolicy, backoffMs } from '../base/backoff.ts'
 import type { Millis } from '../base/units.ts'
 import { type Credentials, meshContext } from '../host/tls/contexts.ts'
 
-const BACKOFF_MS: Millis = 250
-const BACKOFF_MS_MAX: Millis = 30_000
+const BACKOFF: BackoffPolicy = { firstMs: 250, maxMs: 30_000 }
 /** Timeout for getting the first certificate. */
 const STARTUP_TIMEOUT_MS: Millis = 30_000
-/** Lower than `BACKOFF_MS_MAX`, since the program is waiting to start. */
-const STARTUP_BACKOFF_MS_MAX: Millis = 4000
+/** The maximum is lower, since the program is waiting to start. */
+const STARTUP_BACKOFF: BackoffPolicy = { ...BACKOFF, maxMs: 4000 }
 
 export interface Identity {
   /** The current credentials. */
@@ -73,13 +74,13 @@ export async function watchIdentity(
 
 async function withRetry<T>(run: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const deadline = Date.now() + STARTUP_TIMEOUT_MS
-  for (let backoffMs = BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, STARTUP_BACKOFF_MS_MAX)) {
+  for (let failures = 1; ; failures++) {
     try {
       return await run()
     } catch (error) {
       const isClientError = error instanceof ApiError && error.status < 500
       if (isClientError || signal.aborted || Date.now() > deadline) throw error
-      await sleep(backoffMs, signal)
+      await pause(backoffMs(STARTUP_BACKOFF, failures), signal)
     }
   }
 }
@@ -92,29 +93,17 @@ export function watchWithBackoff<T>(
   onValue: (value: T) => void,
 ): void {
   void (async () => {
-    for (let backoffMs = BACKOFF_MS; !signal.aborted; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+    for (let failures = 0; !signal.aborted; ) {
       try {
         for await (const { value } of follow(read, { signal })) {
-          backoffMs = BACKOFF_MS
+          failures = 0
           onValue(value)
         }
       } catch (error) {
         if (signal.aborted) return
         onError(error)
-        await sleep(backoffMs, signal)
+        await pause(backoffMs(BACKOFF, ++failures), signal)
       }
     }
   })()
-}
-
-function sleep(ms: Millis, signal: AbortSignal): Promise<void> {
-  return new Promise((done) => {
-    const end = () => {
-      clearTimeout(timer)
-      signal.removeEventListener('abort', end)
-      done()
-    }
-    const timer = setTimeout(end, ms)
-    signal.addEventListener('abort', end)
-  })
 }

@@ -6,6 +6,7 @@
 import { once } from 'node:events'
 import { connect as connectTcp, createServer, type Server, type Socket } from 'node:net'
 import type { Consul } from '../api/index.ts'
+import { pause } from '../api/retry.ts'
 import { joinHostPort } from '../base/host-port.ts'
 import type { Log } from '../base/log.ts'
 import { messageOf } from '../base/message-of.ts'
@@ -77,7 +78,7 @@ export function makeProxy(consul: Consul, log: Log): MeshProxy {
         from.destroy()
         to?.destroy()
       }
-      if (connections.size > 0) await new Promise((done) => setTimeout(done, QUIET_MS))
+      if (connections.size > 0) await pause(QUIET_MS)
     }
   }
 

@@ -5,10 +5,10 @@
  */
 
 import { readFileSync } from 'node:fs'
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Millis } from '../../base/units.ts'
 import { meshIdText } from '../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../host/host.ts'
 import { sleep } from '../../host/sleep.ts'
@@ -27,9 +27,8 @@ import type { AgentTls, AutoTlsMaterial } from '../tls/tls.ts'
 import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
 
 /** Initial retry backoff, doubled after each failure. Jitter spreads out the agents of a cluster that was down. */
-const BACKOFF_MS: Millis = 1_000
-const BACKOFF_MS_MAX: Millis = 60_000
-const JITTER = 0.25
+/** 1 s to 60 s, as in Consul, and up to a quarter more. */
+const BACKOFF: BackoffPolicy = { firstMs: 1_250, maxMs: 75_000, jitter: 0.2 }
 
 export interface BootstrapDeps {
   config: RuntimeConfig
@@ -112,7 +111,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     known: readonly string[],
     signal: AbortSignal,
   ): Promise<Reply<M>> {
-    for (let backoffMs = BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+    for (let failures = 1; ; failures++) {
       try {
         const reply = await tryServers(method, await args(), known, signal)
         if (reply !== undefined) return reply
@@ -121,7 +120,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
       } catch (error) {
         log.error(messageOf(error))
       }
-      if (!signal.aborted) await sleep(host, backoffMs * (1 + JITTER * host.random.float()), signal)
+      if (!signal.aborted) await sleep(host, backoffMs(BACKOFF, failures, host.random.float()), signal)
       if (!signal.aborted) continue
       log.info('interrupted while requesting the initial configuration from the servers')
       throw new Error(`interrupted during ${client.by}`)

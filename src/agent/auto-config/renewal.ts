@@ -3,9 +3,13 @@
  * expired certificate can no longer authenticate RPCs, so the agent then bootstraps again. Source: Consul's
  * agent/auto-config/run.go.
  */
+
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
+import { untilAborted } from '../../host/net/dial.ts'
+import { sleep } from '../../host/sleep.ts'
 import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import { msOf } from '../../model/time.ts'
 import type { LeafRequest } from '../../serve/backend.ts'
@@ -18,8 +22,8 @@ import type { AgentCertificate, Bootstrap } from './bootstrap.ts'
 
 /** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
 const LEEWAY_MS: Millis = 10_000
-const BACKOFF_MS: Millis = 1_000
-const BACKOFF_MS_MAX: Millis = 60_000
+const SERVERS_POLL_MS: Millis = 1_000
+const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 60_000 }
 
 export interface RenewalDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'nodeName' | 'autoConfig'>
@@ -38,10 +42,11 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
   const log = host.log.named('auto_config')
   const stopped = new AbortController()
   let current = deps.initial
-  /** Functions that interrupt the pending sleeps and waits for a certificate. */
-  const waits = new Set<() => void>()
+  /** Ends the pending sleeps and the wait for a certificate. */
+  let waits = new AbortController()
   const cancelWaits = () => {
-    for (const end of waits) end()
+    waits.abort()
+    waits = new AbortController()
   }
 
   async function changed(next: Partial<AgentCertificate>): Promise<void> {
@@ -51,7 +56,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
 
   /** Waits until gossip has found a server, which happens soon after startup. */
   async function waitForServers(): Promise<void> {
-    while (servers().length === 0 && !stopped.signal.aborted) await sleep(BACKOFF_MS)
+    while (servers().length === 0 && !stopped.signal.aborted) await sleep(host, SERVERS_POLL_MS, waits.signal)
   }
 
   const rootsWatch = watchBlocking({
@@ -81,23 +86,19 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
 
   /** Waits for a new certificate. Resolves with undefined if the agent token changes first. */
   async function next(token: string): Promise<IssuedCert | undefined> {
-    const controller = new AbortController()
-    let end = () => {}
-    const ended = new Promise<undefined>((done) => {
-      end = () => {
-        controller.abort()
-        done(undefined)
-      }
-    })
-    waits.add(end)
-    const renewed = leaves.get(leafRequest(token, current.issued.ModifyIndex), controller.signal)
-    return Promise.race([renewed.then(({ issued }) => issued), ended]).finally(() => waits.delete(end))
+    const { signal } = waits
+    try {
+      return (await untilAborted(leaves.get(leafRequest(token, current.issued.ModifyIndex), signal), signal)).issued
+    } catch (error) {
+      if (signal.aborted) return undefined
+      throw error
+    }
   }
 
   async function renewLoop(): Promise<void> {
     let token: string | undefined
     await waitForServers()
-    for (let backoffMs = BACKOFF_MS; !stopped.signal.aborted; ) {
+    for (let failures = 0; !stopped.signal.aborted; ) {
       try {
         if (token !== tokens.forAgent()) {
           token = tokens.forAgent()
@@ -105,35 +106,23 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
           await leaves.put(leafRequest(token, 0), current.issued)
         }
         const issued = await next(token)
-        backoffMs = BACKOFF_MS
+        failures = 0
         if (issued === undefined || issued.CertPEM === current.issued.CertPEM) continue
         log.debug('leaf certificate watch fired - updating TLS certificate')
         await changed({ issued })
       } catch (error) {
         if (stopped.signal.aborted) return
+        failures += 1
         log.warn('failed to renew the agent certificate, will retry', { error: messageOf(error) })
         if (host.date() > msOf(current.issued.ValidBefore) + LEEWAY_MS) await rebootstrap().catch(() => {})
-        else await sleep(backoffMs)
+        else await sleep(host, backoffMs(BACKOFF, failures), waits.signal)
         token = undefined
-        backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)
       }
     }
   }
 
   async function rebootstrap(): Promise<void> {
     current = (await bootstrap.rebootstrap(servers(), stopped.signal)) ?? current
-  }
-
-  function sleep(ms: Millis): Promise<void> {
-    return new Promise((done) => {
-      const end = () => {
-        cancel()
-        waits.delete(end)
-        done()
-      }
-      const cancel = host.wake(host.now() + ms, end)
-      waits.add(end)
-    })
   }
 
   tokens.onChange(cancelWaits)

@@ -5,6 +5,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util'
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -33,9 +34,7 @@ import type { FilePolicy } from './vault-files.ts'
 import { checkRootKeyKept, type Environment, validVaultSettings } from './vault-settings.ts'
 import type { LoginCache } from './vault-token.ts'
 
-/** Initial retry backoff, doubled after each failure. */
-const BACKOFF_MS: Millis = 1_000
-const BACKOFF_MS_MAX: Millis = 60_000
+const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 60_000 }
 /** How often the leader checks whether the intermediate needs renewal, or the provider has a new root. */
 const RENEWAL_INTERVAL_MS: Millis = 3_600_000
 
@@ -165,16 +164,13 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       install(startedTerm, await makeProvider(configuration))
   }
 
-  async function initialize(startedTerm: object, backoffMs: Millis): Promise<void> {
+  async function initialize(startedTerm: object, attempt = 1): Promise<void> {
     try {
       await serialize(() => (isPrimary ? startPrimary(startedTerm) : resumeSecondary(startedTerm)))
     } catch (error) {
       if (term !== startedTerm) return
       log.error('Failed to initialize Connect CA', { error: messageOf(error) })
-      cancelRetry = host.wake(
-        host.now() + backoffMs,
-        () => void initialize(startedTerm, Math.min(2 * backoffMs, BACKOFF_MS_MAX)),
-      )
+      cancelRetry = host.wake(host.now() + backoffMs(BACKOFF, attempt), () => void initialize(startedTerm, attempt + 1))
     }
   }
 
@@ -225,7 +221,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       const startedTerm = {}
       term = startedTerm
       scheduleRenewal(startedTerm)
-      void initialize(startedTerm, BACKOFF_MS)
+      void initialize(startedTerm)
       if (isPrimary) return
       rootsWatch = watchBlocking({
         host,

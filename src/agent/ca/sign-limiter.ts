@@ -5,6 +5,7 @@
 import { IGNORE_LIMITS, type Limit } from '../../base/limits.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
 
 /** Agents match this text, and keep their current certificate until they retry. */
@@ -35,7 +36,6 @@ export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = 
   let running = 0
   const waiting: (() => void)[] = []
 
-  const until = (at: Instant) => new Promise<void>((done) => host.wake(at, done))
   const tooMany = () => {
     reportLimit(SIGNING)
     return new ConsulError('refused', RATE_LIMITED)
@@ -73,7 +73,7 @@ export function makeSignLimiter(host: Pick<Host, 'now' | 'wake'>, reportLimit = 
         const startAt = Math.max(now, latest + 1000 / perSecondMax)
         if (startAt - now > WAIT_MS_MAX) throw tooMany()
         latest = startAt
-        if (startAt > now) await until(startAt)
+        if (startAt > now) await sleep(host, startAt - host.now())
         return task()
       }
       if (concurrentMax <= 0) return task()

@@ -1,5 +1,6 @@
 /** Requests to cloud APIs: timeouts, retries with backoff, error messages and paging. */
 
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { OutboundRequest, OutboundResponse } from '../../host/host.ts'
@@ -11,7 +12,8 @@ const TIMEOUT_MS: Millis = 20_000
 const ATTEMPTS_MAX = 5
 /** Attempts without any response. Few, since the join is retried anyway. */
 const UNANSWERED_MAX = 2
-const BACKOFF_MS: Millis = 500
+/** The first delay is 250 to 750 ms. */
+const BACKOFF: BackoffPolicy = { firstMs: 750, maxMs: Number.POSITIVE_INFINITY, jitter: 2 / 3 }
 /** A longer Retry-After fails the lookup. */
 const WAIT_MS_MAX: Millis = 60_000
 const TRANSIENT = new Set([408, 429, 500, 502, 503, 504])
@@ -61,7 +63,7 @@ export async function requestText(request: ApiRequest | (() => ApiRequest), deps
     signal.throwIfAborted()
     const { isTransient, ...options } = typeof request === 'function' ? request() : request
     const headers = { 'User-Agent': deps.userAgent, ...options.headers }
-    const backoffMs = BACKOFF_MS * 2 ** (attempt - 1) * (0.5 + host.random.float())
+    const delayMs = backoffMs(BACKOFF, attempt, host.random.float())
     let response: OutboundResponse
     try {
       const defaults = { method: 'GET', body: '', timeoutMs: TIMEOUT_MS } as const
@@ -70,14 +72,14 @@ export async function requestText(request: ApiRequest | (() => ApiRequest), deps
       // A query may hold a credential.
       const message = messageOf(error).replace(/^([^?]*)\?[^"]*"/, '$1"')
       if (++unanswered >= UNANSWERED_MAX || attempt >= ATTEMPTS_MAX) throw new Error(message)
-      await sleep(host, backoffMs, signal)
+      await sleep(host, delayMs, signal)
       continue
     }
     const { status, reason } = response
     const text = new TextDecoder().decode(response.body)
     if (status >= 200 && status < 300) return text
     const body = errorBody(text)
-    const waitMs = Math.max(backoffMs, retryAfterMs(response, deps))
+    const waitMs = Math.max(delayMs, retryAfterMs(response, deps))
     if (!(TRANSIENT.has(status) || isTransient?.(status, body)) || attempt >= ATTEMPTS_MAX || waitMs > WAIT_MS_MAX) {
       throw new Error([withoutQuery(options.url), reason, ...errorDetails(body)].join(': '))
     }

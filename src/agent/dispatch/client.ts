@@ -9,6 +9,7 @@ import type { TokenBucket } from '../../base/token-bucket.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
@@ -95,7 +96,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         if (timedOut || !mayRetry(method, error, 'retry-elsewhere') || host.now() >= hold.until) throw failure
       }
       // Try the next server at once, and back off once all have been tried.
-      if (tries >= servers.length) await pause(host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
+      if (tries >= servers.length) await sleep(host, host.random.float() * config.rpcHoldTimeout * RETRY_FRACTION)
     }
   }
 
@@ -109,10 +110,6 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     } catch (error) {
       throw new ConnectionLost(messageOf(error), false, { cause: error })
     }
-  }
-
-  function pause(ms: number): Promise<void> {
-    return new Promise((done) => void host.wake(host.now() + ms, done))
   }
 
   return {

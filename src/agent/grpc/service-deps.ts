@@ -3,6 +3,7 @@ import type { Log } from '../../base/log.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import { ANONYMOUS_TOKEN_ID, isAuthenticated } from '../../model/acl/acl.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -42,7 +43,7 @@ export async function waitUntil(host: ServiceDeps['host'], timeoutMs: Millis, is
   const end = host.now() + timeoutMs
   while (!isMet()) {
     if (host.now() >= end) return false
-    await new Promise<void>((done) => void host.wake(host.now() + POLL_MS, done))
+    await sleep(host, POLL_MS)
   }
   return true
 }

@@ -4,6 +4,7 @@
  * core/leader/autopilot.ts; this file queries the servers and applies one change at a time.
  */
 
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -23,6 +24,8 @@ import {
 import { assess, type ClusterHealth, type HealthSummary } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
+import { Cancellation } from '../../model/cancellation.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
@@ -46,11 +49,11 @@ const RECONCILE_MS: Millis = 60_000
 /** Servers with an older Raft protocol do not report their stats. */
 const RAFT_VERSION_FOR_HEALTH = 3
 /**
- * Attempts and initial backoff when asking a server for its peers before bootstrapping (Consul: `maybeBootstrap` of
+ * Attempts and backoff when asking a server for its peers before bootstrapping (Consul: `maybeBootstrap` of
  * agent/consul/server_serf.go).
  */
 const PEERS_TRIES = 6
-const PEERS_PAUSE_MS: Millis = 1_000
+const PEERS_BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: Number.POSITIVE_INFINITY }
 
 export interface AutopilotDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'bootstrapExpect'>
@@ -301,7 +304,7 @@ export function makeExpectBootstrap({
 }: ExpectBootstrapDeps): ExpectBootstrap {
   let finished = config.bootstrapExpect < 2
   let attempting = false
-  const pauses = new Set<() => void>()
+  const stopped = new Cancellation()
   const hasRaftData = () => replica.status().lastIndex > 0
 
   /** @returns whether the server has Raft peers; false if it never responds */
@@ -312,33 +315,21 @@ export function makeExpectBootstrap({
         const peers = await pool.call(address, 'Status.Peers', request, { timeoutMs: HEALTH_MS })
         return peers.length > 0
       } catch (error) {
-        const pauseMs = PEERS_PAUSE_MS * 2 ** tries
+        const pauseMs = backoffMs(PEERS_BACKOFF, tries + 1)
         log.error('Failed to confirm peer status for server (will retry).', {
           server: name,
           retry_interval: formatGoDuration(pauseMs * NANOS_PER_MS),
           error: messageOf(error),
         })
-        await pause(pauseMs)
+        await sleep(host, pauseMs, stopped)
       }
     }
     return false
   }
 
-  function pause(ms: Millis): Promise<void> {
-    return new Promise((done) => {
-      const end = () => {
-        cancel()
-        pauses.delete(end)
-        done()
-      }
-      const cancel = host.wake(host.now() + ms, end)
-      pauses.add(end)
-    })
-  }
-
   function stop(): void {
     finished = true
-    for (const end of pauses) end()
+    stopped.abort()
   }
 
   async function attempt(): Promise<void> {

@@ -12,6 +12,7 @@ import type { KubernetesConfig } from '../../core/login/config.ts'
 import type { ServiceAccount } from '../../core/login/identity.ts'
 import type { Host, OutboundRequest, OutboundResponse } from '../../host/host.ts'
 import { parseUrl } from '../../host/http-client/url.ts'
+import { sleep } from '../../host/sleep.ts'
 import type { SendRequest } from './key-set.ts'
 import { jsonOf, jwtFormatError } from './signatures.ts'
 
@@ -88,7 +89,7 @@ async function sendWithRetries(
     const response = await send(request)
     const delay = retryDelay(response)
     if (delay === undefined || retries === RETRIES_MAX || now() + delay >= deadline) return response
-    await new Promise<void>((resolve) => wake(now() + delay, resolve))
+    await sleep({ now, wake }, delay)
   }
 }
 

@@ -5,6 +5,8 @@
  * Signing needs `acl:write`. A follower uses the server management token, which a leader of either product stores in
  * the state and replaces when it is elected (agent/leader/acl.ts).
  */
+
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
@@ -20,8 +22,7 @@ import type { Caller } from '../../model/rpc.ts'
 /** A certificate is renewed at a random point between these fractions of its lifetime. */
 const RENEWED_FROM = 0.6
 const RENEWED_BY = 0.9
-const BACKOFF_MS: Millis = 250
-const BACKOFF_MS_MAX: Millis = 60_000
+const BACKOFF: BackoffPolicy = { firstMs: 250, maxMs: 60_000 }
 /** Failures are expected during an election, and are logged as warnings only from this one on. */
 const QUIET_FAILURES = 3
 /** The wall clock is checked at least this often, since it can jump. */
@@ -96,7 +97,7 @@ export function keepCertificate(deps: CertificateDeps): CertificateKeeper {
         signing = undefined
         // A certificate of another key than expected counts as a failure: this server's state or the CA is behind.
         failures = isCurrent(wanted) ? 0 : failures + 1
-        schedule(failures === 0 || isOutdated ? 0 : Math.min(BACKOFF_MS * 2 ** (failures - 1), BACKOFF_MS_MAX))
+        schedule(isOutdated ? 0 : backoffMs(BACKOFF, failures))
       })
   }
 

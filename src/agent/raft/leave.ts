@@ -7,6 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import type { Replica } from './replica.ts'
 
 /** How long to wait for our removal; Consul's `raftRemoveGracePeriod`. */
@@ -39,14 +40,14 @@ export async function leaveRaft(deps: LeaveDeps): Promise<void> {
   stopHoldingRequests()
   if (drainMs > 0) {
     log.info('Waiting to drain RPC traffic', { drain_time: formatGoDuration(drainMs * NANOS_PER_MS) })
-    await new Promise<void>((done) => void host.wake(host.now() + drainMs, done))
+    await sleep(host, drainMs)
   }
   if (isLeader || servers.length < 2) return
   // We count towards the quorum until the leader has removed us.
   const until = host.now() + REMOVAL_TIMEOUT_MS
   const listed = () => replica.status().configuration.servers.some((server) => server.id === id)
   while (listed() && host.now() < until) {
-    await new Promise<void>((done) => void host.wake(host.now() + REMOVAL_POLL_MS, done))
+    await sleep(host, REMOVAL_POLL_MS)
   }
   if (listed()) log.warn('failed to leave raft configuration gracefully, timeout')
 

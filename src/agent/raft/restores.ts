@@ -7,6 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/units.ts'
 import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 
 /** A user-supplied snapshot that has been decoded and verified. */
 export interface UserSnapshot {
@@ -99,7 +100,7 @@ export class Restores {
         log.error('failed to remove a snapshot that was not restored', { error: messageOf(error) })
         if (this.#stopped) return
       }
-      await new Promise<void>((done) => void host.wake(host.now() + DISCARD_RETRY_MS, done))
+      await sleep(host, DISCARD_RETRY_MS)
     }
   }
 

@@ -5,6 +5,7 @@
 import type { Millis } from '../../base/units.ts'
 import type { InstallRequest, RaftReply } from '../../core/raft/messages.ts'
 import type { Conn, Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import { encodeRequest, ReplyReader } from '../../wire/raft/raft.ts'
 import { RAFT_CONN_TYPE, RESPONSE_TIMEOUT_MS } from './channel.ts'
 
@@ -31,7 +32,7 @@ export async function* paced(
     bytes += chunk.length
     if (bytes < INSTALL_BURST_BYTES) continue
     const pauseMs = Math.min(host.now() - startedAt, INSTALL_PAUSE_MS_MAX)
-    if (work() !== before && pauseMs > 0) await new Promise<void>((done) => void host.wake(host.now() + pauseMs, done))
+    if (work() !== before && pauseMs > 0) await sleep(host, pauseMs)
     bytes = 0
     startedAt = host.now()
     before = work()

@@ -10,6 +10,7 @@ import type { Index, Millis } from '../../base/units.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
+import { sleep } from '../../host/sleep.ts'
 import {
   type HealthTopic,
   SERVICE_HEALTH,
@@ -130,7 +131,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const end = host.now() + config.rpcHoldTimeout
     while (!condition()) {
       if (stopped || host.now() >= end) return false
-      await new Promise<void>((done) => void host.wake(host.now() + POLL_MS, done))
+      await sleep(host, POLL_MS)
     }
     return !stopped
   }

@@ -3,6 +3,7 @@
  * workers that are no longer wanted, and ends those that hang. Loaded when the first one is needed.
  */
 import type { Socket } from 'node:net'
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { CACHES } from '../../base/cache-budget.ts'
 import { LEVELS } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -27,9 +28,8 @@ const BACKLOG_BYTES_MAX = 128 << 20
 /** Counted in polls rather than time, so that a suspended process does not blame its workers. */
 const SLOW_AFTER_POLLS = 4
 const HUNG_AFTER_POLLS = 60
-/** No worker starts for this long after a failure; doubled with each further one. */
-const BACKOFF_MS_MIN: Millis = 1_000
-const BACKOFF_MS_MAX: Millis = 300_000
+/** No worker starts for this long after a failure. */
+const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 300_000 }
 /** Longer than the grace period of a worker's connections. */
 const STOP_TIMEOUT_MS: Millis = 3_000
 
@@ -58,7 +58,7 @@ export function makePool(deps: PoolDeps) {
   const status = new SharedStatus(host.now)
   const role = statusOf(replica)
   const sharedUdp = udp.flatMap((port) => shareUdp(port) ?? [])
-  let backoffMs = BACKOFF_MS_MIN
+  let recentFailures = 0
   let startNotBefore: Instant = 0
   /** The workers that get new connections. */
   let available: WorkerHandle[] = []
@@ -131,9 +131,8 @@ export function makePool(deps: PoolDeps) {
 
   function failed(error: unknown): void {
     const now = host.now()
-    if (now > startNotBefore + BACKOFF_MS_MAX) backoffMs = BACKOFF_MS_MIN
-    startNotBefore = now + backoffMs
-    backoffMs = Math.min(BACKOFF_MS_MAX, backoffMs * 2)
+    if (now > startNotBefore + BACKOFF.maxMs) recentFailures = 0
+    startNotBefore = now + backoffMs(BACKOFF, ++recentFailures)
     failures.add(1)
     log.error('read worker failed', { error: messageOf(error) })
   }

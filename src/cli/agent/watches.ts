@@ -5,6 +5,7 @@
  */
 
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
+import { pause } from '../../api/retry.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -139,12 +140,7 @@ function runWatch(consul: Consul, { plan, handler }: ConfiguredWatch, log: Log):
         : sendRequest(handler, index, value, log, signal),
     failed: (error, retryMs) =>
       log.error('Watch errored', { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }),
-    async pause(ms) {
-      const { promise, resolve } = Promise.withResolvers<void>()
-      const timer = setTimeout(resolve, ms)
-      await untilAborted(promise, signal)
-      clearTimeout(timer)
-    },
+    pause,
   })
   run.catch((error: unknown) => log.error('Failed to run watch', { error: messageOf(error) }))
   return stop

@@ -1,6 +1,7 @@
 /** `consul connect proxy`: runs the built-in proxy for a local service. */
 
 import type { Consul } from '../../api/index.ts'
+import { pause } from '../../api/retry.ts'
 import { splitHostPort } from '../../base/host-port.ts'
 import { LEVELS, type Level, type Log, makeLog } from '../../base/log.ts'
 import { jsonLine, textLine } from '../../base/log-lines.ts'
@@ -136,7 +137,7 @@ function registeredSource(consul: Consul, id: string, about: string[]): ConfigSo
         } catch (error) {
           if (signal.aborted) return
           log.error('failed to read the proxy registration', { service_id: id, error: messageOf(error) })
-          await Promise.race([aborted(signal), new Promise((done) => setTimeout(done, RETRY_MS).unref())])
+          await pause(RETRY_MS, signal)
         }
       }
     },

@@ -4,6 +4,7 @@
  * Consul's command/exec.
  */
 import type { Consul } from '../../api/index.ts'
+import { pause } from '../../api/retry.ts'
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
@@ -12,7 +13,7 @@ import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { readStdin } from '../input.ts'
-import { aborted, interruptible } from '../interrupt.ts'
+import { interruptible } from '../interrupt.ts'
 
 const PREFIX = '_rexec'
 const TTL = '15s'
@@ -142,7 +143,7 @@ async function runJob(io: Io, consul: Consul, options: JobOptions, signal: Abort
       return 1
     }
     logVerbose('Uploaded remote execution spec')
-    await Promise.race([new Promise((done) => setTimeout(done, options.replicationWaitMs)), aborted(signal)])
+    await pause(options.replicationWaitMs, signal)
     if (signal.aborted) return 1
     const payload = JSON.stringify({ Prefix: options.prefix, Session: session })
     const event = await step('fire event', consul.event.fire({ name: '_rexec', payload, ...options.filters }))

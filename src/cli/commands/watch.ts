@@ -4,6 +4,7 @@
  */
 
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
+import { pause } from '../../api/retry.ts'
 import { parseGoBool } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
@@ -142,14 +143,7 @@ async function watch(
         const fields = { type: plan.type, error: messageOf(error), retry: `${retryMs / 1000}s` }
         io.err(textLine({ level: 'error', name: 'watch.watch', message: 'Watch errored', fields }, Date.now()))
       },
-      pause: (ms, signal) =>
-        new Promise((resolve) => {
-          const timer = setTimeout(resolve, ms)
-          signal.addEventListener('abort', () => {
-            clearTimeout(timer)
-            resolve()
-          })
-        }),
+      pause,
     })
     await terminated
     await warned

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { runSchedule } from '../../agent/backup/loop.ts'
 import { ApiError, type Consul } from '../../api/index.ts'
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { ClientConfigError } from '../../client/index.ts'
 import { latest } from '../../core/backup/schedule.ts'
@@ -11,8 +12,7 @@ import { backupsOf, type Connection, openConnection, type SnapshotAgentDeps, tim
 import { type Leadership, whileElected } from './election.ts'
 import { deregister, type Registration, register } from './registration.ts'
 
-const RETRY_MS = 2_000
-const RETRY_MS_MAX = 30_000
+const BACKOFF: BackoffPolicy = { firstMs: 2_000, maxMs: 30_000 }
 /** After giving up the lock, the time that the other agents get to take it. */
 const STAND_BACK_MS = 5_000
 
@@ -92,7 +92,7 @@ export async function runDaemon(deps: SnapshotAgentDeps, signal: AbortSignal): P
         if (error instanceof FatalError || (!hasWorked && (lacksPermission || error instanceof ClientConfigError))) {
           throw error
         }
-        const waitMs = Math.min(RETRY_MS_MAX, RETRY_MS * 2 ** errors++)
+        const waitMs = backoffMs(BACKOFF, ++errors)
         log.error('Not taking snapshots, will retry', { error: messageOf(error), retry_in: `${waitMs / 1000}s` })
         await sleep(host, waitMs, signal)
         // The token may have expired, and the files of a token or certificate may have been replaced.

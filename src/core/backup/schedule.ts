@@ -2,11 +2,12 @@
  * The schedule of backups, as transitions of their replicated record. It depends on nothing else, so a new leader or a
  * restarted process continues where the last one stopped: missed backups collapse into one, and none is taken early.
  */
+
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Millis, WallMs } from '../../base/units.ts'
 import type { BackupRecord, SavedBackup } from '../../model/cluster/backup.ts'
 
-const RETRY_MS: Millis = 10_000
-const RETRY_MS_MAX: Millis = 600_000
+const BACKOFF: BackoffPolicy = { firstMs: 10_000, maxMs: 600_000 }
 /** A recorded time further in the future comes from a wrong clock, and must not suspend the backups. */
 export const CLOCK_SKEW_MS: Millis = 60_000
 const ERROR_LENGTH_MAX = 2_000
@@ -62,7 +63,7 @@ export function finished(record: BackupRecord, { saved, stored, errors }: Outcom
 }
 
 function retryDelay({ Failures, IntervalMs }: BackupRecord): Millis {
-  return Math.min(IntervalMs, RETRY_MS_MAX, RETRY_MS * 2 ** Failures)
+  return Math.min(IntervalMs, backoffMs(BACKOFF, Failures + 1))
 }
 
 /**

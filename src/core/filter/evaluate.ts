@@ -5,6 +5,7 @@
  */
 
 import { saturatedBigInt } from '../../base/big-int.ts'
+import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { FilterError } from './errors.ts'
 import type { Predicate, Term } from './evaluation.ts'
@@ -241,20 +242,15 @@ function coerced({ value, selector }: Match, field: Field): string | boolean | b
   const raw = value!
   if (field.kind === 'text') return raw
   const [what, result] =
-    field.kind === 'bool' ? (['ParseBool', parseBool(raw)] as const) : (['ParseInt', parseInt64(raw)] as const)
+    field.kind === 'bool'
+      ? (['ParseBool', parseGoBool(raw) ?? 'invalid syntax'] as const)
+      : (['ParseInt', parseInt64(raw)] as const)
   if (typeof result !== 'string') return result
   throw new FilterError(
     `Failed to coerce value ${quoteGo(raw)} for selector ${quoteGo(selector.join('.'))}: strconv.${what}: parsing ${quoteGo(
       raw,
     )}: ${result}`,
   )
-}
-
-const TRUE = new Set(['1', 't', 'T', 'true', 'TRUE', 'True'])
-const FALSE = new Set(['0', 'f', 'F', 'false', 'FALSE', 'False'])
-
-function parseBool(text: string): boolean | 'invalid syntax' {
-  return TRUE.has(text) ? true : FALSE.has(text) ? false : 'invalid syntax'
 }
 
 /** Go's ParseInt with base 0: a prefix selects the base, and underscores may separate digits. */

@@ -3,18 +3,20 @@
  * TTL. A new leader restarts every timer, since it cannot know the renewals that its predecessor saw, so a session may
  * outlive its TTL but never expires early. Source: Consul's agent/consul/session_ttl.go.
  */
+
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Core, Tick } from '../../base/core.ts'
 import { Deadlines } from '../../base/deadlines.ts'
 import { parseGoDuration } from '../../base/go-duration.ts'
-import { type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_SESSION, type Session } from '../../model/kv/session.ts'
 import type { Change } from '../store/store.ts'
 
 /** Grace factor for renewals that are delayed or lost on their way to the leader. */
 const TTL_MULTIPLIER = 2
-/** Backoff after a failed proposal: 10 s, 20 s, ... After the last attempt the session is left to the next leader. */
-const RETRY_BASE_MS: Millis = 10_000
+/** Backoff after a failed proposal. After the last attempt the session is left to the next leader. */
+const BACKOFF: BackoffPolicy = { firstMs: 10_000, maxMs: Number.POSITIVE_INFINITY }
 const ATTEMPTS_MAX = 6
 
 export type SessionTimersInput =
@@ -74,7 +76,7 @@ export function makeSessionTimers(datacenter: string): SessionTimers {
   function retry(now: Instant, id: string): void {
     const attemptCount = attempts.get(id)
     if (attemptCount === undefined) return
-    if (attemptCount < ATTEMPTS_MAX) deadlines.set(id, now + RETRY_BASE_MS * 2 ** (attemptCount - 1))
+    if (attemptCount < ATTEMPTS_MAX) deadlines.set(id, now + backoffMs(BACKOFF, attemptCount))
     else attempts.delete(id)
   }
 

@@ -4,6 +4,7 @@
  * a time, because two addresses may lead to the same leader, where a second stream would displace the first.
  */
 import { unreachable } from '../../base/assert.ts'
+import { backoffMs } from '../../base/backoff.ts'
 import type { Core, Tick } from '../../base/core.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
@@ -203,10 +204,9 @@ export class DialPolicy implements Core<DialInput, DialEffect> {
 
   #pause(now: Instant): void {
     const isEarly = now - this.#outageSince < EARLY_MS
-    const most = this.#isRejected() ? REJECTED_PAUSE_MS_MAX : isEarly ? EARLY_PAUSE_MS_MAX : PAUSE_MS_MAX
-    const pauseMs = Math.min(most, PAUSE_MS * 2 ** this.#rounds++)
+    const maxMs = this.#isRejected() ? REJECTED_PAUSE_MS_MAX : isEarly ? EARLY_PAUSE_MS_MAX : PAUSE_MS_MAX
     this.#round = undefined
-    this.#nextAt = now + pauseMs * (0.75 + this.#random.float() / 4)
+    this.#nextAt = now + backoffMs({ firstMs: PAUSE_MS, maxMs, jitter: 0.25 }, ++this.#rounds, this.#random.float())
   }
 
   #cancelAll(): void {

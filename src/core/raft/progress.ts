@@ -8,8 +8,10 @@
  *
  * See the Raft paper, section 5.3 (nextIndex and matchIndex), and the thesis, section 10.2.1 (pipelining).
  */
+
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import type { Random } from '../../base/random.ts'
-import type { Index, Instant, Millis } from '../../base/units.ts'
+import type { Index, Instant } from '../../base/units.ts'
 import type { RaftTiming, Server } from './messages.ts'
 import { Pace } from './pace.ts'
 
@@ -22,9 +24,8 @@ export const INFLIGHT_APPENDS_MAX = 32
 const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
 /** Stops heartbeats from piling up for a peer that hangs. */
 export const INFLIGHT_HEARTBEATS_MAX = 16
-/** Backoff after failed sends. It doubles from the third failure on, at most BACKOFF_DOUBLINGS_MAX times. */
-const BACKOFF_BASE_MS = 10
-const BACKOFF_DOUBLINGS_MAX = 10
+/** Backoff after failed sends. It doubles from the third failure on. */
+const BACKOFF: BackoffPolicy = { firstMs: 10, maxMs: 10_240 }
 
 export class Progress {
   server: Server
@@ -148,10 +149,6 @@ export class Progress {
 
   failed(now: Instant): void {
     this.failures++
-    this.retryAt = now + backoffMs(this.failures)
+    this.retryAt = now + backoffMs(BACKOFF, Math.max(this.failures - 1, 1))
   }
-}
-
-function backoffMs(failures: number): Millis {
-  return BACKOFF_BASE_MS * 2 ** Math.min(Math.max(failures - 2, 0), BACKOFF_DOUBLINGS_MAX)
 }

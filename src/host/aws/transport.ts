@@ -1,14 +1,15 @@
 /** Sends HTTP requests to AWS, and retries them with exponential backoff. */
 
+import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { OutboundRequest, OutboundResponse } from '../host.ts'
 import { sleep } from '../sleep.ts'
 import { AwsError } from './error.ts'
 import type { AwsDeps } from './types.ts'
 
-const BACKOFF_MS = 100
-const THROTTLED_BACKOFF_MS = 500
-const BACKOFF_MS_MAX = 20_000
+/** Jitter spreads the retries of agents that started together. */
+const BACKOFF: BackoffPolicy = { firstMs: 100, maxMs: 20_000, jitter: 0.5 }
+const THROTTLED_BACKOFF: BackoffPolicy = { ...BACKOFF, firstMs: 500 }
 const TRANSIENT_STATUSES = new Set([500, 502, 503, 504])
 const TRANSIENT_CODES = new Set(['RequestTimeout', 'RequestTimeoutException', 'IDPCommunicationError'])
 
@@ -44,10 +45,8 @@ export async function withRetries<T>(
       return await attempt()
     } catch (error) {
       if (!(error instanceof AwsError) || retries >= retriesMax || !shouldRetry(error)) throw error
-      const baseMs = error.kind === 'throttled' ? THROTTLED_BACKOFF_MS : BACKOFF_MS
-      // Jitter spreads the retries of agents that started together.
-      const waitMs = (Math.min(BACKOFF_MS_MAX, baseMs * 2 ** retries) * (1 + deps.host.random.float())) / 2
-      await sleep(deps.host, waitMs, deps.signal)
+      const policy = error.kind === 'throttled' ? THROTTLED_BACKOFF : BACKOFF
+      await sleep(deps.host, backoffMs(policy, retries + 1, deps.host.random.float()), deps.signal)
       if (deps.signal?.aborted) throw error
     }
   }

@@ -7,6 +7,7 @@
  */
 import type { Profiler as V8Profiler } from 'node:inspector'
 import type { Session } from 'node:inspector/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
 import { encodePprof, type Frame, type Profile, type ProfileSample } from '../../wire/pprof.ts'
@@ -163,18 +164,8 @@ function profileText(kind: string, { types, samples }: Profile): string {
   return `${kind} profile: total ${total} ${first![0]}\n${stacks.join('\n')}`
 }
 
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const finish = (): void => {
-      clearTimeout(timer)
-      signal.removeEventListener('abort', finish)
-      resolve()
-    }
-    const timer = setTimeout(finish, ms)
-    if (signal.aborted) finish()
-    else signal.addEventListener('abort', finish)
-  })
-}
+/** An abort ends the recording early, and is no error. */
+const pause = (ms: number, signal: AbortSignal) => delay(ms, undefined, { signal }).catch(() => {})
 
 /** Converts V8 call frames to deduplicated pprof frames. */
 class Frames {

@@ -4,6 +4,7 @@
  */
 import { constants, type RmOptions } from 'node:fs'
 import * as fs from 'node:fs/promises'
+import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '../../../base/errno.ts'
 import { isWindows } from './os.ts'
 
@@ -23,7 +24,7 @@ export async function retryWhileInUse(
     } catch (error) {
       if (!IN_USE.has(codeOf(error) ?? '')) throw error
     }
-    await new Promise((done) => setTimeout(done, delayMs))
+    await delay(delayMs)
   }
   return operation()
 }

@@ -4,6 +4,7 @@
  */
 import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import { killTree } from './kill.ts'
 import { isWindows } from './os.ts'
 
@@ -56,7 +57,7 @@ export function signalTree(tree: readonly ProcessRef[], signal: NodeJS.Signals):
 
 export async function waitForExit(tree: readonly ProcessRef[]): Promise<void> {
   while (tree.some(({ pid, startTime }) => startTime !== '' && startTimeOf(pid) === startTime)) {
-    await new Promise((done) => setTimeout(done, POLL_INTERVAL_MS))
+    await delay(POLL_INTERVAL_MS)
   }
 }
 

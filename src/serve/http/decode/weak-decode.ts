@@ -10,6 +10,7 @@
 
 import { saturatedBigInt } from '../../../base/big-int.ts'
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
+import { parseGoBool } from '../../../base/go-flags.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
 import { loop } from '../../../base/resumable.ts'
 import { ENTRY_LIST_MAX, LISTED_PROBLEMS_MAX } from '../../../model/request-limits.ts'
@@ -102,17 +103,14 @@ export const weakFloat: Weak<number> = (given, at, found) => {
   return 0
 }
 
-const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
-const FALSE = new Set(['', '0', 'f', 'F', 'FALSE', 'false', 'False'])
-
 export const weakBool: Weak<boolean> = (given, at, found) => {
   const value = single(given)
   if (value === null || value === undefined) return false
   if (typeof value === 'boolean') return value
   if (typeof value === 'number') return value !== 0
   if (typeof value === 'string') {
-    if (TRUE.has(value)) return true
-    if (FALSE.has(value)) return false
+    const parsed = value === '' ? false : parseGoBool(value)
+    if (parsed !== undefined) return parsed
     found.errors.push(`cannot parse '${at}' as bool: strconv.ParseBool: parsing ${quoteGo(value)}: invalid syntax`)
     return false
   }

@@ -9,6 +9,7 @@
  * reconnecting client resumes.
  */
 
+import { backoffMs } from '../../../../base/backoff.ts'
 import type { HttpRequest, HttpResponse } from '../../../../host/host.ts'
 import type { Route } from '../../framework/endpoint.ts'
 import { badRequest, failureOf } from '../../framework/errors.ts'
@@ -39,7 +40,7 @@ interface Read {
   /** The ID of this read's last event, from which it resumes; "" initially. */
   mark: string
   /** Set while the read keeps failing with the same error. */
-  failure?: { error: string; backoffMs: number; retryAt: number } | undefined
+  failure?: { error: string; count: number; retryAt: number } | undefined
 }
 
 export function followHandler(routes: () => readonly Route[]): Handler {
@@ -119,8 +120,8 @@ async function followOne(exchange: Exchange, stream: Stream, read: Read, emit: E
   }
   const fail: Fail = (status, error) => {
     const maxMs = status >= 400 && status < 500 && status !== 429 ? REFUSED_BACKOFF_MS_MAX : OUTAGE_BACKOFF_MS_MAX
-    const backoffMs = read.failure?.error === error ? Math.min(2 * read.failure.backoffMs, maxMs) : PAUSE_MS
-    read.failure = { error, backoffMs, retryAt: backend.now() + backoffMs }
+    const count = read.failure?.error === error ? read.failure.count + 1 : 1
+    read.failure = { error, count, retryAt: backend.now() + backoffMs({ firstMs: PAUSE_MS, maxMs }, count) }
     // Reset the position, so that the next success is reported even if the data is unchanged.
     read.mark = ''
     emitIfChanged('failure', JSON.stringify(error))

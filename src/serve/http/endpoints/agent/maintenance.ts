@@ -2,6 +2,8 @@
  * Node and service maintenance mode (`/v1/agent/maintenance`, `/v1/agent/service/maintenance/`), and configuration
  * reload (`/v1/agent/reload`). Source: agent/agent_endpoint.go.
  */
+
+import { parseGoBool } from '../../../../base/go-flags.ts'
 import { quoteGo } from '../../../../base/go-quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
@@ -44,16 +46,10 @@ async function maintain(exchange: Exchange, service: string, enable: boolean): P
   return done()
 }
 
-/** The values that Go's `strconv.ParseBool` accepts. */
-const BOOLEANS: Record<string, boolean> = {
-  ...Object.fromEntries(['1', 't', 'T', 'TRUE', 'true', 'True'].map((text) => [text, true])),
-  ...Object.fromEntries(['0', 'f', 'F', 'FALSE', 'false', 'False'].map((text) => [text, false])),
-}
-
 function readEnable({ params }: Exchange): boolean {
   if (!params.has('enable')) throw new HttpError(400, 'Missing value for enable')
   const text = params.get('enable')
-  const enable = Object.hasOwn(BOOLEANS, text) ? BOOLEANS[text] : undefined
+  const enable = parseGoBool(text)
   if (enable === undefined) throw new HttpError(400, `Invalid value for enable: ${quoteGo(text)}`)
   return enable
 }

@@ -1,4 +1,6 @@
 /** `/v1/health/…`: checks, and service instances with their checks (agent/health_endpoint.go). */
+
+import { parseGoBool } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type {
   CheckServiceNode,
@@ -156,25 +158,7 @@ function checkList(exchange: Exchange, reply: IndexedHealthChecks, options: Quer
 /** Parses `?passing` like Go's ParseBool. An empty value means true, and an invalid one gives undefined. */
 function wantsPassing(params: Params): boolean | undefined {
   if (params === NO_PARAMS || !params.has('passing')) return false
-  switch (params.get('passing')) {
-    case '':
-    case '1':
-    case 't':
-    case 'T':
-    case 'TRUE':
-    case 'true':
-    case 'True':
-      return true
-    case '0':
-    case 'f':
-    case 'F':
-    case 'FALSE':
-    case 'false':
-    case 'False':
-      return false
-    default:
-      return undefined
-  }
+  return parseGoBool(params.get('passing') || 'true')
 }
 
 /**

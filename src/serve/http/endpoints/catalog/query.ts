@@ -1,4 +1,6 @@
 /** `/v1/query…`: prepared queries (agent/prepared_query_endpoint.go). */
+
+import { parseGoBool } from '../../../../base/go-flags.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import {
@@ -172,8 +174,8 @@ function executeArgs(exchange: Exchange, id: string): PreparedQueryExecuteReques
 }
 
 function requireBool(input: string): boolean {
-  if (/^(1|t|T|TRUE|true|True)$/.test(input)) return true
-  if (/^(0|f|F|FALSE|false|False)$/.test(input)) return false
+  const parsed = parseGoBool(input)
+  if (parsed !== undefined) return parsed
   throw new HttpError(
     500,
     `Error parsing 'connect' value: strconv.ParseBool: parsing ${JSON.stringify(input)}: invalid syntax`,
