@@ -6,7 +6,7 @@ import { type Log, makeLog } from '../../src/base/log.ts'
 import { Registry } from '../../src/base/metrics.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
-import { type LocalInput, makeLocal } from '../../src/core/local/local.ts'
+import { Local, type LocalInput } from '../../src/core/local/local.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../src/host/host.ts'
 import { ConsulError } from '../../src/model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../src/model/rpc.ts'
@@ -201,7 +201,7 @@ export function aRequest(method: string, url: string, overrides: RequestOptions 
 }
 
 function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
-  const local = makeLocal({
+  const local = new Local({
     exposePorts: { min: 21500, max: 21755 },
     nodeId: '48093076-6b7b-b468-275e-4813c8c70c89',
     nodeName: 'x',
@@ -256,7 +256,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
       },
     ],
     services: () => local.services(),
-    exposedChecks: local.exposedChecks,
+    exposedChecks: (service) => local.exposedChecks(service),
     checks: () => local.checks(),
     registerService: (registration, sidecar) => ask({ kind: 'register-service', registration, sidecar }),
     deregisterService: (id) => ask({ kind: 'deregister-service', id }),

@@ -11,11 +11,11 @@ import { messageOf } from '../../base/message-of.ts'
 import {
   centralConfigRequest,
   isCentral,
+  Local,
   type LocalCall,
   type LocalEffect,
   type LocalInput,
   type LocalServiceRegistration,
-  makeLocal,
   persistedServices,
 } from '../../core/local/local.ts'
 import { serviceUse } from '../../core/methods/feature-uses.ts'
@@ -105,7 +105,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const { config, nodeId, host, disk, dispatch, tokens, features, stopping, disposables } = deps
   /** What anti-entropy last could not sync, because a server lacks the feature. */
   let refusedUse: FeatureUse | undefined
-  const core = makeLocal({
+  const core = new Local({
     nodeId,
     nodeName: config.nodeName,
     datacenter: config.datacenter,
@@ -332,7 +332,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     self: {
       services: () => core.services(),
       checks: () => core.checks(),
-      exposedChecks: core.exposedChecks,
+      exposedChecks: (service) => core.exposedChecks(service),
       async registerService(given, givenSidecar, confirm) {
         const use = serviceUse(given.service) ?? serviceUse(givenSidecar?.service)
         if (use !== undefined) await features.check(use, { Token: given.token })
@@ -377,7 +377,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       driven.sendNow({ kind: 'start' })
       central.start()
     },
-    meta: core.meta,
+    meta: () => core.meta(),
     counts: () => ({ services: core.services().length, checks: core.checks().length, ttls: core.ttls() }),
     clusterChanged(nodes) {
       driven.send({ kind: 'cluster-size', nodes })

@@ -5,7 +5,7 @@ import { seededRandom } from '../../base/random.ts'
 import { NO_CONNECT, NO_PROXY, type NodeService, type Upstream } from '../../model/catalog/catalog.ts'
 import { type CentralDefaults, centralConfigRequest, mergedService } from '../../model/config-entries/central-config.ts'
 import { PLAIN, service } from './local.testing.ts'
-import { type LocalEffect, makeLocal, type PersistedFiles } from './local.ts'
+import { Local, type LocalEffect, type PersistedFiles } from './local.ts'
 
 const NO_DEFAULTS: CentralDefaults = {
   ProxyConfig: null,
@@ -46,7 +46,7 @@ function sidecar(overrides: Partial<NodeService['Proxy']> = {}): NodeService {
 }
 
 function setUp(files?: PersistedFiles) {
-  const local = makeLocal({ ...PLAIN, random: seededRandom(1) })
+  const local = new Local({ ...PLAIN, random: seededRandom(1) })
   const step = (input: object): LocalEffect[] => {
     local.step(0, input as never)
     return local.take().filter(({ kind }) => kind !== 'log')

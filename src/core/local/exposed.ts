@@ -52,7 +52,7 @@ export function updateExposedChecks(context: LocalContext, state: LocalState, ch
     const address = port === 0 ? undefined : joinHostPort(host, port)
     if (address === (entry.proxyAddress || undefined)) return
     entry.proxyAddress = address
-    checks.retarget(id, address === undefined ? entry.run : rerouted(entry.run, address))
+    checks.probes.retarget(id, address === undefined ? entry.run : rerouted(entry.run, address))
   }
 }
 

@@ -6,7 +6,7 @@ import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { checkRegistration, service as fixture, PLAIN, ttl } from './local.testing.ts'
-import { type LocalDefinitions, type LocalEffect, type LocalServiceRegistration, makeLocal } from './local.ts'
+import { Local, type LocalDefinitions, type LocalEffect, type LocalServiceRegistration } from './local.ts'
 
 function service(ID: string, more: Partial<NodeService> = {}): NodeService {
   return fixture(ID, { ID, ...more })
@@ -21,7 +21,7 @@ function registration(one: NodeService, ...checks: ReturnType<typeof check>[]): 
 }
 
 function setUp() {
-  const local = makeLocal({ ...PLAIN, random: seededRandom(1) })
+  const local = new Local({ ...PLAIN, random: seededRandom(1) })
   let ticket = 0
   const ask = (input: object): LocalEffect[] => {
     ticket += 1

@@ -6,7 +6,7 @@ import { type CheckSettings, NO_CHECK_SETTINGS, type Probe } from '../../model/c
 import { type HealthCheck, NO_CHECK } from '../../model/catalog/health.ts'
 import type { Reply } from '../../model/rpc.ts'
 import {
-  type Local,
+  Local,
   type LocalCall,
   type LocalCheckRegistration,
   type LocalDefinitions,
@@ -14,7 +14,6 @@ import {
   type LocalInput,
   type LocalServiceRegistration,
   type LocalSettings,
-  makeLocal,
   type SyncMethod,
 } from './local.ts'
 
@@ -126,7 +125,7 @@ class Catalog {
 }
 
 function make(overrides: Partial<LocalSettings> = {}): Local {
-  return makeLocal({ ...SETTINGS, ...overrides, random: seededRandom(7) })
+  return new Local({ ...SETTINGS, ...overrides, random: seededRandom(7) })
 }
 
 /** Formats an effect as one line. */

@@ -6,19 +6,26 @@
 
 import { unreachable } from '../../base/assert.ts'
 import type { Core, Tick } from '../../base/core.ts'
-import type { Fields, Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { ExposedCheck } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { hasDefaultsFor } from './carry-over.ts'
-import { earliest, makeChecks } from './checks.ts'
+import { Checks, earliest } from './checks.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
-import type { LocalContext, LocalDefinitions, LocalEffect, LocalInput, LocalSettings } from './messages.ts'
-import { makeRegistry, type Rejection } from './registry.ts'
+import type {
+  LocalContext,
+  LocalDefinitions,
+  LocalEffect,
+  LocalInput,
+  LocalServiceRegistration,
+  LocalSettings,
+} from './messages.ts'
+import { Registry, type Rejection } from './registry.ts'
+import { restoreFiles } from './restore.ts'
 import { LocalState, type ServiceEntry } from './state.ts'
-import { makeSync } from './sync.ts'
+import { Sync } from './sync.ts'
 import { UndoLog } from './undo.ts'
 
 export {
@@ -55,119 +62,145 @@ export interface LocalService {
   awaitingDefaults?: true
 }
 
-export interface Local extends Core<LocalInput, LocalEffect> {
-  /** In the order of registration. */
-  services(): LocalService[]
-  checks(): { check: HealthCheck; token: string }[]
-  exposedChecks(service: string): ExposedCheck[]
-  /** Whether a registration of this service replaces one whose central configuration it can keep. */
-  hasDefaultsFor(service: NodeService): boolean
-  /** The node metadata, as it is synced to the catalog. */
-  meta(): Record<string, string>
-  /** Number of TTL checks. */
-  ttls(): number
-}
-
-export function makeLocal(options: LocalOptions): Local {
-  const { random, ...initial } = options
-  const settings: LocalSettings = { ...initial, meta: withBuiltinMeta(initial.meta, initial.version) }
-  const effects: LocalEffect[] = []
+export class Local implements Core<LocalInput, LocalEffect> {
+  readonly #effects: LocalEffect[] = []
   /** Ticket of the request being handled. */
-  let ticket: number | undefined
-  const context: LocalContext = {
-    settings,
-    emit(effect) {
-      const isFile = effect.kind === 'persist' || effect.kind === 'forget'
-      effects.push(isFile && ticket !== undefined ? { ...effect, ticket } : effect)
-    },
-    log(level: Level, message: string, fields: Fields = {}, part: '' | 'anti-entropy' = '') {
-      effects.push({ kind: 'log', part, level, message, fields })
-    },
-  }
-  const state = new LocalState()
-  const checks = makeChecks(context, state, random)
-  const sync = makeSync(context, state, checks, random)
-  const undo = new UndoLog()
-  const registry = makeRegistry(context, state, checks, undo)
-  let restored = false
+  #ticket: number | undefined
+  readonly #context: LocalContext
+  readonly #state = new LocalState()
+  readonly #checks: Checks
+  readonly #sync: Sync
+  readonly #undo = new UndoLog()
+  readonly #registry: Registry
+  #restored = false
 
-  /**
-   * Runs a registration request, recording its changes so that they can be undone if it is rejected or its files cannot
-   * be stored.
-   */
-  function register(now: Instant, request: number, run: () => Rejection): void {
-    const refusal = undo.record(request, run)
-    if (refusal !== undefined) registry.revert(now, undo.settle(request, false))
-    updateExposedChecks(context, state, checks)
-    registry.respond(request, refusal)
-  }
-
-  function load(now: Instant, ticket: number, definitions: LocalDefinitions): void {
-    const refusal = registry.load(now, definitions)
-    if (refusal === undefined) {
-      settings.discardCheckOutput = definitions.discardCheckOutput
-      const meta = withBuiltinMeta(definitions.meta, settings.version)
-      if (JSON.stringify(meta) !== JSON.stringify(settings.meta)) {
-        settings.meta = meta
-        state.nodeDirty = true
-        state.touched = true
-      }
+  constructor({ random, ...settings }: LocalOptions) {
+    this.#context = {
+      settings: { ...settings, meta: withBuiltinMeta(settings.meta, settings.version) },
+      emit: (effect) => this.#effects.push(effect),
+      persist: (folder, id, value) => this.#changeFile({ kind: 'persist', folder, id, value }),
+      forget: (folder, id) => this.#changeFile({ kind: 'forget', folder, id }),
+      log: (level, message, fields = {}, part) =>
+        this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
-    registry.respond(ticket, refusal)
+    this.#checks = new Checks(this.#context, this.#state, random)
+    this.#sync = new Sync(this.#context, this.#state, this.#checks, random)
+    this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#undo)
   }
 
-  function handle(now: Instant, input: LocalInput | Tick): void {
+  step(now: Instant, input: LocalInput | Tick): void {
+    this.#ticket = 'ticket' in input && input.kind !== 'written' ? input.ticket : undefined
+    this.#handle(now, input)
+    this.#ticket = undefined
+    // At startup, ports are assigned only once those of the persisted checks are known.
+    if (this.#restored || input.kind !== 'load') updateExposedChecks(this.#context, this.#state, this.#checks)
+    for (const reaped of this.#checks.tick(now)) {
+      this.#registry.removeService(reaped.service)
+      this.#context.log('info', 'Check for service has been critical for too long; deregistered service', reaped)
+    }
+    this.#sync.tick(now)
+    if (!this.#state.touched) return
+    this.#state.touched = false
+    this.#sync.changed(now)
+  }
+
+  take(): LocalEffect[] {
+    return this.#effects.splice(0)
+  }
+
+  wakeAt(): Instant | null {
+    return earliest(this.#checks.wakeAt(), this.#sync.wakeAt())
+  }
+
+  /** In the order of registration. */
+  services(): LocalService[] {
+    const found: LocalService[] = []
+    for (const entry of this.#state.services.values()) {
+      if (entry.service === null || entry.deleted) continue
+      const one = { service: withVirtualAddresses(entry.service, entry.virtualAddresses), token: entry.token }
+      found.push(entry.awaitingDefaults ? { ...one, awaitingDefaults: true } : one)
+    }
+    return found
+  }
+
+  /** Whether a registration of this service replaces one whose central configuration it can keep. */
+  hasDefaultsFor(service: NodeService): boolean {
+    const entry = this.#state.services.get(service.ID || service.Service)
+    return !entry?.deleted && hasDefaultsFor(entry, service)
+  }
+
+  checks(): { check: HealthCheck; token: string }[] {
+    const found: { check: HealthCheck; token: string }[] = []
+    for (const { check, token, deleted } of this.#state.checks.values()) {
+      if (check !== null && !deleted) found.push({ check, token })
+    }
+    return found
+  }
+
+  exposedChecks(service: string): ExposedCheck[] {
+    return exposedChecksOf(this.#state, service)
+  }
+
+  /** The node metadata, as it is synced to the catalog. */
+  meta(): Record<string, string> {
+    return this.#context.settings.meta
+  }
+
+  /** Number of TTL checks. */
+  ttls(): number {
+    return this.#checks.ttls()
+  }
+
+  #handle(now: Instant, input: LocalInput | Tick): void {
+    const registry = this.#registry
     switch (input.kind) {
-      case 'register-service':
-        return register(
-          now,
-          input.ticket,
-          () =>
-            registry.addService(now, input.registration) ?? (input.sidecar && registry.addService(now, input.sidecar)),
-        )
+      case 'register-service': {
+        const add = (registration: LocalServiceRegistration) => registry.addService(now, registration)
+        return this.#register(now, input.ticket, () => add(input.registration) ?? (input.sidecar && add(input.sidecar)))
+      }
       case 'deregister-service':
-        return registry.respond(input.ticket, registry.removeService(input.id))
+        return this.#respond(input.ticket, registry.removeService(input.id))
       case 'register-check':
-        return register(now, input.ticket, () => registry.addCheck(now, input.registration))
+        return this.#register(now, input.ticket, () => registry.addCheck(now, input.registration))
       case 'deregister-check':
-        return registry.respond(input.ticket, registry.removeCheck(input.id))
+        return this.#respond(input.ticket, registry.removeCheck(input.id))
       case 'load':
-        return load(now, input.ticket, input.definitions)
+        return this.#respond(input.ticket, this.#load(now, input.definitions))
       case 'maintain':
-        return register(now, input.ticket, () => registry.maintain(now, input))
+        return this.#register(now, input.ticket, () => registry.maintain(now, input))
       case 'update-check':
-        return registry.respond(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
+        return this.#respond(input.ticket, registry.report(now, input.id, input.status, input.output, input.date))
       case 'written':
-        return registry.revert(now, undo.settle(input.ticket, input.ok))
+        return registry.revert(now, this.#undo.settle(input.ticket, input.ok))
       case 'restore':
-        restored = true
-        state.shortRestart = !input.outage
-        return registry.restore(now, input.files, input.date)
+        this.#restored = true
+        this.#state.shortRestart = !input.outage
+        return restoreFiles({ ...this.#context, state: this.#state, checks: this.#checks, registry, now }, input)
       case 'start':
-        return sync.start(now)
+        return this.#sync.start(now)
       case 'stop':
-        return sync.stop()
+        return this.#sync.stop()
       case 'leader-changed':
-        return sync.leaderChanged(now)
+        return this.#sync.leaderChanged(now)
       case 'tokens-changed':
         registry.tokensChanged()
-        return sync.tokensChanged(now)
+        return this.#sync.tokensChanged(now)
       case 'cluster-size':
-        return sync.clusterSize(input.nodes)
+        return this.#sync.clusterSize(input.nodes)
       case 'reply':
-        return sync.reply(now, input.id, input.reply)
+        return this.#sync.reply(now, input.id, input.reply)
       case 'failed':
-        return sync.failed(now, input)
+        return this.#sync.failed(now, input)
       case 'probed':
-        return checks.probed(now, input.attempt, input.result)
+        return this.#checks.probes.probed(now, input.attempt, input.result)
       case 'alias-answer':
-        return checks.onAliasResponse(now, input.request, input.health)
+        return this.#checks.aliases.onResponse(now, input.request, input.health)
+      case 'alias-failed':
+        return this.#checks.aliases.failed(now, input.request, input.message)
       case 'central-defaults':
         return registry.centralDefaults(input.id, input.defaults)
       case 'central-denied':
         return registry.centralDenied(input.id)
-      case 'alias-failed':
-        return checks.aliasFailed(now, input.request, input.message)
       case 'tick':
         return
       default:
@@ -175,50 +208,37 @@ export function makeLocal(options: LocalOptions): Local {
     }
   }
 
-  return {
-    step(now, input) {
-      ticket = 'ticket' in input && input.kind !== 'written' ? input.ticket : undefined
-      handle(now, input)
-      ticket = undefined
-      // At startup, ports are assigned only once those of the persisted checks are known.
-      if (restored || input.kind !== 'load') updateExposedChecks(context, state, checks)
-      for (const { service, check } of checks.tick(now)) {
-        registry.removeService(service)
-        context.log('info', 'Check for service has been critical for too long; deregistered service', {
-          service,
-          check,
-        })
-      }
-      sync.tick(now)
-      if (!state.touched) return
-      state.touched = false
-      sync.changed(now)
-    },
-    take: () => effects.splice(0),
-    wakeAt: () => earliest(checks.wakeAt(), sync.wakeAt()),
-    services() {
-      const found: LocalService[] = []
-      for (const entry of state.services.values()) {
-        if (entry.service === null || entry.deleted) continue
-        const one = { service: withVirtualAddresses(entry.service, entry.virtualAddresses), token: entry.token }
-        found.push(entry.awaitingDefaults ? { ...one, awaitingDefaults: true } : one)
-      }
-      return found
-    },
-    hasDefaultsFor(service) {
-      const entry = state.services.get(service.ID || service.Service)
-      return !entry?.deleted && hasDefaultsFor(entry, service)
-    },
-    checks() {
-      const found: { check: HealthCheck; token: string }[] = []
-      for (const { check, token, deleted } of state.checks.values()) {
-        if (check !== null && !deleted) found.push({ check, token })
-      }
-      return found
-    },
-    exposedChecks: (service) => exposedChecksOf(state, service),
-    meta: () => settings.meta,
-    ttls: checks.ttls,
+  /**
+   * Runs a registration request, recording its changes so that they can be undone if it is rejected or its files cannot
+   * be stored.
+   */
+  #register(now: Instant, ticket: number, run: () => Rejection): void {
+    const rejection = this.#undo.record(ticket, run)
+    if (rejection !== undefined) this.#registry.revert(now, this.#undo.settle(ticket, false))
+    updateExposedChecks(this.#context, this.#state, this.#checks)
+    this.#respond(ticket, rejection)
+  }
+
+  #load(now: Instant, definitions: LocalDefinitions): Rejection {
+    const rejection = this.#registry.load(now, definitions)
+    if (rejection !== undefined) return rejection
+    const { settings } = this.#context
+    settings.discardCheckOutput = definitions.discardCheckOutput
+    const meta = withBuiltinMeta(definitions.meta, settings.version)
+    if (JSON.stringify(meta) === JSON.stringify(settings.meta)) return undefined
+    settings.meta = meta
+    this.#state.nodeDirty = true
+    this.#state.touched = true
+    return undefined
+  }
+
+  #respond(ticket: number, message: Rejection): void {
+    this.#effects.push(message === undefined ? { kind: 'done', ticket } : { kind: 'refused', ticket, message })
+  }
+
+  #changeFile(effect: LocalEffect & { kind: 'persist' | 'forget' }): void {
+    if (!this.#context.settings.durable) return
+    this.#effects.push(this.#ticket === undefined ? effect : { ...effect, ticket: this.#ticket })
   }
 }
 

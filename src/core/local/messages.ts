@@ -190,5 +190,8 @@ export type LocalEffect =
 export interface LocalContext {
   settings: LocalSettings
   emit(effect: LocalEffect): void
+  /** Write and delete a file of the data directory, if there is one. */
+  persist(folder: PersistFolder, id: string, value: unknown): void
+  forget(folder: PersistFolder, id: string): void
   log(level: Level, message: string, fields?: Fields, part?: 'anti-entropy'): void
 }

@@ -6,13 +6,13 @@ import { seededRandom } from '../../base/random.ts'
 import type { CheckSettings, Probe } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { checkRegistration, checkRow, PLAIN, service, web } from './local.testing.ts'
-import { type LocalEffect, type LocalInput, makeLocal } from './local.ts'
+import { Local, type LocalEffect, type LocalInput } from './local.ts'
 
 const SECOND = 1e9
 
 class Bench {
   now = 1_000
-  readonly #local = makeLocal({ ...PLAIN, durable: false, random: seededRandom(3) })
+  readonly #local = new Local({ ...PLAIN, durable: false, random: seededRandom(3) })
   effects: LocalEffect[] = []
 
   step(input: LocalInput | { kind: 'tick' }): void {

@@ -1,0 +1,77 @@
+/**
+ * Restores the services and checks that an earlier process persisted. Those from the configuration are already loaded,
+ * and take precedence. Source: Consul's agent/agent.go (loadServices, loadChecks).
+ */
+import { quoteGo } from '../../base/go-flags.ts'
+import type { Instant, WallMs } from '../../base/units.ts'
+import { isResumable } from './carry-over.ts'
+import { type Checks, catalogCheck } from './checks.ts'
+import type { LocalContext, PersistedFiles } from './messages.ts'
+import { readCheck, readDefaults, readService, readState } from './persisted.ts'
+import type { Registry } from './registry.ts'
+import type { LocalState } from './state.ts'
+
+interface RestoreContext extends LocalContext {
+  state: LocalState
+  checks: Checks
+  registry: Registry
+  now: Instant
+}
+
+export function restoreFiles(context: RestoreContext, { files, date }: { files: PersistedFiles; date: WallMs }): void {
+  const { state } = context
+  for (const raw of files.services) restoreService(context, raw)
+  for (const raw of files.configs) restoreDefaults(context, raw)
+  for (const raw of files.checks) restoreCheck(context, raw)
+  for (const id of state.checks.keys()) if (isResumable(state.check(id)?.run)) state.restoredChecks.add(id)
+  for (const raw of files.states) restoreState(context, raw, date)
+}
+
+function restoreService({ state, registry, log, forget }: RestoreContext, raw: unknown): void {
+  const file = readService(raw)
+  if (file === undefined) return log('error', 'Failed decoding service file')
+  const id = file.service.ID
+  if (state.service(id) !== undefined) {
+    log('debug', 'service exists, not restoring from file', { service: id })
+    return forget('services', id)
+  }
+  registry.storeService(file.service, file.token)
+  log('debug', 'restored service definition from file', { service: id })
+}
+
+function restoreDefaults({ state, registry, log, forget }: RestoreContext, raw: unknown): void {
+  const file = readDefaults(raw)
+  if (file === undefined) log('error', 'Failed decoding service config file')
+  else if (state.services.get(file.id)?.registered === undefined) forget('services/configs', file.id)
+  else registry.centralDefaults(file.id, file.defaults, true)
+}
+
+function restoreCheck({ state, checks, settings, now, log, forget }: RestoreContext, raw: unknown): void {
+  const file = readCheck(raw)
+  if (file === undefined) return log('error', 'Failed decoding check file')
+  const { run, token } = file
+  const { CheckID: id, ServiceID } = file.check
+  if (state.check(id) !== undefined) {
+    log('debug', 'check exists, not restoring from file', { check: id })
+    return forget('checks', id)
+  }
+  if (ServiceID !== '' && state.service(ServiceID) === undefined) {
+    log('warn', 'Failed to restore check', { check: id, error: `ServiceID ${quoteGo(ServiceID)} does not exist` })
+    return forget('checks', id)
+  }
+  // The file has no current status. The first sync replaces this one with the catalog's (`Checks.resume`).
+  const check = { ...catalogCheck(file.check, run, settings.nodeName, false), Status: 'critical' }
+  state.setCheck(id, { check, run, token, deleted: false, criticalSince: null, lastOutput: '', reapAfterMs: 0 })
+  checks.started(now, id)
+  log('debug', 'restored health check from file', { check: id })
+}
+
+function restoreState({ state, checks, now, log, forget }: RestoreContext, raw: unknown, date: WallMs): void {
+  const file = readState(raw)
+  if (file === undefined) return log('error', 'failed decoding check state')
+  const { id } = file
+  if (state.check(id) !== undefined && date < file.expires) return checks.update(now, id, file.status, file.output)
+  log('debug', 'check state expired, not restoring', { check: id })
+  forget('checks/state', id)
+  state.restoredChecks.delete(id)
+}
