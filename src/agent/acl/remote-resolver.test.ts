@@ -11,7 +11,7 @@ import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
 import type { AclConfig } from '../config/acl.ts'
 import { changeDigest } from './change-feed.ts'
-import { type LocalAcls, remoteResolver } from './remote-resolver.ts'
+import { type LocalAcls, RemoteResolver } from './remote-resolver.ts'
 import type { ResolvedToken } from './resolved-token.ts'
 
 const SECRET = 'a-secret'
@@ -82,7 +82,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
   }
   const defaults = { downPolicy: 'extend-cache', defaultPolicy: 'deny' } as const
   const settings = { ...defaults, tokenTtl: TTL, policyTtl: TTL, roleTtl: TTL, ...acl }
-  const find = remoteResolver({
+  const { resolve: find } = new RemoteResolver({
     acl: settings,
     datacenter: 'dc1',
     sourceDatacenter: 'dc1',

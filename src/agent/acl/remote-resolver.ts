@@ -8,6 +8,7 @@ import { BoundedCache } from '../../base/bounded-cache.ts'
 import { sizeOf } from '../../base/heap-size.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
+import type { Instrument } from '../../base/metrics.ts'
 import type { Instant, Millis, WallMs } from '../../base/units.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
@@ -19,13 +20,12 @@ import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AclConfig } from '../config/acl.ts'
 import { changeDigest } from './change-feed.ts'
-import { compileQueue } from './compile-queue.ts'
+import { type CompileQueue, compileQueue } from './compile-queue.ts'
 import {
   DOWN_ACCESSOR,
   expiryOf,
   onExpiry,
   type ResolvedToken,
-  type ResolveToken,
   RevocableToken,
   UNRESTRICTED,
 } from './resolved-token.ts'
@@ -100,122 +100,179 @@ interface Attempt {
   generation: number
 }
 
-export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
-  const { acl, datacenter, sourceDatacenter: Datacenter, compile, caller, host, log, hide, local } = deps
-  const resolvedTokens = new BoundedCache<CachedToken>(
+/** The cache of roles or of policies, and where else to find one. */
+interface RowSource<Row> {
+  /** Keyed by the digest of the ID. */
+  cache: TtlCache<Row | undefined>
+  ttl: Millis
+  local: ((id: string) => Row | undefined) | undefined
+}
+
+export class RemoteResolver {
+  readonly #deps: RemoteResolverDeps
+  readonly #resolvedTokens = new BoundedCache<CachedToken>(
     { entriesMax: CACHE_SIZE_MAX },
     { isInUse: ({ resolved }) => resolved.watched, onEvict: ({ resolved }) => resolved.revoke() },
   )
-  const tokens = new TtlCache<{ token: AclToken; digest: string }>(host, CACHE_SIZE_MAX)
-  /** This cache and `roles` are keyed by the digest of the ID. */
-  const policies = new TtlCache<AclPolicy | undefined>(host, CACHE_SIZE_MAX)
-  const roles = new TtlCache<AclRole | undefined>(host, CACHE_SIZE_MAX)
+  readonly #tokens: TtlCache<{ token: AclToken; digest: string }>
+  readonly #policies: RowSource<AclPolicy>
+  readonly #roles: RowSource<AclRole>
   /** Number of change reports received. */
-  let generation = 0
-  let resetGeneration = 0
+  #generation = 0
+  #resetGeneration = 0
   /** The generation in which each recently changed row was reported, by digest. */
-  const recentChanges = new TtlCache<number>(host, CACHE_SIZE_MAX, true)
-  const queue = compileQueue(host, compile, datacenter)
-  const inFlight = new Map<string, Promise<ResolvedToken>>()
-  const hits = host.metrics.counter('acl.token.cache_hit')
-  const misses = host.metrics.counter('acl.token.cache_miss')
-  const resolveTime = host.metrics.sample('acl.ResolveToken')
-  let disabledUntil: Instant = 0
+  readonly #recentChanges: TtlCache<number>
+  readonly #queue: CompileQueue
+  readonly #inFlight = new Map<string, Promise<ResolvedToken>>()
+  readonly #hits: Instrument
+  readonly #misses: Instrument
+  readonly #resolveTime: Instrument
+  #disabledUntil: Instant = 0
+
+  constructor(deps: RemoteResolverDeps) {
+    const { host, datacenter, compile, local, acl } = deps
+    this.#deps = deps
+    this.#tokens = new TtlCache(host, CACHE_SIZE_MAX)
+    this.#policies = { cache: new TtlCache(host, CACHE_SIZE_MAX), ttl: acl.policyTtl, local: local?.policy }
+    this.#roles = { cache: new TtlCache(host, CACHE_SIZE_MAX), ttl: acl.roleTtl, local: local?.role }
+    this.#recentChanges = new TtlCache(host, CACHE_SIZE_MAX, true)
+    this.#queue = compileQueue(host, compile, datacenter)
+    this.#hits = host.metrics.counter('acl.token.cache_hit')
+    this.#misses = host.metrics.counter('acl.token.cache_miss')
+    this.#resolveTime = host.metrics.sample('acl.ResolveToken')
+    local?.onChange(() => this.#expireAll())
+    deps.watchChanges?.((changes) => this.#onChanges(changes))
+  }
+
+  readonly resolve = (secret: string): ResolvedToken | Promise<ResolvedToken> => {
+    const { host, acl } = this.#deps
+    if (host.now() < this.#disabledUntil) return UNRESTRICTED
+    const before = this.#resolvedTokens.get(secret)
+    const unexpired = before !== undefined && host.date() < before.expires
+    if (unexpired && host.now() < before.until) {
+      this.#hits.add(1)
+      return before.resolved
+    }
+    this.#misses.add(1)
+    const pending = this.#refreshShared(secret)
+    if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
+    pending.catch(() => {})
+    return before.resolved
+  }
+
+  #onChanges({ Reset, Changed }: AclChanges): void {
+    this.#generation += 1
+    if (Reset) {
+      this.#resetGeneration = this.#generation
+      for (const cache of [this.#tokens, this.#policies.cache, this.#roles.cache]) cache.deleteIf(() => true)
+      return this.#expireAll()
+    }
+    const changed = new Set(Changed)
+    for (const digest of changed) {
+      this.#recentChanges.set(digest, this.#generation, FOLLOWER_LAG_MS)
+      this.#policies.cache.delete(digest)
+      this.#roles.cache.delete(digest)
+    }
+    this.#tokens.deleteIf(({ digest }) => changed.has(digest))
+    for (const [secret, entry] of this.#resolvedTokens.entries()) {
+      if (!entry.sources.some((digest) => changed.has(digest))) continue
+      entry.outdated = true
+      // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later outage.
+      if (changed.has(entry.sources[0]!)) this.#refreshShared(secret).catch(() => {})
+      this.#expire(secret, entry)
+    }
+  }
 
   /** Whether the attempt may have read the row as it was before a reported change. */
-  function maybeStale(digest: string, attempt: Attempt): boolean {
-    if (resetGeneration > attempt.generation) return true
-    const changed = recentChanges.get(digest)?.value
+  #maybeStale(digest: string, attempt: Attempt): boolean {
+    if (this.#resetGeneration > attempt.generation) return true
+    const changed = this.#recentChanges.get(digest)?.value
     return changed !== undefined && (!attempt.fromLeader || changed > attempt.generation)
   }
 
-  async function tokenOf(secret: string, attempt: Attempt): Promise<CacheEntry<{ token: AclToken; digest: string }>> {
-    const cached = tokens.get(secret)
+  async #tokenOf(secret: string, attempt: Attempt): Promise<CacheEntry<{ token: AclToken; digest: string }>> {
+    const { sourceDatacenter: Datacenter, caller, datacenter, acl } = this.#deps
+    const cached = this.#tokens.get(secret)
     if (cached !== undefined) return cached
-    const request = { Datacenter, TokenID: secret, TokenIDType: 'secret', Token: secret } as const
-    const { Token, SourceDatacenter } = await caller.call('ACL.TokenRead', {
-      ...request,
-      AllowStale: !attempt.fromLeader,
-    })
+    const from = { Datacenter, Token: secret, AllowStale: !attempt.fromLeader }
+    const reply = await caller.call('ACL.TokenRead', { ...from, TokenID: secret, TokenIDType: 'secret' })
+    const { Token, SourceDatacenter } = reply
     if (Token === null) throw new ConsulError('acl-not-found')
     if (Token.Local && SourceDatacenter !== datacenter) throw new ForeignTokenError(SourceDatacenter)
     const digest = changeDigest(Token.AccessorID)
-    return tokens.set(
-      secret,
-      { token: withoutTemplateLinks(Token), digest },
-      maybeStale(digest, attempt) ? 0 : acl.tokenTtl,
-    )
+    const ttl = this.#maybeStale(digest, attempt) ? 0 : acl.tokenTtl
+    return this.#tokens.set(secret, { token: withoutTemplateLinks(Token), digest }, ttl)
   }
 
   /** Looks up roles or policies, and fetches all cache misses in one RPC. */
-  async function rows<Row extends { ID: string }>(
+  async #rows<Row extends { ID: string }>(
+    { cache, ttl, local: lookupLocal }: RowSource<Row>,
     ids: readonly string[],
     attempt: Attempt,
-    cache: TtlCache<Row | undefined>,
-    ttl: Millis,
-    lookupLocal: ((id: string) => Row | undefined) | undefined,
     fetchRows: (ids: string[]) => Promise<Row[] | null>,
   ): Promise<{ all: Map<string, Row>; until: Instant; localChanged(): boolean }> {
     const all = new Map<string, Row>()
     const localRows = new Map<string, Row | undefined>()
     const missing: string[] = []
     let until = Number.POSITIVE_INFINITY
-    const collect = (id: string, row: Row | undefined, end: Instant) => {
-      if (row !== undefined) all.set(id, row)
-      until = Math.min(until, end)
+    const collect = (id: string, entry: CacheEntry<Row | undefined>) => {
+      if (entry.value !== undefined) all.set(id, entry.value)
+      until = Math.min(until, entry.until)
     }
     for (const id of new Set(ids)) {
       const localRow = lookupLocal?.(id)
       if (lookupLocal !== undefined) localRows.set(id, localRow)
       const entry = localRow === undefined ? cache.get(changeDigest(id)) : undefined
       if (localRow !== undefined) all.set(id, localRow)
-      else if (entry !== undefined) collect(id, entry.value, entry.until)
+      else if (entry !== undefined) collect(id, entry)
       else missing.push(id)
     }
     if (missing.length > 0) {
       const fetched = new Map((await fetchRows(missing))?.map((row) => [row.ID, row]))
       for (const id of missing) {
         const digest = changeDigest(id)
-        collect(id, fetched.get(id), cache.set(digest, fetched.get(id), maybeStale(digest, attempt) ? 0 : ttl).until)
+        collect(id, cache.set(digest, fetched.get(id), this.#maybeStale(digest, attempt) ? 0 : ttl))
       }
     }
     return { all, until, localChanged: () => [...localRows].some(([id, row]) => lookupLocal?.(id) !== row) }
   }
 
   /** Tries any server first, and the leader only if that response may predate a reported change. */
-  async function resolve(secret: string): Promise<ResolvedToken> {
+  async #resolveRemotely(secret: string): Promise<ResolvedToken> {
     for (let tries = 1, fromLeader = false; ; tries++) {
-      const attempt: Attempt = { fromLeader, generation }
-      const resolution = await fetchResolution(secret, attempt)
-      const isStale = resolution.localChanged() || resolution.sources.some((digest) => maybeStale(digest, attempt))
-      if (!isStale) return cacheResolution(secret, resolution)
+      const attempt: Attempt = { fromLeader, generation: this.#generation }
+      const resolution = await this.#fetchResolution(secret, attempt)
+      const isStale =
+        resolution.localChanged() || resolution.sources.some((digest) => this.#maybeStale(digest, attempt))
+      if (!isStale) return this.#cacheResolution(secret, resolution)
       // A large token takes so long that requests from well after the change are waiting for it.
-      if (tries >= TRIES_MAX && !resolution.isLarge) return cacheResolution(secret, { ...resolution, until: 0 })
-      fromLeader = resolution.sources.some((digest) => recentChanges.get(digest) !== undefined)
+      if (tries >= TRIES_MAX && !resolution.isLarge) return this.#cacheResolution(secret, { ...resolution, until: 0 })
+      fromLeader = resolution.sources.some((digest) => this.#recentChanges.get(digest) !== undefined)
     }
   }
 
-  async function fetchResolution(secret: string, attempt: Attempt): Promise<Resolution> {
+  async #fetchResolution(secret: string, attempt: Attempt): Promise<Resolution> {
+    const { sourceDatacenter: Datacenter, host, caller } = this.#deps
     const from = { Datacenter, Token: secret, AllowStale: !attempt.fromLeader }
     for (let tries = 1; ; tries++) {
-      const { value, until } = await tokenOf(secret, attempt)
+      const { value, until } = await this.#tokenOf(secret, attempt)
       const { token, digest } = value
       if (host.date() >= expiryOf(token)) throw new ConsulError('acl-not-found')
       try {
         const roleIds = (token.Roles ?? []).map(({ ID }) => ID)
-        const role = await rows(roleIds, attempt, roles, acl.roleTtl, local?.role, async (RoleIDs) => {
+        const role = await this.#rows(this.#roles, roleIds, attempt, async (RoleIDs) => {
           return (await caller.call('ACL.RoleResolve', { ...from, RoleIDs })).Roles?.map(withoutTemplateLinks) ?? null
         })
         const links = [token, ...role.all.values()].flatMap(({ Policies }) => Policies ?? [])
         const policyIds = links.map(({ ID }) => ID)
-        const policy = await rows(policyIds, attempt, policies, acl.policyTtl, local?.policy, async (PolicyIDs) => {
+        const policy = await this.#rows(this.#policies, policyIds, attempt, async (PolicyIDs) => {
           return (await caller.call('ACL.PolicyResolve', { ...from, PolicyIDs })).Policies
         })
         const directory = { policy: (id: string) => policy.all.get(id), role: (id: string) => role.all.get(id) }
-        const compiled = queue(token, directory)
+        const compiled = this.#queue(token, directory)
         const isLarge = compiled instanceof Promise
         // Subscribers must not go on with the old permissions for as long as it takes to compile the new ones.
-        if (isLarge && resolvedTokens.get(secret)?.outdated) evict(secret)
+        if (isLarge && this.#resolvedTokens.get(secret)?.outdated) this.#evict(secret)
         const authorizer = await compiled
         if (host.date() >= expiryOf(token)) throw new ConsulError('acl-not-found')
         return {
@@ -227,40 +284,42 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
           localChanged: () => role.localChanged() || policy.localChanged(),
         }
       } catch (error) {
-        if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) tokens.delete(secret)
+        if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) this.#tokens.delete(secret)
         if (!isCode(error, 'permission-denied') || tries === TRIES_MAX) throw error
       }
     }
   }
 
   /** Caches a resolution. An unchanged token keeps its object, so that its subscribers are not woken. */
-  function cacheResolution(secret: string, { token, authorizer, until, sources }: Resolution): ResolvedToken {
-    const before = resolvedTokens.get(secret)
+  #cacheResolution(secret: string, { token, authorizer, until, sources }: Resolution): ResolvedToken {
+    const before = this.#resolvedTokens.get(secret)
     if (before !== undefined && isUnchanged(before.resolved, token, authorizer)) {
       Object.assign(before, { until, sources, outdated: false })
       return before.resolved
     }
     const expires = expiryOf(token)
-    const resolved = new RevocableToken(authorizer, token, whileWatched(secret, expires))
-    resolvedTokens.set(secret, { resolved, until, expires, sources, outdated: false }, RESOLVED_BYTES + sizeOf(token))
+    const resolved = new RevocableToken(authorizer, token, this.#whileWatched(secret, expires))
+    const entry = { resolved, until, expires, sources, outdated: false }
+    this.#resolvedTokens.set(secret, entry, RESOLVED_BYTES + sizeOf(token))
     before?.resolved.revoke()
     return resolved
   }
 
-  function evict(secret: string): void {
-    const before = resolvedTokens.get(secret)
-    resolvedTokens.delete(secret)
+  #evict(secret: string): void {
+    const before = this.#resolvedTokens.get(secret)
+    this.#resolvedTokens.delete(secret)
     before?.resolved.revoke()
   }
 
   /** Refreshes the token periodically while it has subscribers. */
-  function whileWatched(secret: string, expires: WallMs): (watched: boolean) => void {
+  #whileWatched(secret: string, expires: WallMs): (watched: boolean) => void {
+    const { host } = this.#deps
     let cancel: Cancel | undefined
     let cancelExpiry: Cancel | undefined
     const schedule = () => {
-      cancel = host.wake(Math.max(resolvedTokens.get(secret)?.until ?? 0, host.now() + REFRESH_MS_MIN), () => {
+      cancel = host.wake(Math.max(this.#resolvedTokens.get(secret)?.until ?? 0, host.now() + REFRESH_MS_MIN), () => {
         const reschedule = () => cancel !== undefined && schedule()
-        refreshShared(secret).then(reschedule, reschedule)
+        this.#refreshShared(secret).then(reschedule, reschedule)
       })
     }
     return (watched) => {
@@ -269,41 +328,42 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
       cancel = undefined
       if (!watched) return
       schedule()
-      cancelExpiry = onExpiry(host, expires, () => evict(secret))
+      cancelExpiry = onExpiry(host, expires, () => this.#evict(secret))
     }
   }
 
-  async function refresh(secret: string): Promise<ResolvedToken> {
+  async #refresh(secret: string): Promise<ResolvedToken> {
+    const { host, hide, local, log, acl } = this.#deps
     const start = host.now()
     try {
-      const resolved = await resolve(secret)
-      resolveTime.add(host.now() - start)
+      const resolved = await this.#resolveRemotely(secret)
+      this.#resolveTime.add(host.now() - start)
       hide(secret)
       return resolved
     } catch (error) {
       if (isCode(error, 'acl-disabled') && local === undefined) {
         log.debug('ACLs disabled on servers, will retry', { retry_interval: `${DISABLED_MS / 1000}s` })
-        disabledUntil = host.now() + DISABLED_MS
+        this.#disabledUntil = host.now() + DISABLED_MS
         return UNRESTRICTED
       }
       if (isCode(error, 'acl-not-found') || isCode(error, 'permission-denied')) {
-        evict(secret)
+        this.#evict(secret)
         throw error
       }
       log.error('Error resolving token', { error: messageOf(error) })
-      const before = resolvedTokens.get(secret)
+      const before = this.#resolvedTokens.get(secret)
       const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'
       if (before !== undefined && extendsCache && !(error instanceof ForeignTokenError)) {
         if (host.date() >= before.expires) {
-          evict(secret)
+          this.#evict(secret)
           throw new ConsulError('acl-not-found')
         }
         before.until = host.now() + acl.tokenTtl
         before.outdated = false
         return before.resolved
       }
-      evict(secret)
-      return unresolved(error instanceof ForeignTokenError)
+      this.#evict(secret)
+      return this.#unresolved(error instanceof ForeignTokenError)
     }
   }
 
@@ -312,7 +372,8 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
    * blocking queries retry.
    * @param foreign the token is known to be local to another datacenter
    */
-  function unresolved(foreign: boolean): ResolvedToken {
+  #unresolved(foreign: boolean): ResolvedToken {
+    const { compile, acl, host } = this.#deps
     let authorizer = compile([], DOWN_ACCESSOR)
     if (acl.downPolicy === 'deny') authorizer = DENY_ALL
     else if (acl.downPolicy === 'allow' && !foreign) authorizer = allowAll
@@ -327,61 +388,22 @@ export function remoteResolver(deps: RemoteResolverDeps): ResolveToken {
   }
 
   /** Concurrent refreshes of one token share a single resolution. */
-  function refreshShared(secret: string): Promise<ResolvedToken> {
-    let pending = inFlight.get(secret)
+  #refreshShared(secret: string): Promise<ResolvedToken> {
+    let pending = this.#inFlight.get(secret)
     if (pending === undefined) {
-      pending = refresh(secret).finally(() => inFlight.delete(secret))
-      inFlight.set(secret, pending)
+      pending = this.#refresh(secret).finally(() => this.#inFlight.delete(secret))
+      this.#inFlight.set(secret, pending)
     }
     return pending
   }
 
-  function expire(secret: string, entry: CachedToken): void {
-    entry.until = 0
-    if (entry.resolved.watched) refreshShared(secret).catch(() => {})
+  #expireAll(): void {
+    for (const [secret, entry] of this.#resolvedTokens.entries()) this.#expire(secret, entry)
   }
 
-  local?.onChange(() => {
-    for (const [secret, entry] of resolvedTokens.entries()) expire(secret, entry)
-  })
-
-  deps.watchChanges?.(({ Reset, Changed }) => {
-    generation += 1
-    if (Reset) {
-      resetGeneration = generation
-      for (const cache of [tokens, policies, roles]) cache.deleteIf(() => true)
-      for (const [secret, entry] of resolvedTokens.entries()) expire(secret, entry)
-      return
-    }
-    const changed = new Set(Changed)
-    for (const digest of changed) {
-      recentChanges.set(digest, generation, FOLLOWER_LAG_MS)
-      policies.delete(digest)
-      roles.delete(digest)
-    }
-    tokens.deleteIf(({ digest }) => changed.has(digest))
-    for (const [secret, entry] of resolvedTokens.entries()) {
-      if (!entry.sources.some((digest) => changed.has(digest))) continue
-      entry.outdated = true
-      // A changed token is resolved now even if idle, so that `extend-cache` cannot revive a deleted one in a later outage.
-      if (changed.has(entry.sources[0]!)) refreshShared(secret).catch(() => {})
-      expire(secret, entry)
-    }
-  })
-
-  return (secret) => {
-    if (host.now() < disabledUntil) return UNRESTRICTED
-    const before = resolvedTokens.get(secret)
-    const unexpired = before !== undefined && host.date() < before.expires
-    if (unexpired && host.now() < before.until) {
-      hits.add(1)
-      return before.resolved
-    }
-    misses.add(1)
-    const pending = refreshShared(secret)
-    if (!unexpired || before.outdated || acl.downPolicy !== 'async-cache') return pending
-    pending.catch(() => {})
-    return before.resolved
+  #expire(secret: string, entry: CachedToken): void {
+    entry.until = 0
+    if (entry.resolved.watched) this.#refreshShared(secret).catch(() => {})
   }
 }
 

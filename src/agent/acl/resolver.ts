@@ -17,7 +17,7 @@ import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { type LocalAcls, remoteResolver, type WatchChanges } from './remote-resolver.ts'
+import { type LocalAcls, RemoteResolver, type WatchChanges } from './remote-resolver.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from './resolved-token.ts'
 import { stateResolver } from './state-resolver.ts'
 
@@ -49,7 +49,7 @@ export function clientResolver(deps: ResolverDeps): ResolveToken {
   const hide = redactor(deps.log)
   return withAgentTokens(
     deps,
-    remoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide }),
+    new RemoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide }).resolve,
   )
 }
 
@@ -72,7 +72,9 @@ export function serverResolver(deps: ResolverDeps & { store: Store; serverSecret
   const storesTokens = isPrimary || acl.tokenReplication
   const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
-  const resolveRemote = isPrimary ? undefined : remoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
+  const resolveRemote = isPrimary
+    ? undefined
+    : new RemoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) }).resolve
   /**
    * The local state is authoritative once it holds any token, provided this is the primary datacenter or tokens are
    * replicated.

@@ -1,0 +1,147 @@
+/** Performs the reads that the DNS resolver yields: from the backend, its cache or the recursors. */
+import type { Limit, ReportLimit } from '../base/limits.ts'
+import type { Instrument } from '../base/metrics.ts'
+import { NANOS_PER_MS, type Nanos } from '../base/units.ts'
+import { FLAG, type Question, RCODE, type Resource, rcodeOf, typeNumber } from '../core/dns/message.ts'
+import type { Answer, DnsReply, DnsRequest, Zone } from '../core/dns/resolve.ts'
+import { ConsulError } from '../model/errors.ts'
+import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
+import type { Backend, CachedMethod } from './backend.ts'
+
+export type Network = 'udp' | 'tcp'
+
+export interface DnsOptions {
+  /** Read on every query, so it can be replaced on reload. */
+  zone: Zone
+  /**
+   * If set, reads that cannot be served synchronously go through the agent cache with this maximum age; otherwise they
+   * go to the servers.
+   */
+  cache?: { MaxAge: Nanos } | undefined
+  /** Forwards a query to the recursors; resolves to undefined if all fail. If absent, they are treated as down. */
+  forward?: (message: Uint8Array, network: Network) => Promise<Uint8Array | undefined>
+  reportLimit?: ReportLimit
+}
+
+type Resolution = Generator<DnsRequest, Answer, DnsReply>
+
+/**
+ * Maximum queries waiting for the servers; further ones get SERVFAIL. Without a leader each waits for seconds and holds
+ * some kilobytes, and UDP has no backpressure.
+ */
+export const WAITING_MAX = 4096
+const WAITING: Limit = {
+  name: 'dns_max_pending',
+  message: 'failed DNS query: too many wait for the servers; check that the cluster has a leader',
+}
+/** A reply counts as stale after five seconds without leader contact. */
+const STALE_NANOS_MIN = 5_000 * NANOS_PER_MS
+
+export class DnsReads {
+  readonly #backend: Backend
+  readonly #options: DnsOptions
+  readonly #staleReplies: Instrument
+  #waiting = 0
+
+  constructor(backend: Backend, options: DnsOptions) {
+    this.#backend = backend
+    this.#options = options
+    this.#staleReplies = backend.registry.counter('dns.stale_queries')
+  }
+
+  /** Runs the resolver and performs the RPCs it yields. Stays synchronous until an RPC has to wait for its reply. */
+  run(resolution: Resolution): Answer | Promise<Answer> {
+    let step = resolution.next()
+    while (step.done !== true) {
+      const rpc = step.value
+      let reply: DnsReply | undefined
+      try {
+        reply = rpc.method === 'Recurse' ? undefined : this.#backend.peek(rpc.method, rpc.args)
+      } catch (error) {
+        step = resolution.throw(error)
+        continue
+      }
+      if (reply !== undefined) {
+        this.#countStale(rpc, reply)
+        step = resolution.next(reply)
+      } else if (this.#waiting < WAITING_MAX) return this.#runLater(resolution, rpc)
+      else {
+        this.#options.reportLimit?.(WAITING, { max: WAITING_MAX })
+        step = resolution.throw(new ConsulError('rate-limited'))
+      }
+    }
+    return step.value
+  }
+
+  /** Counts replies that were stale but within `max_stale`. */
+  #countStale(rpc: DnsRequest, reply: DnsReply): void {
+    if (rpc.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
+    const { LastContact } = reply
+    if (LastContact > STALE_NANOS_MIN && LastContact <= this.#options.zone.maxStaleMs * NANOS_PER_MS)
+      this.#staleReplies.add(1)
+  }
+
+  async #runLater(resolution: Resolution, first: DnsRequest): Promise<Answer> {
+    this.#waiting += 1
+    try {
+      for (let rpc = first; ; ) {
+        let reply: DnsReply | undefined
+        let failure: unknown
+        try {
+          reply = await this.#fetchReply(rpc)
+          this.#countStale(rpc, reply)
+        } catch (error) {
+          failure = error
+        }
+        const step = reply === undefined ? resolution.throw(failure) : resolution.next(reply)
+        if (step.done === true) return step.value
+        rpc = step.value
+      }
+    } finally {
+      this.#waiting -= 1
+    }
+  }
+
+  async #fetchReply(rpc: DnsRequest): Promise<DnsReply> {
+    if (rpc.method === 'Recurse') return this.#recurse(rpc.question, rpc.otherwise)
+    const { cache, zone } = this.#options
+    // Bypass the cache when retrying a result that was too stale, since it would return the same one.
+    const isRetry = zone.allowStale && rpc.args.AllowStale !== true
+    if (cache === undefined || isRetry || !isCached(rpc)) return this.#backend.call(rpc.method, rpc.args)
+    return (await this.#backend.cached(rpc.method, { ...rpc.args, ...cache })).reply
+  }
+
+  async #recurse(question: Question, otherwise: number | undefined): Promise<Resource[]> {
+    const found = await this.#queryRecursors(question)
+    if (found === undefined) return []
+    if (otherwise === undefined || found.some((record) => typeNumber(record) === question.type)) return found
+    return (await this.#queryRecursors({ ...question, type: otherwise })) ?? []
+  }
+
+  /** Returns undefined if no recursor responds or the name does not exist. */
+  async #queryRecursors(question: Question): Promise<Resource[] | undefined> {
+    const id = this.#backend.random.int(0x10000)
+    const flags = FLAG.recursionDesired
+    const bytes = encodeMessage({ id, flags, questions: [question], answers: [], authority: [], additional: [] })
+    try {
+      const reply = await this.#options.forward?.(bytes, 'udp')
+      if (reply === undefined) return undefined
+      const found = decodeMessage(reply)
+      if (rcodeOf(found.flags) !== RCODE.success) return undefined
+      if ((found.flags & FLAG.truncated) === 0) return found.answers
+      const full = await this.#options.forward?.(bytes, 'tcp')
+      return full === undefined ? found.answers : decodeMessage(full).answers
+    } catch (error) {
+      this.#backend.log.error('cname recurse failed for name', { name: question.name, error: String(error) })
+      return undefined
+    }
+  }
+}
+
+type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
+
+/** Reverse lookups do not use the cache. */
+function isCached(rpc: DnsRequest): rpc is CachedRequest {
+  const { method } = rpc
+  return method === 'Health.ServiceNodes' || method === 'Catalog.NodeServices' || method === 'PreparedQuery.Execute'
+}
