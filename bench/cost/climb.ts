@@ -1,4 +1,4 @@
-/** Grows one case tenfold at a time up to its limit, alone, and reports the first size at which it is too expensive. */
+/** Grows one case tenfold at a time up to its limit, alone, and reports the size at which it is most expensive. */
 import type { Case } from './cases.ts'
 import { TOKENS } from './data.ts'
 import { formatBytes, PAUSE_MS_MAX } from './findings.ts'
@@ -13,8 +13,10 @@ const GROWTH_MAX = 40
 const COMPARED_MS_MIN = 3
 /** Halvings of the step in which the outcome changed, since a request costs most just below a limit. */
 const BISECTIONS = 3
-/** A cost counts if it occurs this often in a row. Loading code and collecting old garbage do not. */
+/** A cost counts if it recurs this often, each time after a full garbage collection. Loading code does not. */
 const CONFIRMATIONS = 3
+/** Such a pause is no noise, and a larger request might freeze the agent. */
+const EXCESSIVE_MS = 5 * PAUSE_MS_MAX
 
 interface Step {
   size: number
@@ -23,7 +25,13 @@ interface Step {
   cost: Cost
   /** Whether the longest pause occurred while the stored rows were read. */
   whenRead: boolean
+  /** The step of a tenth of the size. */
+  previous?: Step
 }
+
+const growthOf = ({ cost, previous }: Step) =>
+  cost.busyMs / Math.max(COMPARED_MS_MIN, previous?.cost.busyMs ?? Number.POSITIVE_INFINITY)
+const isFine = (step: Step) => step.cost.pauseMs <= PAUSE_MS_MAX && growthOf(step) <= GROWTH_MAX
 
 export class Climb {
   /** Whether a request was accepted that may have stored something. */
@@ -41,74 +49,104 @@ export class Climb {
 
   /** @returns whether it found something */
   async run(): Promise<boolean> {
-    const { operation, path, dimension, sizeMax } = this.#case
-    const bytesMax = operation.bytesMax(path) * 0.99
-    let previous: Step | undefined
-    for (let size = FIRST_SIZES[dimension]; ; ) {
-      const step = await this.#step(size)
-      if (await this.#isTooExpensive(step, previous)) return true
-      if (previous !== undefined && (await this.#bisect(previous, step))) return true
-      size = Math.min(sizeMax, Math.floor(size * Math.min(10, bytesMax / step.bytes)))
-      if (step.outcome.verdict === 'too-large' || size < step.size * 1.2 || size > bytesMax) return false
-      previous = step
-    }
-  }
-
-  async #bisect(below: Step, above: Step): Promise<boolean> {
-    const reasonOf = ({ outcome }: Step) => outcome.status.replace(/(?<=.{3})\d+/g, '').slice(0, 40)
-    if (reasonOf(below) === reasonOf(above)) return false
-    let [low, high] = [below.size, above.size]
-    for (let n = 0; n < BISECTIONS; n++) {
-      const step = await this.#step(Math.round(Math.sqrt(low * high)))
-      if (await this.#isTooExpensive(step)) return true
-      if (reasonOf(step) === reasonOf(below)) low = step.size
-      else high = step.size
+    const steps = await this.#ascend()
+    // Its rows are the ones that are stored now.
+    const largest = steps.findLast(({ outcome }) => outcome.verdict === 'accepted')
+    if (largest !== undefined) await this.#read(largest)
+    for (const step of steps.filter((each) => !isFine(each)).toSorted((a, b) => b.cost.pauseMs - a.cost.pauseMs)) {
+      const least = await this.#leastOfRepeats(step)
+      if (isFine(least)) continue
+      await this.#report(least)
+      return true
     }
     return false
   }
 
-  async #step(size: number): Promise<Step> {
-    const { operation, token, id } = this.#case
+  async #ascend(): Promise<Step[]> {
+    const { operation, path, dimension, sizeMax } = this.#case
+    const bytesMax = operation.bytesMax(path) * 0.99
+    const steps: Step[] = []
+    let previous: Step | undefined
+    for (let size = FIRST_SIZES[dimension]; ; ) {
+      const step = await this.#send(size, previous)
+      steps.push(step)
+      if (step.cost.pauseMs > EXCESSIVE_MS && previous !== undefined) {
+        if (!isFine(await this.#leastOfRepeats(step))) return steps
+      }
+      if (previous !== undefined) steps.push(...(await this.#bisect(previous, step)))
+      size = Math.min(sizeMax, Math.floor(size * Math.min(10, bytesMax / step.bytes)))
+      if (step.outcome.verdict === 'too-large' || size < step.size * 1.2 || size > bytesMax) return steps
+      previous = step
+    }
+  }
+
+  async #bisect(below: Step, above: Step): Promise<Step[]> {
+    const reasonOf = ({ outcome }: Step) => outcome.status.replace(/(?<=.{3})\d+/g, '').slice(0, 40)
+    if (reasonOf(below) === reasonOf(above)) return []
+    const steps: Step[] = []
+    let [low, high] = [below.size, above.size]
+    for (let n = 0; n < BISECTIONS; n++) {
+      const step = await this.#send(Math.round(Math.sqrt(low * high)))
+      steps.push(step)
+      if (reasonOf(step) === reasonOf(below)) low = step.size
+      else high = step.size
+    }
+    return steps
+  }
+
+  async #send(size: number, previous?: Step): Promise<Step> {
+    const { operation, token, id, stores } = this.#case
     this.size = size
     const request = operation.encode(this.#case.request(size), TOKENS[token])
     const [outcome, cost] = await this.#session.measure(() => this.#session.send(request))
-    let whenRead = false
-    if (this.#case.stores && outcome.verdict === 'accepted') {
-      this.wrote = true
-      const [, { pauseMs, agent }] = await this.#session.measure(() => this.#readBack.after(operation))
-      whenRead = pauseMs > cost.pauseMs
-      if (whenRead) Object.assign(cost, { pauseMs, agent })
-    }
+    this.wrote ||= stores && outcome.verdict === 'accepted'
     this.#session.reportExceptions(`${id} | size ${size}`)
-    return { size, bytes: request.bytes, outcome, cost, whenRead }
+    return { size, bytes: request.bytes, outcome, cost, whenRead: false, previous }
   }
 
-  async #isTooExpensive(first: Step, previous?: Step): Promise<boolean> {
-    const growthOf = ({ cost }: Step) =>
-      cost.busyMs / Math.max(COMPARED_MS_MIN, previous?.cost.busyMs ?? Number.POSITIVE_INFINITY)
-    const isFine = (step: Step) => step.cost.pauseMs <= PAUSE_MS_MAX && growthOf(step) <= GROWTH_MAX
+  /** Reads what the step has stored, and counts a longer pause as its own. */
+  async #read(step: Step): Promise<void> {
+    const { operation, id, stores } = this.#case
+    if (!stores) return
+    this.size = step.size
+    const [, { pauseMs, agent }] = await this.#session.measure(() => this.#readBack.after(operation))
+    step.whenRead = pauseMs > step.cost.pauseMs
+    if (step.whenRead) Object.assign(step.cost, { pauseMs, agent })
+    this.#session.reportExceptions(`${id} | size ${step.size}`)
+  }
+
+  async #repeat({ size, previous, whenRead }: Step): Promise<Step> {
+    const again = await this.#send(size, previous)
+    if (whenRead) await this.#read(again)
+    return again
+  }
+
+  async #leastOfRepeats(first: Step): Promise<Step> {
     let least = first
-    // A pause of twenty times the bound is no noise.
-    for (let n = 1; n < CONFIRMATIONS && !isFine(least) && (n === 1 || least.cost.pauseMs < 20 * PAUSE_MS_MAX); n++) {
-      const again = await this.#step(first.size)
+    for (let n = 0; n < CONFIRMATIONS && !isFine(least) && (n === 0 || least.cost.pauseMs < EXCESSIVE_MS); n++) {
+      await this.#session.collectGarbage()
+      const again = await this.#repeat(first)
       if (isFine(again) || again.cost.pauseMs < least.cost.pauseMs) least = again
     }
-    if (isFine(least)) return false
-    const { size, bytes, outcome, cost, whenRead } = least
+    return least
+  }
+
+  async #report(least: Step): Promise<void> {
+    const { size, bytes, outcome, cost, whenRead, previous } = least
     const pause = `${Math.round(cost.pauseMs)} ms on the ${cost.agent}${whenRead ? ' when read' : ''}`
     const growth =
       growthOf(least) > GROWTH_MAX ? `, ${Math.round(growthOf(least))} times the work of size ${previous?.size}` : ''
     const detail = `${pause} at size ${size} (${formatBytes(bytes)})${growth}: ${JSON.stringify(outcome.status.slice(0, 70))}`
     const lines = [detail, ...(await this.#profile(least))]
     this.#session.report({ kind: growth === '' ? 'pause' : 'growth', id: this.#case.id, detail: lines.join('\n') })
-    return true
   }
 
   /** Repeats the step to show where its time goes. */
-  async #profile({ size, cost }: Step): Promise<string[]> {
-    const agent = this.#session.cluster.agents.find(({ name }) => name === cost.agent)!
+  async #profile(step: Step): Promise<string[]> {
+    const agent = this.#session.cluster.agents.find(({ name }) => name === step.cost.agent)!
+    await this.#session.collectGarbage()
     await agent.ask('startProfile')
-    await this.#step(size)
+    await this.#repeat(step)
     return agent.ask('stopProfile')
   }
 }

@@ -146,6 +146,7 @@ export class Cluster {
       gossip_lan: { probe_interval: '10s', probe_timeout: '5s', suspicion_mult: 100 },
       performance: { raft_multiplier: 1 },
       connect: { enabled: true },
+      auto_encrypt: { allow_tls: isServer },
       tls: {
         defaults: { ca_file: files.ca, cert_file: files.cert, key_file: files.key, verify_outgoing: true },
         internal_rpc: { verify_incoming: true, verify_server_hostname: true },

@@ -2,6 +2,8 @@
 import { Writer } from '../../src/wire/msgpack/msgpack.ts'
 import { entriesOf, isFields, itemsOf, Nesting, Series, type Value } from './value.ts'
 
+const repeated = (bytes: Uint8Array, count: number) => Buffer.alloc(bytes.length * count, bytes)
+
 export function toJson(value: Value): string {
   if (value instanceof Nesting) {
     const [open, close] = value.of === 'lists' ? ['[', ']'] : ['{"a":', '}']
@@ -9,6 +11,10 @@ export function toJson(value: Value): string {
   }
   if (value instanceof Uint8Array) return `"${Buffer.from(value).toString('base64')}"`
   if (typeof value === 'bigint') return String(value)
+  if (value instanceof Series && value.isMap && typeof value.item !== 'function') {
+    const [head, item] = [toJson(value.head).slice(1, -1), toJson(value.item)]
+    return `{${head}${head && ','}${value.keys().map((key) => `"${key}":${item}`)}}`
+  }
   if (isFields(value) || (value instanceof Series && value.isMap)) {
     return `{${Array.from(entriesOf(value), ([key, item]) => `${JSON.stringify(key)}:${toJson(item)}`)}}`
   }
@@ -34,8 +40,16 @@ function writeMsgpack(w: Writer, value: Value): void {
   else if (value instanceof Uint8Array) w.bytes(value)
   else if (value instanceof Nesting) {
     const level = Buffer.from(value.of === 'lists' ? [0x91] : [0x81, 0xa1, 0x61])
-    w.append(Buffer.alloc(level.length * value.depth, level))
+    w.append(repeated(level, value.depth))
     w.int(1)
+  } else if (value instanceof Series && value.isMap && typeof value.item !== 'function') {
+    const [head, item] = [[...entriesOf(value.head)], toMsgpack(value.item)]
+    w.mapHeader(head.length + value.count)
+    w.append(toMsgpack(...head.flat(1)))
+    for (const key of value.keys()) {
+      w.text(key)
+      w.append(item)
+    }
   } else if (isFields(value) || (value instanceof Series && value.isMap)) {
     const entries = [...entriesOf(value)]
     w.mapHeader(entries.length)
@@ -47,7 +61,7 @@ function writeMsgpack(w: Writer, value: Value): void {
     const [head, item] = [itemsOf(value.head), toMsgpack(value.item)]
     w.arrayHeader(head.length + value.count)
     w.append(toMsgpack(...head))
-    w.append(Buffer.alloc(item.length * value.count, item))
+    w.append(repeated(item, value.count))
   } else {
     const items = itemsOf(value)
     w.arrayHeader(items.length)
@@ -60,6 +74,12 @@ const UNKNOWN_FIELD = 15
 
 /** @param message its keys are field numbers, and its lists repeated fields */
 export function toProtobuf(message: Value): Buffer {
+  if (message instanceof Series && typeof message.item !== 'function') {
+    return Buffer.concat([
+      toProtobuf(message.head),
+      repeated(protobufField(UNKNOWN_FIELD, message.item), message.count),
+    ])
+  }
   const fields = Array.from(entriesOf(message), ([key, value]) => protobufField(Number(key) || UNKNOWN_FIELD, value))
   return Buffer.concat(fields)
 }
@@ -71,8 +91,7 @@ function protobufField(number: number, value: Value): Buffer {
     return Buffer.concat([3, 4].map((type) => Buffer.alloc(value.depth, UNKNOWN_FIELD * 8 + type)))
   }
   if (value instanceof Series && !value.isMap && typeof value.item !== 'function') {
-    const item = protobufField(number, value.item)
-    return Buffer.concat([protobufField(number, value.head), Buffer.alloc(item.length * value.count, item)])
+    return Buffer.concat([protobufField(number, value.head), repeated(protobufField(number, value.item), value.count)])
   }
   if (Array.isArray(value) || (value instanceof Series && !value.isMap)) {
     return Buffer.concat(itemsOf(value).map((item) => protobufField(number, item)))

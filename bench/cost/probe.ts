@@ -18,6 +18,7 @@ export interface ProbeReplies {
   /** The heap and buffers, after garbage collection. */
   liveBytes: number
   ping: true
+  collect: true
   startProfile: true
   /** The call stacks of the longest pause. */
   stopProfile: string[]
@@ -76,6 +77,7 @@ async function reply(what: keyof ProbeReplies): Promise<ProbeReplies[typeof what
   if (what === 'stopProfile') return (await import('./profile.ts')).stopProfile(longest)
   if (what === 'pauses') return pauses.splice(0)
   collect()
+  if (what === 'collect') return true
   await delay(SWEEP_MS)
   collect()
   const { heapUsed, external } = process.memoryUsage()

@@ -13,6 +13,7 @@ const HELP = `Usage: npm run bench:cost -- [OPTIONS]
   --seed N         decides which repetitive contents each field gets (1)
   --contents N     how many of them (1)
   --findings N     findings per operation, after which its other suspects are only counted (3)
+  --jobs N         clusters that run at once (2)
   --via ROLE       the agent that gets HTTP and DNS requests: client or server (client)
   --checkout DIR   run the agents of another checkout
   --verbose        print each operation as it starts`
@@ -25,6 +26,7 @@ const { values } = parseArgs({
     seed: { type: 'string', default: '1' },
     contents: { type: 'string', default: '1' },
     findings: { type: 'string', default: '3' },
+    jobs: { type: 'string', default: '2' },
     via: { type: 'string', default: 'client' },
     checkout: { type: 'string', default: ROOT },
     verbose: { type: 'boolean', default: false },
@@ -46,6 +48,7 @@ const options: SuiteOptions = {
   via: values.via === 'server' ? 'server' : 'client',
   seed: Number(values.seed),
   contents: Number(values.contents),
+  jobs: Number(values.jobs),
   findingsMax: Number(values.findings),
   climbs: true,
   replays: true,

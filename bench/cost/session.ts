@@ -110,6 +110,10 @@ export class Session implements Target {
     return [result, cost!]
   }
 
+  async collectGarbage(): Promise<void> {
+    await Promise.all(this.#cluster.agents.map((agent) => agent.ask('collect')))
+  }
+
   /** Of each agent. */
   liveBytes(): Promise<number[]> {
     return Promise.all(this.#cluster.agents.map((agent) => agent.ask('liveBytes')))

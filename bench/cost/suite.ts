@@ -1,4 +1,4 @@
-/** The parts of a run, each on a cluster of its own. */
+/** The parts of a run, each on clusters of its own. */
 import { seededRandom } from '../../src/base/random.ts'
 import type { Ids } from '../../test/e2e/authorization/inputs.ts'
 import { type Case, ContentDealer, casesOf } from './cases.ts'
@@ -23,6 +23,8 @@ export interface SuiteOptions extends SearchOptions {
   seed: number
   /** Repetitive contents for each text field. */
   contents: number
+  /** Clusters that share the operations of a part. One of them uses the time in which another waits. */
+  jobs: number
   /** Whether a case or load with this ID runs. */
   selects(id: string): boolean
   report: Report
@@ -89,29 +91,41 @@ async function withSession(
 export async function runSuite(options: SuiteOptions): Promise<Totals> {
   const totals: Totals = { cases: 0, accepted: 0, climbed: 0, skipped: 0 }
   const declared = allOperations()
-  const hasCases = (part: Part) => selectCases(part, declared, options).length > 0
-  for (const part of [SIZES, UNREADABLE].filter(hasCases)) {
-    await withSession(
-      options,
-      { memoryLimitMb: LARGE_MEMORY_LIMIT_MB, unreadable: part === UNREADABLE },
-      async (session) => {
-        const operations = allOperations(session.ids)
-        const search = new Search(session, new ReadBack(session, operations), options, totals)
-        for (const cases of selectCases(part, operations, options)) {
-          options.progress?.(part.prefix + cases[0]!.operation.id)
-          await search.run(cases)
-        }
-      },
-    )
-  }
-  const loads = LOADS.filter(({ id }) => options.selects(id))
-  if (loads.length === 0 && !hasCases(RETENTION)) return totals
-  await withSession(options, { memoryLimitMb: SMALL_MEMORY_LIMIT_MB }, async (session) => {
-    for (const cases of selectCases(RETENTION, allOperations(session.ids), options)) {
-      options.progress?.(RETENTION.prefix + cases[0]!.operation.id)
-      await checkRetention(session, cases)
-      totals.cases += cases.length
+
+  /** @param start prepares a cluster, and returns what runs the cases of one operation on it */
+  async function runPart(
+    part: Part,
+    memoryLimitMb: number,
+    start: (session: Session, operations: Operation[]) => (cases: Case[]) => Promise<void>,
+  ): Promise<void> {
+    const count = selectCases(part, declared, options).length
+    let next = 0
+    const job = async (session: Session) => {
+      const operations = allOperations(session.ids)
+      const [selected, run] = [selectCases(part, operations, options), start(session, operations)]
+      while (next < count) {
+        const cases = selected[next++]!
+        options.progress?.(part.prefix + cases[0]!.operation.id)
+        await run(cases)
+      }
     }
+    const own = { memoryLimitMb, unreadable: part === UNREADABLE }
+    await Promise.all(Array.from({ length: Math.min(options.jobs, count) }, () => withSession(options, own, job)))
+  }
+
+  for (const part of [SIZES, UNREADABLE]) {
+    await runPart(part, LARGE_MEMORY_LIMIT_MB, (session, operations) => {
+      const search = new Search(session, new ReadBack(session, operations), options, totals)
+      return (cases) => search.run(cases)
+    })
+  }
+  await runPart(RETENTION, SMALL_MEMORY_LIMIT_MB, (session) => (cases) => {
+    totals.cases += cases.length
+    return checkRetention(session, cases)
+  })
+  const loads = LOADS.filter(({ id }) => options.selects(id))
+  if (loads.length === 0) return totals
+  await withSession(options, { memoryLimitMb: SMALL_MEMORY_LIMIT_MB }, async (session) => {
     for (const load of loads) {
       options.progress?.(load.id)
       await runLoad(session, load, options.climbs)

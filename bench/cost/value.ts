@@ -6,6 +6,8 @@ export interface Fields {
   [name: string]: Value | undefined
 }
 
+const keyOf = (n: number) => `k${n.toString(36)}`
+
 /** `head`, followed by `count` generated items. It is a map if `head` is one, with generated keys. */
 export class Series {
   readonly head: Value[] | Fields
@@ -25,9 +27,22 @@ export class Series {
 
   *entries(): Generator<[key: string, value: Value]> {
     yield* entriesOf(this.head)
-    for (let n = 0; n < this.count; n++) {
-      yield [`k${n.toString(36)}`, typeof this.item === 'function' ? this.item(n) : this.item]
-    }
+    for (let n = 0; n < this.count; n++) yield [keyOf(n), typeof this.item === 'function' ? this.item(n) : this.item]
+  }
+
+  /** Those after the head. */
+  keys(): string[] {
+    return Array.from({ length: this.count }, (_, n) => keyOf(n))
+  }
+
+  /** The items of a list. Equal ones are transformed once. */
+  map<T>(transform: (item: Value) => T): T[] {
+    const { item, count } = this
+    const tail =
+      typeof item === 'function'
+        ? Array.from({ length: count }, (_, n) => transform(item(n)))
+        : new Array<T>(count).fill(transform(item))
+    return Array.from(entriesOf(this.head), ([, each]) => transform(each)).concat(tail)
   }
 }
 
@@ -57,7 +72,7 @@ export function entriesOf(value: Value | undefined): Iterable<[key: string, valu
 
 /** The items of a list, or a single value as a list of one. */
 export function itemsOf(value: Value | undefined): Value[] {
-  if (value instanceof Series) return Array.from(value.entries(), ([, item]) => item)
+  if (value instanceof Series) return value.map((item) => item)
   return Array.isArray(value) ? value : value === undefined ? [] : [value]
 }
 

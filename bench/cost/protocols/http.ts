@@ -13,7 +13,7 @@ import { HTTP_REQUESTS } from '../../../test/system/authorization/http-requests.
 import { toJson } from '../encodings.ts'
 import { exampleEntries, MORE_BODIES, MORE_PARAMETERS } from '../examples.ts'
 import { CLOSED, type Encoded, listOf, type Operation, type Outcome, structOf, TEXT } from '../operation.ts'
-import { entriesOf, type Fields, itemsOf, type Value, valueAt } from '../value.ts'
+import { entriesOf, type Fields, itemsOf, Series, type Value, valueAt } from '../value.ts'
 import { alternativesOf, shapeOf } from './schema-shape.ts'
 
 export const HEAD_BYTES_MAX = 1 << 20
@@ -112,15 +112,18 @@ function operationOf(
 
 /** Escapes as little as possible, so that the most content fits into the limit. */
 const escaped = (text: Value | undefined) =>
-  String(text ?? '').replace(/[^!"$'-*,-:<->@-~]+/gu, (run) =>
-    Buffer.from(bytesFromText(run)).toString('hex').replace(/../g, '%$&'),
-  )
+  String(text ?? '').replace(/[^!"$'-*,-:<->@-~]+/gu, (run) => percentEncoded(bytesFromText(run)))
+
+function percentEncoded(bytes: Uint8Array): string {
+  const hex = Buffer.from(Buffer.from(bytes).toString('hex'), 'latin1')
+  const out = Buffer.alloc(bytes.length * 3, '%')
+  for (let n = 0; n < bytes.length; n++) [out[3 * n + 1], out[3 * n + 2]] = [hex[2 * n]!, hex[2 * n + 1]!]
+  return out.toString('latin1')
+}
 
 function encodeRequest({ method, pattern, subpath, operation }: RouteOperation, value: Value, token: string): Encoded {
   const query = Array.from(entriesOf(valueAt(value, ['query'])), ([name, values]) =>
-    itemsOf(values)
-      .map((each) => `${name}=${escaped(each)}`)
-      .join('&'),
+    (values instanceof Series ? values : itemsOf(values)).map((each) => `${name}=${escaped(each)}`).join('&'),
   )
   const path = `${pattern}${escaped(valueAt(value, ['path']))}${subpath.includes('{') ? '' : subpath}?${query.join('&')}`
   const headers: Record<string, string> = token === '' ? {} : { 'x-consul-token': token }

@@ -3,7 +3,7 @@ import type { TLSSocket } from 'node:tls'
 import { CONFIG_KINDS, ENTRY_FIELDS } from '../../../src/model/config-entries/config-entry.ts'
 import type { Args, Method } from '../../../src/model/rpc.ts'
 import { encodeWith, Reader } from '../../../src/wire/msgpack/msgpack.ts'
-import { METHOD_CODECS, methodCodec } from '../../../src/wire/rpc/methods.ts'
+import { isBootstrapMethod, METHOD_CODECS, methodCodec } from '../../../src/wire/rpc/methods.ts'
 import { ResponseReader } from '../../../src/wire/rpc/rpc.ts'
 import type { Shape } from '../../../src/wire/schema.ts'
 import { codecOf } from '../../../src/wire/structs/fields.ts'
@@ -47,6 +47,7 @@ function operationOf(
   examples: Value[],
   wrap: (request: Value) => Value,
 ): Operation {
+  const protocol = isBootstrapMethod(method) ? 'bootstrap' : 'rpc'
   return {
     id: `rpc ${method}${variant}`,
     shape,
@@ -55,7 +56,7 @@ function operationOf(
     bytesMax: () => CALL_BYTES_MAX,
     encode(request, token) {
       const call = toMsgpack({ Seq: 1, ServiceMethod: method }, wrap(withToken(request, token)))
-      return { bytes: call.length, send: ({ cluster }, signal) => send(cluster, call, signal) }
+      return { bytes: call.length, send: ({ cluster }, signal) => send(cluster, protocol, call, signal) }
     },
   }
 }
@@ -65,12 +66,17 @@ function withToken(request: Value, Token: string): Value {
   return valueAt(request, ['Token']) ? request : withValueAt(request, ['Token'], Token)
 }
 
-const idle = new WeakMap<Cluster, TLSSocket>()
+const idle = { rpc: new WeakMap<Cluster, TLSSocket>(), bootstrap: new WeakMap<Cluster, TLSSocket>() }
 
-async function send(cluster: Cluster, call: Uint8Array, signal: AbortSignal): Promise<Outcome> {
-  const reused = idle.get(cluster)
-  idle.delete(cluster)
-  const socket = reused?.writable ? reused : await dialServerPort(cluster, 'rpc').catch(() => undefined)
+async function send(
+  cluster: Cluster,
+  protocol: keyof typeof idle,
+  call: Uint8Array,
+  signal: AbortSignal,
+): Promise<Outcome> {
+  const reused = idle[protocol].get(cluster)
+  idle[protocol].delete(cluster)
+  const socket = reused?.writable ? reused : await dialServerPort(cluster, protocol).catch(() => undefined)
   if (socket === undefined) return CLOSED
   const { promise, resolve } = Promise.withResolvers<Outcome>()
   const reader = new ResponseReader()
@@ -81,7 +87,7 @@ async function send(cluster: Cluster, call: Uint8Array, signal: AbortSignal): Pr
   const read = (chunk: Buffer) => {
     try {
       for (const { header } of reader.push(chunk)) {
-        idle.set(cluster, socket)
+        idle[protocol].set(cluster, socket)
         resolve(outcomeOf(header.Error))
       }
     } catch {
@@ -90,9 +96,9 @@ async function send(cluster: Cluster, call: Uint8Array, signal: AbortSignal): Pr
     }
   }
   signal.addEventListener('abort', close)
-  socket.on('data', read).on('close', close).write(call)
+  socket.on('data', read).on('end', close).on('close', close).write(call)
   const outcome = await promise
-  socket.off('data', read).off('close', close)
+  socket.off('data', read).off('end', close).off('close', close)
   signal.removeEventListener('abort', close)
   return outcome
 }

@@ -29,6 +29,7 @@ const OPTIONS: SuiteOptions = {
   via: 'client',
   seed: SEED,
   contents: 1,
+  jobs: 1,
   climbs: false,
   replays: false,
   findingsMax: 0,
