@@ -13,10 +13,13 @@ const GROWTH_MAX = 40
 const COMPARED_MS_MIN = 3
 /** Halvings of the step in which the outcome changed, since a request costs most just below a limit. */
 const BISECTIONS = 3
-/** A cost counts if it recurs this often, each time after a full garbage collection. Loading code does not. */
-const CONFIRMATIONS = 3
-/** Such a pause is no noise, and a larger request might freeze the agent. */
-const EXCESSIVE_MS = 5 * PAUSE_MS_MAX
+/**
+ * A cost counts if it recurs this often, each time after a full garbage collection, and once more under the profiler.
+ * Loading code does not, nor does code that waits for the optimizing compiler, whose thread is slow on a busy machine.
+ */
+const CONFIRMATIONS = 4
+/** After such a pause, a larger request might freeze the agent. */
+const EXCESSIVE_MS = 10 * PAUSE_MS_MAX
 
 interface Step {
   size: number
@@ -56,7 +59,9 @@ export class Climb {
     for (const step of steps.filter((each) => !isFine(each)).toSorted((a, b) => b.cost.pauseMs - a.cost.pauseMs)) {
       const least = await this.#leastOfRepeats(step)
       if (isFine(least)) continue
-      await this.#report(least)
+      const [profiled, stacks] = await this.#profile(least)
+      if (isFine(profiled)) continue
+      this.#report(least, stacks)
       return true
     }
     return false
@@ -123,7 +128,7 @@ export class Climb {
 
   async #leastOfRepeats(first: Step): Promise<Step> {
     let least = first
-    for (let n = 0; n < CONFIRMATIONS && !isFine(least) && (n === 0 || least.cost.pauseMs < EXCESSIVE_MS); n++) {
+    for (let n = 0; n < CONFIRMATIONS && !isFine(least); n++) {
       await this.#session.collectGarbage()
       const again = await this.#repeat(first)
       if (isFine(again) || again.cost.pauseMs < least.cost.pauseMs) least = again
@@ -131,22 +136,21 @@ export class Climb {
     return least
   }
 
-  async #report(least: Step): Promise<void> {
+  #report(least: Step, stacks: string[]): void {
     const { size, bytes, outcome, cost, whenRead, previous } = least
     const pause = `${Math.round(cost.pauseMs)} ms on the ${cost.agent}${whenRead ? ' when read' : ''}`
     const growth =
       growthOf(least) > GROWTH_MAX ? `, ${Math.round(growthOf(least))} times the work of size ${previous?.size}` : ''
     const detail = `${pause} at size ${size} (${formatBytes(bytes)})${growth}: ${JSON.stringify(outcome.status.slice(0, 70))}`
-    const lines = [detail, ...(await this.#profile(least))]
+    const lines = [detail, ...stacks]
     this.#session.report({ kind: growth === '' ? 'pause' : 'growth', id: this.#case.id, detail: lines.join('\n') })
   }
 
   /** Repeats the step to show where its time goes. */
-  async #profile(step: Step): Promise<string[]> {
+  async #profile(step: Step): Promise<[Step, string[]]> {
     const agent = this.#session.cluster.agents.find(({ name }) => name === step.cost.agent)!
     await this.#session.collectGarbage()
     await agent.ask('startProfile')
-    await this.#repeat(step)
-    return agent.ask('stopProfile')
+    return [await this.#repeat(step), await agent.ask('stopProfile')]
   }
 }
