@@ -8,6 +8,8 @@ import { ConsulError } from '../../model/errors.ts'
 const CHAIN_BYTES_MAX = 8 << 20
 /** For all chains that one write affects. */
 const TOTAL_BYTES_MAX = 32 << 20
+/** So much of each chain does not count for the total, so that a mesh may have any number of ordinary chains. */
+const FREE_BYTES = 64 << 10
 /** What a field or a list item costs besides its text. */
 const VALUE_BYTES = 16
 
@@ -27,9 +29,10 @@ export class ChainBudget {
   spend(value: unknown): void {
     const bytes = bytesOf(value)
     this.#chainBytes += bytes
-    this.#totalBytes += bytes
+    if (this.#chainBytes > FREE_BYTES) this.#totalBytes += bytes
     if (this.#chainBytes > CHAIN_BYTES_MAX) throw tooLarge(`discovery chain "${this.#service}"`, CHAIN_BYTES_MAX)
-    if (this.#totalBytes > TOTAL_BYTES_MAX) throw tooLarge('the affected discovery chains', TOTAL_BYTES_MAX)
+    if (this.#totalBytes > TOTAL_BYTES_MAX)
+      throw tooLarge(`the affected discovery chains, such as "${this.#service}",`, TOTAL_BYTES_MAX)
   }
 }
 

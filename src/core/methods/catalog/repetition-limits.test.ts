@@ -12,6 +12,7 @@ const LONGEST = 'a'.repeat(1024)
 const LONG = `${LONGEST}a`
 const TOO_LONG = /is longer than 1024 characters/
 const EXPANDS = /discovery chain "web" would expand to more than/
+const TOGETHER = /the affected discovery chains, such as "web\d+", would expand/
 const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 const times = <T>(count: number, make: (i: number) => T) => Array.from({ length: count }, (_, i) => make(i))
@@ -159,7 +160,27 @@ test('splits are counted for each route, also in a chain that reaches the entry 
 test('the chains that a write affects have a budget together', () => {
   const { set } = mesh()
   for (let i = 0; i < 20; i++) set(router(`web${i}`, Array(100).fill({ Service: 'api' })))
-  assert.throws(() => set(splitter('api', 100)), /the affected discovery chains would expand/)
+  assert.throws(() => set(splitter('api', 100)), TOGETHER)
+})
+
+test('that budget also applies to deletions and to proxy-defaults, until the large chains are gone', () => {
+  const { set, call } = mesh()
+  const remove = (Entry: ConfigEntry) => call('ConfigEntry.Delete', { Op: 'delete', Entry })
+  const shared = completeEntry({ Kind: 'service-defaults', Name: 'api', Protocol: 'http' })
+  const defaults = completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http', a: 'b' } })
+  const routers = times(20, (i) => router(`web${i}`, Array(100).fill({ Service: 'api' })))
+  for (const entry of [shared, splitter('api', 100), ...routers]) set(entry)
+  assert.throws(() => set(defaults), TOGETHER)
+  assert.throws(() => remove(shared), TOGETHER)
+  for (const entry of routers) remove(entry)
+  assert.equal(set(defaults), true)
+  assert.deepEqual(remove(shared), { Deleted: true })
+})
+
+test('ordinary chains do not count for that budget', () => {
+  const { set } = mesh()
+  for (let i = 0; i < 1000; i++) set(resolver(`web${i}`, 0, 70))
+  assert.equal(set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'grpc' } })), true)
 })
 
 test("an instance's tags are read a few times, however many a request wants", () => {

@@ -9,12 +9,12 @@ import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.t
 import { compileChain } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { checkKey, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
-import { CHAIN_KINDS, chainEntries, validationRequest } from '../../store/mesh/chain-entries.ts'
+import { CHAIN_KINDS, chainEntries, entriesOf, validationRequest } from '../../store/mesh/chain-entries.ts'
 import { dependentsOf } from '../../store/mesh/config-index.ts'
 import { refused } from '../errors.ts'
 
 /** The kinds that change a chain's size, or whether it compiles. */
-const SIZING_KINDS = new Set<string>([...CHAIN_KINDS, 'service-defaults'])
+const SIZING_KINDS = new Set<string>([...CHAIN_KINDS, 'service-defaults', 'proxy-defaults'])
 
 export function limitName(what: string, name: string): void {
   const problem = nameLengthError(what, name)
@@ -118,12 +118,13 @@ function countUpTo(rows: Iterable<unknown>): number {
   return count
 }
 
-/** Compiles every chain that may read the entry, within a budget. */
-export function limitChains(txn: ReadTxn, next: ConfigEntry): void {
-  if (next.Kind === 'unknown' || !SIZING_KINDS.has(next.Kind)) return
+/** Compiles every chain that may read the written or deleted entry, within a budget. */
+export function limitChains(txn: ReadTxn, { Kind, Name }: ConfigEntry, next: ConfigEntry | undefined): void {
+  if (Kind === 'unknown' || !SIZING_KINDS.has(Kind)) return
   const budget = new ChainBudget()
-  for (const service of dependentsOf(txn, next.Name)) {
-    const entries = chainEntries(txn, service, { kind: next.Kind, name: next.Name, next })
+  const all = () => new Set(CHAIN_KINDS.flatMap((kind) => Array.from(entriesOf(txn, kind), (entry) => entry.Name)))
+  for (const service of Kind === 'proxy-defaults' ? all() : dependentsOf(txn, Name)) {
+    const entries = chainEntries(txn, service, { kind: Kind, name: Name, next })
     if (entries.routers.size + entries.splitters.size + entries.resolvers.size === 0) continue
     budget.start(service)
     try {

@@ -85,9 +85,9 @@ export const configEntryMethods = {
       if (!FIRST_KINDS.includes(Entry.Kind)) requireUpgradedServers(env, `entries of kind ${Entry.Kind}`)
       const Op = args.Op === 'upsert-cas' ? args.Op : 'upsert'
       if (Op === 'upsert-cas' && (before?.ModifyIndex ?? 0) !== args.Entry.ModifyIndex) return { response: false }
-      limitChains(txn, Entry)
       // An entry synthesized from legacy intentions is not stored yet, so its index in the log is 0.
       const ModifyIndex = storedEntry(txn, Entry)?.ModifyIndex ?? 0
+      limitChains(txn, Entry, Entry.Kind === 'proxy-defaults' ? withProtocol(Entry) : Entry)
       const body: ConfigEntryRequest = {
         ...args,
         Datacenter: env.datacenter,
@@ -120,6 +120,7 @@ export const configEntryMethods = {
         const Ops = rows.map((row) => ({ ...NO_OP, Intention: { Op: 'delete' as const, Intention: row } }))
         return { command: { type: 'Txn', body: { Datacenter, Ops } } }
       }
+      limitChains(txn, requested, undefined)
       // Consul 1.8 does not know `delete-cas`. A plain delete is safe because this write is serialized with the check
       // above.
       const Op = cas && env.olderServer?.() === undefined ? 'delete-cas' : 'delete'
