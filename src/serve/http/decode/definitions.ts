@@ -20,7 +20,6 @@ import { serviceError } from '../../../model/catalog/service-rules.ts'
 import { omit } from '../../../model/field-tables.ts'
 import type { Values } from '../../../model/fields.ts'
 import { expandSidecar, type PortRange } from '../../../model/mesh/sidecar.ts'
-import { COPIED_TAG_BYTES_MAX, COPIED_TAGS_PROBLEM, tagBytes } from '../../../model/request-limits.ts'
 import { bool, type Decode, type Fields, list, struct, text, textOf, texts } from '../../../wire/json/decode.ts'
 import { type Decoding, decodingOf } from '../../../wire/json/decode-fields.ts'
 import type { CheckRegistration, ServiceRegistration } from '../../backend.ts'
@@ -245,9 +244,6 @@ export function serviceRegistrations(
   for (const one of [definition, ...(sidecar === undefined ? [] : [sidecar])]) {
     const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)
-    // The servers would refuse every sync. A sidecar inherits the service's tags.
-    if (tagBytes(one.service.Tags ?? service.Tags) * one.checks.length > COPIED_TAG_BYTES_MAX)
-      throw new HttpError(413, `Registration too large: ${COPIED_TAGS_PROBLEM}`)
     for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
   }
   const { replaceExistingChecks } = options

@@ -185,3 +185,18 @@ test('a service that the servers would refuse for what its checks repeat is not 
   assert.deepEqual(api.backend.self.services(), [])
   assert.equal(await register({ Name: 'web', Tags: ['t'.repeat(1000)] }), 200)
 })
+
+test('checks and tags that are added later count for the same limit', async () => {
+  const api = makeTestHttpApi()
+  const put = async (path: string, body: object) =>
+    (await api.request('PUT', `/v1/agent/${path}`, { body: JSON.stringify(body) })).status
+  const check = (Name: string) => put('check/register', { Name, ServiceID: 'web', TTL: '1h' })
+  const service = (length: number, query = '') =>
+    put(`service/register${query}`, { Name: 'web', Tags: ['t'.repeat(length)] })
+  assert.equal(await service(1_000_000), 200)
+  for (let n = 0; n < 16; n++) assert.equal(await check(`c${n}`), 200)
+  assert.equal(await check('more'), 413)
+  assert.equal(await check('c0'), 200)
+  assert.equal(await service(1_100_000), 413)
+  assert.equal(await service(1_100_000, '?replace-existing-checks'), 200)
+})

@@ -10,13 +10,19 @@ import {
 } from '../../../../core/filter/filter.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { NodeService } from '../../../../model/catalog/catalog.ts'
+import { serviceCheckId } from '../../../../model/catalog/health.ts'
 import { isProxyOrGateway } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
-import { LONG_TEXT_LIMITS } from '../../../../model/request-limits.ts'
+import {
+  COPIED_TAG_BYTES_MAX,
+  COPIED_TAGS_PROBLEM,
+  LONG_TEXT_LIMITS,
+  tagBytes,
+} from '../../../../model/request-limits.ts'
 import { type Decode, struct, text } from '../../../../wire/json/decode.ts'
 import { jsonMap, jsonText, jsonTextMap, jsonValue } from '../../../../wire/json/json.ts'
 import { agentServiceJson, healthCheckJson } from '../../../../wire/json/rows.ts'
-import type { Member } from '../../../backend.ts'
+import type { Member, Self } from '../../../backend.ts'
 import { decodeBody } from '../../decode/bodies.ts'
 import {
   checkDefinitionBody,
@@ -181,6 +187,10 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
       const can = each === sidecar ? sidecarOwner : caller
       authorizeServiceRegistration(can, backend.self, each)
       if (!context.acl.envoyOverridesUnrestricted) authorizeLocalOverrides(can, backend.self, each.service)
+      const { service, checks, replaceExistingChecks } = each
+      const id = service.ID || service.Service
+      const checkIds = checks.map(({ check }, at) => serviceCheckId(id, check.CheckID, at, checks.length))
+      limitCopiedTags(service.Tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
     }
   }
   authorize()
@@ -206,16 +216,28 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   const { scriptsAllowed } = exchange.context
   const registration = standaloneCheckRegistration(definition, token(exchange), { scriptsAllowed })
   const { self } = exchange.backend
-  const { ServiceID } = registration.check
-  const hasOwner = () => ServiceID === '' || self.services().some(({ service }) => service.ID === ServiceID)
+  const { ServiceID, CheckID } = registration.check
+  const owner = () => self.services().find(({ service }) => service.ID === ServiceID)?.service
+  const hasOwner = () => ServiceID === '' || owner() !== undefined
   const can = await authorizer(exchange)
   // Otherwise a service's token would be told that it lacks `node:write`.
   if (!can.all && !hasOwner()) throw new HttpError(404, `ServiceID ${quoteGo(ServiceID)} does not exist`)
   authorizeCheckRegistration(can, self, registration.check)
+  if (ServiceID !== '') limitCopiedTags(owner()?.Tags, [CheckID, ...checkIdsOf(self, ServiceID)])
   await self.registerCheck(registration).catch((error: unknown) => {
     throw hasOwner() ? error : new HttpError(404, messageOf(error))
   })
   return done()
+}
+
+/** A service is synced with all its checks, so the servers would refuse every sync. */
+function limitCopiedTags(tags: NodeService['Tags'] | undefined, checkIds: string[]): void {
+  if (tagBytes(tags) * new Set(checkIds).size > COPIED_TAG_BYTES_MAX)
+    throw new HttpError(413, `Registration too large: ${COPIED_TAGS_PROBLEM}`)
+}
+
+function checkIdsOf(self: Self, serviceId: string): string[] {
+  return self.checks().flatMap(({ check }) => (check.ServiceID === serviceId ? check.CheckID : []))
 }
 
 export async function checkDeregister(exchange: Exchange): Promise<HttpResponse> {
