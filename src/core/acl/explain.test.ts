@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { drain } from '../../base/slices.ts'
+import { drain, Pace } from '../../base/slices.ts'
 import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
 import type { Access, Resource } from './authorizer.ts'
 import { makeCompiler } from './compile.ts'
 import { explain, type Reason } from './explain.ts'
-import { policiesOf } from './grants.ts'
+import { collectPolicies } from './grants.ts'
 import type { DefaultPolicy } from './permissions.ts'
 
 const NO_GRANTS = { Policies: null, ServiceIdentities: null, NodeIdentities: null }
@@ -112,7 +112,10 @@ suite('explain', () => {
             }),
           }
           const token = { ...NO_GRANTS, Policies: links('0', '2'), Roles: links('r') }
-          const authorizer = makeCompiler(defaultPolicy)(policiesOf(token, directory, 'dc1'), 'a')
+          const authorizer = makeCompiler(defaultPolicy)(
+            drain(collectPolicies(token, directory, 'dc1', new Pace())),
+            'a',
+          )
           const { allow } = drain(
             explain(token, directory, 'dc1', defaultPolicy, { resource, access: requested, segment }),
           )

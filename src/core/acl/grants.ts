@@ -3,7 +3,7 @@
  * of its identities and templated policies. The caller supplies the lookup of policies and roles.
  */
 
-import { drain, Pace, type Slices } from '../../base/slices.ts'
+import type { Pace, Slices } from '../../base/slices.ts'
 import type {
   AclLink,
   AclNodeIdentity,
@@ -33,18 +33,9 @@ export interface Directory {
 }
 
 /**
- * @param datacenter keeps only the policies that apply there; absent for all
- * @returns the policies without duplicates, sorted by ID
+ * @param datacenter keeps only the policies that apply there; undefined for all
+ * @returns the policies without duplicates
  */
-export function policiesOf(
-  token: Grants & { Roles: AclLink[] | null },
-  directory: Directory,
-  datacenter?: string,
-): AclPolicy[] {
-  return drain(collectPolicies(token, directory, datacenter, new Pace())).sort((a, b) => (a.ID < b.ID ? -1 : 1))
-}
-
-/** Like `policiesOf`, but unsorted. */
 export function* collectPolicies(
   token: Grants & { Roles: AclLink[] | null },
   directory: Directory,

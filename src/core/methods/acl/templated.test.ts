@@ -4,6 +4,7 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import fc from '../../../../test/support/fast-check.ts'
+import { drain, Pace } from '../../../base/slices.ts'
 import * as acl from '../../../model/acl/acl.ts'
 import { POLICY_TEMPLATES, type TemplateUse, templatedPolicy } from '../../../model/acl/templates.ts'
 import { type DeepPartial, withDefaults } from '../../../model/fields.ts'
@@ -12,15 +13,14 @@ import { untyped } from '../../../wire/schema.ts'
 import { aclToken } from '../../../wire/structs/acl.ts'
 import { type Access, allowAll, type Resource } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
-import { policiesOf } from '../../acl/grants.ts'
+import { collectPolicies } from '../../acl/grants.ts'
 import { parseRules } from '../../acl/rules.ts'
 import { withoutTemplateLinks, withTemplateLinks } from '../../acl/template-links.ts'
 import { bindingRuleError } from '../../login/bindings.ts'
 import { configOf, type TokenConfig } from '../../login/config.ts'
 import { blankIdentity, identityOfClaims } from '../../login/identity.ts'
-import { drain } from '../../store/engine/slices.ts'
 import { loginCommand, loginRules } from './login-token.ts'
-import { writtenToken } from './token.ts'
+import { aclTokenMethods, writtenToken } from './token.ts'
 
 const use = (template: string, Name?: string, Datacenters?: string[]): acl.AclTemplatedPolicy => ({
   TemplateID: '',
@@ -32,7 +32,9 @@ const token = (...TemplatedPolicies: acl.AclTemplatedPolicy[]) => withDefaults(a
 
 /** @returns those of the permissions, such as `service:write:web`, that the token has */
 function granted(holder: acl.AclToken, permissions: string[], datacenter = 'dc1'): string[] {
-  const policies = policiesOf(holder, { policy: () => undefined, role: () => undefined }, datacenter)
+  const policies = drain(
+    collectPolicies(holder, { policy: () => undefined, role: () => undefined }, datacenter, new Pace()),
+  )
   const authorizer = makeCompiler('deny')(policies, 'a')
   return permissions.filter((each) => {
     const [resource, access, segment = ''] = each.split(':')
@@ -218,4 +220,15 @@ suite('binding rules of the types templated-policy and policy', () => {
     // Longer than any policy's name. An unbounded pattern would take quadratic time to refuse such a claim.
     assert.throws(() => login('a'.repeat(300)), /bind name for bind target/)
   })
+})
+
+test('a token with many identities is expanded in time slices', () => {
+  const { call, store } = makeCluster()
+  const uses = Array.from({ length: 200 }, (_, n) => use('service', `web${n}`))
+  const { SecretID } = call('ACL.TokenSet', { ACLToken: token(...uses) })
+  const args = { TokenID: SecretID, TokenIDType: 'secret', Expanded: true } as const
+  const pauses = store.read((txn) => [...aclTokenMethods['ACL.TokenRead'].slices!(txn, args, allowAll)])
+  assert.ok(pauses.length >= 5, `${pauses.length} pauses`)
+  const policies = call('ACL.TokenRead', args).ExpandedPolicies!
+  assert.equal(policies.filter(({ Hash }) => Hash?.length === 32).length, 200)
 })

@@ -5,9 +5,10 @@
 
 import { formatGoDuration } from '../../../base/go-duration.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
+import { Pace, type Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
-import { type AclToken, ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
+import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
 import { variableOf } from '../../../model/acl/templates.ts'
@@ -16,7 +17,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import { type GoTime, msOf, timeOf } from '../../../model/time.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
-import { policiesOf } from '../../acl/grants.ts'
+import { collectPolicies } from '../../acl/grants.ts'
 import { withNormalizedTemplates } from '../../acl/templated.ts'
 import { tokenByAccessor } from '../../store/acl/acl.ts'
 import { linksIndex, roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../../store/acl/acl-reads.ts'
@@ -32,6 +33,8 @@ import { vetId } from './ids.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */
 const RESERVED = '00000000-0000-0000-0000-0000000000'
+/** The work of hashing a synthetic policy. */
+const HASH_UNITS = 32
 export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
 /** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
 export const HIDDEN = '<hidden>'
@@ -142,26 +145,23 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
 
 /** Reading a token by its secret requires no permission. */
 function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
-  return {
-    kind: 'read',
-    run(txn, { TokenID, TokenIDType, Expanded }, authorizer) {
-      const byAccessor = TokenIDType === 'accessor'
-      if (byAccessor) {
-        requirePermission(authorizer, 'acl', 'read', '')
-        vetId('token', TokenID)
-      }
-      const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
-      if (found === undefined) throw notFound('token does not exist')
-      if (isExpired(found, server.now())) throw notFound('token has expired')
-      const shown = tokenWithCurrentLinks(txn, found)
-      const Token = byAccessor ? visibleToken(shown, authorizer) : shown
-      const Redacted = Token.SecretID === HIDDEN
-      const expansion = Expanded === true ? expanded(txn, found, server) : NOT_EXPANDED
-      const expandedAt = Expanded === true ? Math.max(txn.tableIndex('acl-policies'), txn.tableIndex('acl-roles')) : 0
-      const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, [found]), expandedAt)
-      return { Index, Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
-    },
-  }
+  return sliced(function* (txn, { TokenID, TokenIDType, Expanded }, authorizer) {
+    const byAccessor = TokenIDType === 'accessor'
+    if (byAccessor) {
+      requirePermission(authorizer, 'acl', 'read', '')
+      vetId('token', TokenID)
+    }
+    const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
+    if (found === undefined) throw notFound('token does not exist')
+    if (isExpired(found, server.now())) throw notFound('token has expired')
+    const shown = tokenWithCurrentLinks(txn, found)
+    const Token = byAccessor ? visibleToken(shown, authorizer) : shown
+    const Redacted = Token.SecretID === HIDDEN
+    const expansion = Expanded === true ? yield* expanded(txn, found, server) : NOT_EXPANDED
+    const expandedAt = Expanded === true ? Math.max(txn.tableIndex('acl-policies'), txn.tableIndex('acl-roles')) : 0
+    const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, [found]), expandedAt)
+    return { Index, Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
+  })
 }
 
 const NOT_EXPANDED: ExpandedToken = {
@@ -177,12 +177,18 @@ const NOT_EXPANDED: ExpandedToken = {
 /**
  * Returns a token's policies and roles for an expanded read, including policies that are scoped to other datacenters.
  */
-function expanded(txn: ReadTxn, token: AclToken, server: TokenReadContext): ExpandedToken {
+function* expanded(txn: ReadTxn, token: AclToken, server: TokenReadContext): Slices<ExpandedToken> {
   const role = (id: string) => txn.get('acl-roles', fold(id))
   const roles = (token.Roles ?? []).flatMap(({ ID }) => role(ID) ?? []).map((each) => roleWithCurrentLinks(txn, each))
-  const policies = policiesOf(token, { policy: (id) => txn.get('acl-policies', fold(id)), role })
-  // The synthetic policies of identities are not stored, so they have no hash yet.
-  const hashed = policies.map((policy) => ({ ...policy, Hash: policy.Hash ?? policyHash(policy) }))
+  const policy = (id: string) => txn.get('acl-policies', fold(id))
+  const pace = new Pace()
+  const policies = yield* collectPolicies(token, { policy, role }, undefined, pace)
+  const hashed: AclPolicy[] = []
+  for (const each of policies.sort((a, b) => (a.ID < b.ID ? -1 : 1))) {
+    // The synthetic policies of identities are not stored, so they have no hash yet.
+    hashed.push({ ...each, Hash: each.Hash ?? policyHash(each) })
+    if (pace.due(each.Hash ? 1 : HASH_UNITS)) yield
+  }
   return {
     ExpandedPolicies: hashed.length === 0 ? null : hashed,
     ExpandedRoles: roles.length === 0 ? null : roles,
