@@ -10,9 +10,9 @@ import { dialErrorMessage } from '../../host/net/dial-error.ts'
 import { runInSlices } from '../../host/run-slices.ts'
 import { ConsulError, errorFromText } from '../../model/errors.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../model/rpc.ts'
-import { decodeInSlices, MsgpackError, type Reader } from '../../wire/msgpack/msgpack.ts'
+import { decodeInSlices, MsgpackError } from '../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
-import { encodeCall, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
+import { encodeCall, type Received, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
 import type { Codec } from '../../wire/schema.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { type Mux, makeMux } from './mux.ts'
@@ -107,14 +107,14 @@ function responseError(address: string, method: Method, text: string): ConsulErr
 
 function* decodeReply(
   method: Method,
-  header: ResponseHeader,
-  body: Reader,
+  { header, body, joining }: Received<ResponseHeader>,
   condition: Condition | undefined,
 ): Slices<unknown> {
   const unchanged = condition?.unchangedReply(header)
   if (unchanged !== undefined) return unchanged
   const codec = methodCodec(method)!.reply as Codec<unknown>
   const bytes = body.remaining
+  if (joining !== undefined) yield* joining
   const data = yield* decodeInSlices(body, (r) => codec.read(r))
   return condition === undefined ? data : condition.replyOf(header, data as object, bytes)
 }
@@ -195,12 +195,13 @@ export function makePool(
       data(bytes) {
         duplex?.consumed(bytes.length)
         try {
-          for (const { header, body } of reader.push(bytes)) {
+          for (const response of reader.push(bytes)) {
+            const { header } = response
             if (current === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
             const { method, condition, settle } = current
             session.usedAt = host.now()
             if (header.Error === '') {
-              const slices = decodeReply(method, header, body, condition)
+              const slices = decodeReply(method, response, condition)
               const first = slices.next()
               current = undefined
               release()

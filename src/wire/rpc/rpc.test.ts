@@ -1,9 +1,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { drain } from '../../base/slices.ts'
 import { errorFromText } from '../../model/errors.ts'
 import { encodeWith } from '../msgpack/msgpack.ts'
 import { int, struct, text } from '../schema.ts'
-import { encodeErrorResponse, ResponseReader } from './rpc.ts'
+import { encodeErrorResponse, encodeResponse, ResponseReader } from './rpc.ts'
 
 const errorOf = (response: Uint8Array) => new ResponseReader().push(response)[0]!.header.Error
 
@@ -24,4 +25,16 @@ test('an error of any length is read, as Consul sends it', () => {
     w.mapHeader(0)
   })
   assert.equal(errorOf(response).length, header.Error.length)
+})
+
+test('the parts of a huge response are joined in slices, and those of others at once', () => {
+  for (const megabytes of [1, 20]) {
+    const value = new Uint8Array(Buffer.alloc(megabytes << 20, 'abcdefg'))
+    const bytes = drain(encodeResponse(1, 'KVS.Get', (w) => w.bytes(value)))
+    const reader = new ResponseReader()
+    const chunks = Array.from({ length: 21 }, (_, n) => bytes.subarray(n << 20, (n + 1) << 20))
+    const { body, joining = [] } = chunks.flatMap((chunk) => reader.push(chunk))[0]!
+    assert.equal([...joining].length > 1, megabytes === 20)
+    assert.equal(Buffer.compare(body.bytes()!, value), 0)
+  }
 })

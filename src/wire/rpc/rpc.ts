@@ -6,7 +6,7 @@
 
 import { Buffer } from 'node:buffer'
 import { ByteCollector } from '../../base/byte-collector.ts'
-import type { Slices } from '../../base/slices.ts'
+import { drain, type Slices } from '../../base/slices.ts'
 import { isAscii } from '../../base/text.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import { encodeInSlices, encodeWith, MsgpackError, Reader, Writer } from '../msgpack/msgpack.ts'
@@ -116,6 +116,8 @@ export function shortError(error: string): string {
 export interface Received<Header> {
   header: Header
   body: Reader
+  /** Set for a large response. It joins the body's parts, and must finish before `body` is read. */
+  joining?: Slices<void>
   /** The size of the header, and of the body unless it was skipped. */
   bytes: number
   /** Set to the size limit if the body exceeded it. The body was then skipped, and `body` has nothing to read. */
@@ -131,6 +133,8 @@ export function discarded<Header>({ header }: Received<Header>): Received<Header
 
 /** Splits a byte stream into header and body pairs, regardless of chunk boundaries. */
 class PairReader<Header> {
+  /** A larger body comes with `joining`. */
+  protected readonly joinedBytesMax: number = Number.POSITIVE_INFINITY
   readonly #readHeader: (r: Reader) => Header
   readonly #headerScanner: ValueScanner
   readonly #bodyScanner: ValueScanner
@@ -197,7 +201,13 @@ class PairReader<Header> {
       if (skipped) this.#parts.clear()
       else if (!isWhole) this.#parts.append(part)
       if (end < 0) return pairs
-      const value = new Reader(isWhole ? part : Buffer.concat(this.#parts.takeParts()))
+      const joined = isWhole ? part : Buffer.allocUnsafe(this.#parts.length)
+      let joining = isWhole ? undefined : copyParts(this.#parts.takeParts(), joined)
+      if (joining && (this.#header === undefined || joined.length <= this.joinedBytesMax)) {
+        drain(joining)
+        joining = undefined
+      }
+      const value = new Reader(joined)
       const bytes = this.#bytes
       this.#bytes = 0
       at = end
@@ -208,13 +218,23 @@ class PairReader<Header> {
       } else {
         const pair = { header: this.#header, body: value, bytes: this.#headerBytes + (skipped ? 0 : bytes) }
         if (bytes > this.#limit) pairs.push({ ...pair, exceededBytesMax: this.#limit })
-        else pairs.push(skipped ? { ...pair, isDiscarded: true } : pair)
+        else if (skipped) pairs.push({ ...pair, isDiscarded: true })
+        else pairs.push(joining ? { ...pair, joining } : pair)
         this.#isDiscarding = false
         this.#header = undefined
         this.#limit = Number.POSITIVE_INFINITY
       }
     }
     return pairs
+  }
+}
+
+function* copyParts(parts: Uint8Array[], to: Uint8Array): Slices<void> {
+  let at = 0
+  for (const part of parts) {
+    to.set(part, at)
+    at += part.length
+    yield
   }
 }
 
@@ -226,6 +246,8 @@ export class CallReader extends PairReader<CallHeader> {
 }
 
 export class ResponseReader extends PairReader<ResponseHeader> {
+  protected override readonly joinedBytesMax = 16 << 20
+
   constructor() {
     super((r) => responseHeader.read(r), RESPONSE_BYTES_MAX, RESPONSE_BYTES_MAX)
   }
