@@ -1,6 +1,7 @@
 /**
  * Derives MessagePack codecs from field tables (model/fields.ts). They preserve the unknown fields of newer versions.
  */
+import { assert } from '../../base/assert.ts'
 import type { AnyStruct, Field, FieldTable, Infer, ScalarKind } from '../../model/fields.ts'
 import { type GoTime, isZeroTime } from '../../model/time.ts'
 import { time } from '../go-time.ts'
@@ -93,7 +94,8 @@ function isSet(field: Field, value: unknown): boolean {
   switch (field.kind) {
     case 'struct': {
       const row = value as Record<string, unknown>
-      return row.others !== undefined || Object.entries(field.fields).some(([name, each]) => isSet(each, row[name]))
+      for (const name in field.fields) if (isSet(field.fields[name]!, row[name])) return true
+      return row.others !== undefined
     }
     case 'time':
       return !isZeroTime(value as GoTime)
@@ -130,12 +132,14 @@ export function extendedStruct<T extends object>(
     ? newer.map((name: keyof T) => [name, isNonZero] as const)
     : (Object.entries(newer) as [keyof T, (value: unknown) => boolean][])
   if (newerFields.length === 0) return full
-  const variants = new Map<string, Codec<T>>()
+  assert(newerFields.length <= 53, 'each newer field needs a bit of the key of a variant')
+  const variants = new Map<number, Codec<T>>()
   const variantOf = (value: T | undefined): Codec<T> => {
-    const omitted = newerFields.filter(([name, isPresent]) => !isPresent(value?.[name])).map(([name]) => name)
-    const key = omitted.join()
+    let key = 0
+    for (const [name, isPresent] of newerFields) key = key * 2 + (isPresent(value?.[name]) ? 1 : 0)
     const cached = variants.get(key)
     if (cached !== undefined || variants.size >= VARIANTS_MAX) return cached ?? full
+    const omitted = newerFields.filter(([name, isPresent]) => !isPresent(value?.[name])).map(([name]) => name)
     const included = Object.entries(fields).filter(([name]) => !omitted.includes(name as keyof T))
     const variant = make(Object.fromEntries(included) as Fields<T>)
     variants.set(key, variant)
