@@ -69,7 +69,7 @@ export const ENTRY_VALUES_MAX = 300_000
 
 /** The subsets of a resolver, each of which is a cluster in every proxy that calls it, and the length of all their filters. */
 export const SUBSETS_MAX = 2048
-export const SUBSET_FILTER_CHARS_MAX = 256 << 10
+export const SUBSET_FILTER_CHARS_MAX = 64 << 10
 
 /** A message counts all the problems of a request, and lists this many. */
 export const LISTED_PROBLEMS_MAX = 100

@@ -29,11 +29,15 @@ const ANY_CALLER: Allowance = {
   freeKeys: FREE_KEYS,
   extraKeys: EXTRA_KEYS_MAX,
 }
+const WRITE: Allowance = { ...ANY_CALLER, allTextBytes: 32 << 20, extraKeys: DOCUMENT_EXTRA_KEYS_MAX }
 /** With all fields spelled out, these hold what the HTTP API accepts (model/request-limits.ts). */
-const WRITE: Allowance = { ...ANY_CALLER, values: 600_000, allTextBytes: 32 << 20, extraKeys: DOCUMENT_EXTRA_KEYS_MAX }
+const CATALOG_WRITE: Allowance = { ...WRITE, values: 600_000 }
 const ENTRY_WRITE: Allowance = { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER.values }
 const POLICY_WRITE: Allowance = { ...WRITE, textBytes: 8 << 20 }
 const WRITES: Partial<Record<Method, Allowance>> = {
+  'Catalog.Register': CATALOG_WRITE,
+  'Txn.Apply': CATALOG_WRITE,
+  'FederationState.Apply': CATALOG_WRITE,
   'ConfigEntry.Apply': ENTRY_WRITE,
   'ConfigEntry.Delete': ENTRY_WRITE,
   'ACL.PolicySet': POLICY_WRITE,

@@ -197,3 +197,14 @@ test('config entries are refused for one pattern, and for their total', () => {
   const Rules = [{ Matches: [{ Path: { Match: 'regex', Value: EXPENSIVE } }] }]
   assert.throws(() => set({ Kind: 'http-route', Name: 'web', Rules }), COMPILE)
 })
+
+test('the strings of a new template are limited in total', () => {
+  const cluster = makeCluster()
+  const create = (name: string, tags: number) => {
+    const query = template(name, '')
+    const Query = { ...query, Service: { ...query.Service, Tags: Array<string>(tags).fill('a') } }
+    return cluster.call('PreparedQuery.Apply', { Op: 'create', Query })
+  }
+  create('a', 1000)
+  assert.throws(() => create('b', 10_000), /the strings of a template are limited to 65536 characters/)
+})

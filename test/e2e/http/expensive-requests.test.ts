@@ -72,7 +72,7 @@ suite('expensive requests', { timeout: 180_000 }, () => {
       ['PUT', '/v1/catalog/register', { ...node, ID: 'é'.repeat(1_100_000) }, 413, /string of more than 2097152 bytes/],
       ['PUT', '/v1/config', router, 413, /more than 300000 values/],
       ['PUT', '/v1/config', resolver(2049, ''), 500, /may have 2048/],
-      ['PUT', '/v1/config', resolver(100, `Node.Node == ${'a'.repeat(3000)}`), 500, /262144 characters in total/],
+      ['PUT', '/v1/config', resolver(100, `Node.Node == ${'a'.repeat(3000)}`), 500, /65536 characters in total/],
     ]
     for (const agent of [client, server]) {
       for (const [method, path, body, status, message] of refusals) {

@@ -23,6 +23,9 @@ export function isTemplate(query: PreparedQuery): boolean {
 /** For all uses of names and groups in one rendering. A template can repeat them thousands of times. */
 const SUBSTITUTED_CHARS_MAX = 256 << 10
 
+/** Of a new template's strings with their paths. Every server parses each of them while it applies the write. */
+const TEMPLATE_CHARS_MAX = 64 << 10
+
 class SubstitutionLimitError extends Error {
   override name = 'SubstitutionLimitError'
   constructor() {
@@ -78,6 +81,12 @@ export function compileTemplate(query: PreparedQuery, limited = false): Compiled
 export function templateBudgetError(query: PreparedQuery): string | undefined {
   const { Regexp } = query.Template
   if (!isTemplate(query) || Regexp.length > PATTERN_LENGTH_MAX) return undefined
+  let chars = 0
+  mapStrings(query.Service, (path, text) => {
+    chars += path.length + text.length
+    return text
+  })
+  if (chars > TEMPLATE_CHARS_MAX) return `the strings of a template are limited to ${TEMPLATE_CHARS_MAX} characters`
   return (
     compileBudgetError([Regexp]) ??
     orLimitError(() => {
