@@ -13,7 +13,9 @@ export class Reader {
   /** Whether a negative lookahead is in progress. */
   #inverted = false
   #farthest = 0
-  #expected = new Set<string>()
+  /** The first `#expectedCount` of these. They are formatted only for an error, since most characters reset them. */
+  readonly #expected: { want: string; isLiteral: boolean; inverted: boolean }[] = []
+  #expectedCount = 0
   /** By offset, rule and message. Backtracking meets the same error repeatedly. */
   readonly #errors = new Map<string, string>()
   readonly #rules: string[] = []
@@ -74,7 +76,7 @@ export class Reader {
       }
       this.#advance()
     }
-    this.#recordExpected(matched, start, JSON.stringify(text))
+    this.#recordExpected(matched, start, text, true)
     if (!matched) this.at = start
     return matched
   }
@@ -118,18 +120,23 @@ export class Reader {
   }
 
   /** Records what was expected at the farthest position. */
-  #recordExpected(matched: boolean, at: number, want: string): void {
+  #recordExpected(matched: boolean, at: number, want: string, isLiteral = false): void {
     if (matched !== this.#inverted || at < this.#farthest) return
     if (at > this.#farthest) {
       this.#farthest = at
-      this.#expected.clear()
+      this.#expectedCount = 0
     }
-    this.#expected.add(this.#inverted ? `!${want}` : want)
+    this.#expected[this.#expectedCount++] = { want, isLiteral, inverted: this.#inverted }
   }
 
   #expectedList(): string {
-    const wanted = [...this.#expected].filter((want) => want !== '!.').sort((a, b) => (a < b ? -1 : 1))
-    if (this.#expected.has('!.')) wanted.push('EOF')
+    const expected = new Set(
+      this.#expected
+        .slice(0, this.#expectedCount)
+        .map(({ want, isLiteral, inverted }) => (inverted ? '!' : '') + (isLiteral ? JSON.stringify(want) : want)),
+    )
+    const wanted = [...expected].filter((want) => want !== '!.').sort((a, b) => (a < b ? -1 : 1))
+    if (expected.has('!.')) wanted.push('EOF')
     const last = wanted.pop() ?? ''
     return wanted.length === 0 ? last : `${wanted.join(', ')} or ${last}`
   }
