@@ -16,6 +16,10 @@ export function nameLengthError(what: string, name: string): string | undefined 
   return name.length > NAME_LENGTH_MAX ? `${what} is longer than ${NAME_LENGTH_MAX} characters` : undefined
 }
 
+/** The checks of one registration, and so of one service of an agent. Every server applies them in one step. */
+export const CHECKS_MAX = 4096
+export const CHECKS_PROBLEM = `it has more than ${CHECKS_MAX} checks`
+
 /** Maximum size of the service tags that one write copies into its checks. */
 export const COPIED_TAG_BYTES_MAX = 16 << 20
 export const COPIED_TAGS_PROBLEM = `its checks would hold more than ${COPIED_TAG_BYTES_MAX} bytes of their services' tags`

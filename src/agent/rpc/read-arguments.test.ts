@@ -6,7 +6,7 @@ import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import { storedNesting } from '../../core/store/catalog/stored-nesting.ts'
 import { sampleCheck, sampleService } from '../../core/store/testing/samples.ts'
 import type { Command } from '../../model/command.ts'
-import { NESTING_MAX, REQUEST_LIMITS, TEXT_BYTES_MAX } from '../../model/request-limits.ts'
+import { CHECKS_MAX, NESTING_MAX, TEXT_BYTES_MAX } from '../../model/request-limits.ts'
 import type { Method } from '../../model/rpc.ts'
 import { encodeWith, Reader } from '../../wire/msgpack/msgpack.ts'
 import { METHOD_CODECS, methodCodec } from '../../wire/rpc/methods.ts'
@@ -76,7 +76,7 @@ test('a registration may be nested as deeply as its stored service or defaults, 
 })
 
 test('a large write is decoded only for a token that may write', async () => {
-  const Checks = Array(REQUEST_LIMITS.objects).fill(sampleCheck('n', 'c'))
+  const Checks = Array(CHECKS_MAX).fill(sampleCheck('n', 'c'))
   const Entry = { ...emptyEntry('service-intentions', 'web'), Sources: Array(20_000).fill({ Name: 'a' }) }
   const requests: [Method, object][] = [
     ['Catalog.Register', { Checks }],
@@ -87,7 +87,7 @@ test('a large write is decoded only for a token that may write', async () => {
     assert.partialDeepStrictEqual(await read(method, { ...args, Token: 'writer' }), { Token: 'writer' })
   }
   const tooMany = { Checks: [...Checks, ...Checks, ...Checks, ...Checks], Token: 'writer' }
-  await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 600000 values/)
+  await assert.rejects(read('Catalog.Register', tooMany), /Catalog.Register are limited to 265536 values/)
 })
 
 test('long strings and wide maps are limited, and less so for a token that may write', async () => {

@@ -13,6 +13,7 @@ import {
   EXTRA_KEYS_MAX,
   FREE_KEYS,
   NESTING_MAX,
+  REQUEST_LIMITS,
   STORED_NESTING_MAX,
   TEXT_BYTES_MAX,
 } from '../../model/request-limits.ts'
@@ -31,7 +32,7 @@ const ANY_CALLER: Allowance = {
 }
 const WRITE: Allowance = { ...ANY_CALLER, allTextBytes: 32 << 20, extraKeys: DOCUMENT_EXTRA_KEYS_MAX }
 /** With all fields spelled out, these hold what the HTTP API accepts (model/request-limits.ts). */
-const CATALOG_WRITE: Allowance = { ...WRITE, values: 600_000 }
+const CATALOG_WRITE: Allowance = { ...WRITE, values: REQUEST_LIMITS.values + ANY_CALLER.values }
 const ENTRY_WRITE: Allowance = { ...WRITE, values: ENTRY_VALUES_MAX + ANY_CALLER.values }
 const POLICY_WRITE: Allowance = { ...WRITE, textBytes: 8 << 20 }
 const WRITES: Partial<Record<Method, Allowance>> = {
@@ -39,10 +40,10 @@ const WRITES: Partial<Record<Method, Allowance>> = {
   'Txn.Apply': CATALOG_WRITE,
   'FederationState.Apply': CATALOG_WRITE,
   'ConfigEntry.Apply': ENTRY_WRITE,
-  'ConfigEntry.Delete': ENTRY_WRITE,
   'ACL.PolicySet': POLICY_WRITE,
   'ACL.CheckAndSet': POLICY_WRITE,
 }
+const ENTRY_METHODS: readonly Method[] = ['ConfigEntry.Apply', 'ConfigEntry.Delete']
 const HIGHER_FOR_WRITES: readonly MsgpackError['reason'][] = ['too-many', 'too-wide', 'too-long', 'too-much-text']
 
 export const ARGUMENT_VALUES: Limit = {
@@ -118,7 +119,9 @@ async function readLargeWrite(
   try {
     await nextTick()
     const authorizer = await authorize(
-      (allowance === ENTRY_WRITE ? readEntryToken : readToken)(limited({ ...ANY_CALLER, values: allowance.values })),
+      (ENTRY_METHODS.includes(method) ? readEntryToken : readToken)(
+        limited({ ...ANY_CALLER, values: allowance.values }),
+      ),
     )
     const resources = writtenResources(method)
     if (!resources.some((resource) => authorizer.allowed(resource, 'write-any', '')))

@@ -2,6 +2,7 @@
  * Catalog RPC methods: validation and defaults of a registration before it is proposed, and the reads. Source: Consul's
  * agent/consul/catalog_endpoint.go, and agent/consul/acl.go for authorization.
  */
+
 import { uuidError } from '../../../base/uuid.ts'
 import type {
   DeregisterRequest,
@@ -17,7 +18,9 @@ import { checkType } from '../../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import { withDefaultPort } from '../../../model/catalog/service-ports.ts'
 import { serviceError } from '../../../model/catalog/service-rules.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { Found } from '../../../model/query.ts'
+import { CHECKS_MAX, CHECKS_PROBLEM } from '../../../model/request-limits.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
 import {
@@ -230,6 +233,8 @@ function* selectedServices(
 
 /** Validates a registration, fills in its defaults and merges `Check` into `Checks`, as the log stores it. */
 function registration(args: RegisterRequest, authorizer: Authorizer, datacenter: string): RegisterRequest {
+  if ((args.Checks?.length ?? 0) > CHECKS_MAX)
+    throw new ConsulError('too-large', `Registration too large: ${CHECKS_PROBLEM}`)
   const parts = [args, args.Service, args.Check, ...(args.Checks ?? [])]
   if (parts.some((part) => part?.PeerName)) throw refused('cannot register requests with PeerName in them')
   if (!args.Node) throw refused('Must provide node')

@@ -6,6 +6,7 @@ import { type ConfigEntry, completeEntry } from '../../../model/config-entries/c
 import { NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { NO_PROXY } from '../../../model/mesh/proxy.ts'
 import type { TxnOp } from '../../../model/txn.ts'
+import { ChainBudget } from '../../discovery-chain/chain-budget.ts'
 import { nodeOf } from '../../store/catalog/same.ts'
 
 const LONGEST = 'a'.repeat(1024)
@@ -178,9 +179,26 @@ test('that budget also applies to deletions and to proxy-defaults, until the lar
 })
 
 test('ordinary chains do not count for that budget', () => {
-  const { set } = mesh()
-  for (let i = 0; i < 1000; i++) set(resolver(`web${i}`, 0, 70))
-  assert.equal(set(completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'grpc' } })), true)
+  const spendInEachChain = (bytes: number) => {
+    const [budget, value] = [new ChainBudget(), 'a'.repeat(bytes)]
+    for (let i = 0; i < 10_000; i++) {
+      budget.start(`web${i}`)
+      budget.spend(value)
+    }
+  }
+  spendInEachChain(60_000)
+  assert.throws(() => spendInEachChain(70_000), TOGETHER)
+})
+
+test('the checks of one registration are limited', () => {
+  const { call } = makeCluster()
+  const register = (count: number) =>
+    call(
+      'Catalog.Register',
+      aRegistration({ Node: 'n', Checks: Array(count).fill(aCheck({ Node: 'n', CheckID: 'c' })) }),
+    )
+  register(4096)
+  assert.throws(() => register(4097), /Registration too large: it has more than 4096 checks/)
 })
 
 test("an instance's tags are read a few times, however many a request wants", () => {

@@ -14,6 +14,8 @@ import { serviceCheckId } from '../../../../model/catalog/health.ts'
 import { isProxyOrGateway } from '../../../../model/catalog/service-rules.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import {
+  CHECKS_MAX,
+  CHECKS_PROBLEM,
   COPIED_TAG_BYTES_MAX,
   COPIED_TAGS_PROBLEM,
   LONG_TEXT_LIMITS,
@@ -190,7 +192,7 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
       const { service, checks, replaceExistingChecks } = each
       const id = service.ID || service.Service
       const checkIds = checks.map(({ check }, at) => serviceCheckId(id, check.CheckID, at, checks.length))
-      limitCopiedTags(service.Tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
+      limitChecks(service.Tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
     }
   }
   authorize()
@@ -223,7 +225,7 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
   // Otherwise a service's token would be told that it lacks `node:write`.
   if (!can.all && !hasOwner()) throw new HttpError(404, `ServiceID ${quoteGo(ServiceID)} does not exist`)
   authorizeCheckRegistration(can, self, registration.check)
-  if (ServiceID !== '') limitCopiedTags(owner()?.Tags, [CheckID, ...checkIdsOf(self, ServiceID)])
+  if (ServiceID !== '') limitChecks(owner()?.Tags, [CheckID, ...checkIdsOf(self, ServiceID)])
   await self.registerCheck(registration).catch((error: unknown) => {
     throw hasOwner() ? error : new HttpError(404, messageOf(error))
   })
@@ -231,8 +233,10 @@ export async function checkRegister(exchange: Exchange): Promise<HttpResponse> {
 }
 
 /** A service is synced with all its checks, so the servers would refuse every sync. */
-function limitCopiedTags(tags: NodeService['Tags'] | undefined, checkIds: string[]): void {
-  if (tagBytes(tags) * new Set(checkIds).size > COPIED_TAG_BYTES_MAX)
+function limitChecks(tags: NodeService['Tags'] | undefined, checkIds: string[]): void {
+  const { size } = new Set(checkIds)
+  if (size > CHECKS_MAX) throw new HttpError(413, `Registration too large: ${CHECKS_PROBLEM}`)
+  if (tagBytes(tags) * size > COPIED_TAG_BYTES_MAX)
     throw new HttpError(413, `Registration too large: ${COPIED_TAGS_PROBLEM}`)
 }
 
