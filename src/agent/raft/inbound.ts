@@ -9,7 +9,7 @@ import type { Instant, Term } from '../../base/units.ts'
 import type { RaftInput, RaftReply, RaftRequest, SnapshotMeta } from '../../core/raft/messages.ts'
 import type { Conn, ConnHandler, Host } from '../../host/host.ts'
 import { MsgpackError } from '../../wire/msgpack/msgpack.ts'
-import { encodeRefusal, encodeReply, type RaftIncoming, RequestReader } from '../../wire/raft/raft.ts'
+import { encodeRefusal, encodeReply, RequestReader } from '../../wire/raft/raft.ts'
 import { rpcHandlerMeters } from '../telemetry/raft-meters.ts'
 import type { Restore, SnapshotSink } from './install.ts'
 import { isPreVoteProbe, PRE_VOTE_SUPPORTED } from './pre-vote.ts'
@@ -22,7 +22,7 @@ interface ResponseSlot {
   bytes?: Uint8Array
   /** The request has been fully received. For a snapshot, that is long after the core has seen the request. */
   received: boolean
-  flush(): void
+  connection: InboundConnection
   /** When the request arrived, for metrics. */
   at?: Instant
   heartbeat?: boolean
@@ -62,169 +62,161 @@ export interface Inbound {
   stop(): void
 }
 
+/** What all inbound connections share. */
+interface Shared extends InboundDeps {
+  core(): RaftHandle
+  conns: Set<Conn>
+  /** The requests that the core has not answered yet, by ID. */
+  pending: Map<number, ResponseSlot>
+  lastRequestId: number
+  stopped: boolean
+}
+
 /** @param core returns the core, which exists before the first connection */
-export function makeInbound({ host, sink, log }: InboundDeps, core: () => RaftHandle): Inbound {
-  let stopped = false
-  let lastRequestId = 0
+export function makeInbound(deps: InboundDeps, core: () => RaftHandle): Inbound {
+  const shared: Shared = { ...deps, core, conns: new Set(), pending: new Map(), lastRequestId: 0, stopped: false }
+  const { host, conns, pending } = shared
   const recordResponse = rpcHandlerMeters(host.metrics)
-  const conns = new Set<Conn>()
-  const pending = new Map<number, ResponseSlot>()
-
   return {
-    accept(conn) {
-      conns.add(conn)
-      return serve(conn)
-    },
-
+    accept: (conn) => new InboundConnection(shared, conn),
     respond(id, body) {
       const slot = pending.get(id)
       if (slot === undefined) return
       pending.delete(id)
       recordResponse(body, slot.heartbeat === true, host.now() - slot.at!)
       slot.bytes = encodeReply(body)
-      slot.flush()
+      slot.connection.flush()
     },
-
     restore(restore) {
       const begin = pending.get(restore.id)?.begin
       begin?.(restore)
       return begin !== undefined
     },
-
     stop() {
-      stopped = true
+      shared.stopped = true
       for (const conn of conns) conn.destroy()
       pending.clear()
     },
   }
+}
 
-  function serve(conn: Conn): ConnHandler {
-    const reader = new RequestReader()
-    const slots: ResponseSlot[] = []
-    let paused = false
-    /** The highest term seen from the peer on this connection. */
-    let peerTerm: Term | null = null
-    let receiving: ResponseSlot | undefined
+class InboundConnection implements ConnHandler {
+  readonly #shared: Shared
+  readonly #conn: Conn
+  readonly #reader = new RequestReader()
+  readonly #slots: ResponseSlot[] = []
+  #paused = false
+  /** The highest term seen from the peer on this connection. */
+  #peerTerm: Term | null = null
+  #receiving: ResponseSlot | undefined
 
-    function flush(): void {
-      while (slots[0]?.bytes !== undefined && slots[0].received) conn.write(slots.shift()!.bytes!)
-      if (paused && slots.length < PENDING_REQUESTS_MAX && !receiving?.full) {
-        paused = false
-        conn.resume()
+  constructor(shared: Shared, conn: Conn) {
+    this.#shared = shared
+    this.#conn = conn
+    shared.conns.add(conn)
+  }
+
+  data(chunk: Uint8Array): void {
+    if (this.#shared.stopped) return
+    try {
+      for (const incoming of this.#reader.push(chunk)) {
+        if (incoming.kind === 'request') this.#onRequest(incoming.body)
+        else if (incoming.kind === 'snapshot') this.#onSnapshotBytes(incoming.bytes, incoming.last)
+        else this.#push({ bytes: encodeRefusal(incoming.error), received: true, connection: this })
       }
+    } catch (error) {
+      if (!(error instanceof MsgpackError)) throw error
+      const from = joinHostPort(this.#conn.remote.host, this.#conn.remote.port)
+      this.#shared.log.error('failed to decode incoming command', { from, error: error.message })
+      return this.#conn.destroy()
     }
+    this.flush()
+  }
 
-    function pause(): void {
-      if (paused) return
-      paused = true
-      conn.pause()
-    }
+  end(): void {
+    this.#conn.end()
+  }
 
-    function dispatch(incoming: RaftIncoming): void {
-      switch (incoming.kind) {
-        case 'refused':
-          push({ bytes: encodeRefusal(incoming.error), received: true, flush })
-          return
-        case 'request':
-          request(incoming.body)
-          return
-        case 'snapshot':
-          snapshotBytes(incoming.bytes, incoming.last)
-          return
-      }
-    }
+  close(): void {
+    this.#shared.conns.delete(this.#conn)
+    this.#slots.length = 0
+    if (this.#receiving?.sink !== undefined) this.#abortSnapshot(this.#receiving, new Error('the connection was lost'))
+  }
 
-    function push(slot: ResponseSlot): void {
-      slots.push(slot)
-      if (slots.length >= PENDING_REQUESTS_MAX) pause()
-    }
+  /** Writes the responses that are ready. */
+  flush(): void {
+    const slots = this.#slots
+    while (slots[0]?.bytes !== undefined && slots[0].received) this.#conn.write(slots.shift()!.bytes!)
+    if (!this.#paused || slots.length >= PENDING_REQUESTS_MAX || this.#receiving?.full) return
+    this.#paused = false
+    this.#conn.resume()
+  }
 
-    function request(body: RaftRequest): void {
-      if (isPreVoteProbe(body)) {
-        push({ bytes: encodeReply(PRE_VOTE_SUPPORTED), received: true, flush })
-        return
-      }
-      const id = ++lastRequestId
-      const heartbeat = body.type === 'append' && body.entries === null
-      const slot: ResponseSlot = { received: body.type !== 'install', flush, at: host.now(), heartbeat }
-      push(slot)
-      pending.set(id, slot)
-      if (body.type === 'timeout-now') {
-        core().step({ kind: 'request', id, body: { ...body, term: body.term ?? peerTerm } })
-        return
-      }
-      if (body.type !== 'pre-vote' && body.term > (peerTerm ?? 0)) peerTerm = body.term
-      if (body.type !== 'install') {
-        core().step({ kind: 'request', id, body })
-        return
-      }
-      receiving = slot
-      slot.id = id
-      slot.begin = (restore) => {
-        slot.begin = undefined
-        slot.meta = restore.meta
-        slot.sink = sink(restore, body.size, () => {
-          slot.full = false
-          flush()
-        })
-      }
-      // Step synchronously, so that the core decides before the first snapshot byte is handled.
-      core().stepNow({ kind: 'request', id, body })
+  #pause(): void {
+    if (this.#paused) return
+    this.#paused = true
+    this.#conn.pause()
+  }
+
+  #push(slot: ResponseSlot): void {
+    if (this.#slots.push(slot) >= PENDING_REQUESTS_MAX) this.#pause()
+  }
+
+  #onRequest(body: RaftRequest): void {
+    if (isPreVoteProbe(body))
+      return this.#push({ bytes: encodeReply(PRE_VOTE_SUPPORTED), received: true, connection: this })
+    const { host, core, pending, sink } = this.#shared
+    const id = ++this.#shared.lastRequestId
+    const heartbeat = body.type === 'append' && body.entries === null
+    const slot: ResponseSlot = { received: body.type !== 'install', connection: this, at: host.now(), heartbeat }
+    this.#push(slot)
+    pending.set(id, slot)
+    if (body.type === 'timeout-now')
+      return core().step({ kind: 'request', id, body: { ...body, term: body.term ?? this.#peerTerm } })
+    if (body.type !== 'pre-vote' && body.term > (this.#peerTerm ?? 0)) this.#peerTerm = body.term
+    if (body.type !== 'install') return core().step({ kind: 'request', id, body })
+    this.#receiving = slot
+    slot.id = id
+    slot.begin = (restore) => {
       slot.begin = undefined
+      slot.meta = restore.meta
+      slot.sink = sink(restore, body.size, () => {
+        slot.full = false
+        this.flush()
+      })
     }
+    // Step synchronously, so that the core decides before the first snapshot byte is handled.
+    core().stepNow({ kind: 'request', id, body })
+    slot.begin = undefined
+  }
 
-    function snapshotBytes(bytes: Uint8Array, last: boolean): void {
-      const slot = receiving!
-      if (slot.sink !== undefined && bytes.length > 0 && !slot.failed) {
-        try {
-          if (!slot.sink.write(bytes)) {
-            slot.full = true
-            pause()
-          }
-        } catch (error) {
-          abortSnapshot(slot, error)
+  #onSnapshotBytes(bytes: Uint8Array, last: boolean): void {
+    const slot = this.#receiving!
+    if (slot.sink !== undefined && bytes.length > 0 && !slot.failed) {
+      try {
+        if (!slot.sink.write(bytes)) {
+          slot.full = true
+          this.#pause()
         }
+      } catch (error) {
+        this.#abortSnapshot(slot, error)
       }
-      if (!last) return
-      receiving = undefined
-      slot.received = true
-      if (slot.sink === undefined || slot.failed) return
-      slot.sink.finish().then(
-        (commit) => core().installed(slot.id!, slot.meta!, commit),
-        (error: unknown) => abortSnapshot(slot, error),
-      )
     }
+    if (!last) return
+    this.#receiving = undefined
+    slot.received = true
+    if (slot.sink === undefined || slot.failed) return
+    slot.sink.finish().then(
+      (commit) => this.#shared.core().installed(slot.id!, slot.meta!, commit),
+      (error: unknown) => this.#abortSnapshot(slot, error),
+    )
+  }
 
-    function abortSnapshot(slot: ResponseSlot, error: unknown): void {
-      if (slot.failed) return
-      slot.failed = true
-      log.error('failed to receive a snapshot', { error: messageOf(error) })
-      slot.sink?.abort(error)
-      core().step({ kind: 'restored', id: slot.id!, ok: false })
-    }
-
-    return {
-      data(chunk) {
-        if (stopped) return
-        try {
-          for (const incoming of reader.push(chunk)) dispatch(incoming)
-        } catch (error) {
-          if (!(error instanceof MsgpackError)) throw error
-          log.error('failed to decode incoming command', {
-            from: joinHostPort(conn.remote.host, conn.remote.port),
-            error: error.message,
-          })
-          conn.destroy()
-          return
-        }
-        flush()
-      },
-      end: () => conn.end(),
-      close() {
-        conns.delete(conn)
-        slots.length = 0
-        if (receiving?.sink !== undefined) abortSnapshot(receiving, new Error('the connection was lost'))
-      },
-    }
+  #abortSnapshot(slot: ResponseSlot, error: unknown): void {
+    if (slot.failed) return
+    slot.failed = true
+    this.#shared.log.error('failed to receive a snapshot', { error: messageOf(error) })
+    slot.sink?.abort(error)
+    this.#shared.core().step({ kind: 'restored', id: slot.id!, ok: false })
   }
 }

@@ -1,14 +1,11 @@
 /**
- * Drives a server's Raft core: performs its effects against the log on disk and the transport, and applies committed
- * entries to the state store.
+ * Drives a server's Raft core: submits requests to it (propose.ts), and performs its effects against the log on disk
+ * (log-writer.ts), the transport and the state store (applier.ts).
  */
 import { unreachable } from '../../base/assert.ts'
-import type { Log } from '../../base/log.ts'
-import { messageOf } from '../../base/message-of.ts'
 import type { Index, Instant, ServerId, Term } from '../../base/units.ts'
 import type {
   Configuration,
-  Entry,
   RaftEffect,
   RaftInput,
   Server,
@@ -16,49 +13,22 @@ import type {
   SnapshotMeta,
 } from '../../core/raft/messages.ts'
 import type { Raft, RaftStatus } from '../../core/raft/raft.ts'
-import type { Slices } from '../../core/store/engine/slices.ts'
-import type { Store } from '../../core/store/store.ts'
-import { DiskError } from '../../host/disk/error.ts'
-import { driveVital } from '../../host/drive.ts'
-import type { Host, LogDisk } from '../../host/host.ts'
-import type { Command, Result } from '../../model/command.ts'
+import { type Driven, driveVital } from '../../host/drive.ts'
+import type { LogDisk } from '../../host/host.ts'
+import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
-import { CHUNK_BYTES, type ChunkAssembler, chunksOf, splitCommand } from '../../wire/raft/chunking.ts'
-import { encodeCommand } from '../../wire/raft/command.ts'
-import { encodeRestore } from '../../wire/raft/restore.ts'
-import { tooLarge } from '../rpc/too-large.ts'
 import { replicaMeters } from '../telemetry/raft-meters.ts'
-import { type CommandDecoder, startEntry, UnreadableEntry } from './apply.ts'
-import { freesSpace } from './frees-space.ts'
+import { Applier, type ApplierDeps, type ReplicaObserver } from './applier.ts'
+import type { UnreadableEntry } from './apply.ts'
+import { LogWriter } from './log-writer.ts'
+import { type Proposer, propose } from './propose.ts'
 import { Restores, type UserSnapshot } from './restores.ts'
-import type { Transport } from './transport.ts'
-import { awaitedDecoder, diskFull, type Outcome, Waiters } from './waiters.ts'
-import { writeErrorLogger } from './write-errors.ts'
-
-/** Time slice for applying entries before yielding to the event loop. */
-const APPLY_SLICE_MS = 4
-/**
- * Maximum bytes of committed log that a stalled server (one that cannot apply an entry) keeps accepting, so that it
- * still counts towards the quorum.
- */
-const STALLED_BYTES_MAX = 512 << 20
-/** Number of entries applied between clock checks. */
-const APPLY_STRIDE = 32
-/** The observer copies entries once per thread, so it gets them in batches that end at this size, between clock checks. */
-const OBSERVED_BYTES_MAX = 256 << 10
+import { type Outcome, Waiters } from './waiters.ts'
 
 export interface RoleChange {
   leading: boolean
   term: Term
   leader: Server | null
-}
-
-/** Mirrors the replica in other threads. Both functions are called before anything else can observe the change. */
-export interface ReplicaObserver {
-  /** The entries were applied to the store. */
-  applied(entries: readonly Entry[]): void
-  /** The role, the lease, `isCaughtUp` or `lastContact` may have changed. */
-  statusChanged(): void
 }
 
 export interface Replica {
@@ -119,371 +89,180 @@ export interface Replica {
   stop(): void
 }
 
-export interface ReplicaDeps {
-  host: Host
+export interface ReplicaDeps extends ApplierDeps {
   raft: Raft
   disk: LogDisk
-  store: Store
-  chunks: ChunkAssembler
-  transport: Transport
-  /** Metadata of the snapshot that the state was loaded from. */
-  restored: SnapshotMeta | null
-  /** Index of the first loaded entry that this version cannot apply (`findUnreadableEntry`). */
-  unreadable: Index | undefined
-  reading?: CommandDecoder
-  log: Log
 }
 
+/** The members need no `this`, so that callers can wrap or pass on single ones. */
 export function makeReplica(deps: ReplicaDeps): Replica {
-  const { host, raft, disk, store, chunks, transport, log } = deps
-  const waiters = new Waiters()
-  const awaited = awaitedDecoder(deps.reading)
-  const listeners: ((change: RoleChange) => void)[] = []
-  const replacedListeners: (() => void)[] = []
-  let current: RoleChange = { leading: false, term: 0, leader: null }
-  /** Message of the most recent disk error. */
-  let lastDiskError = ''
-  /** The error of the last log write, if it failed. */
-  let writeError: unknown
-  const logWriteError = writeErrorLogger(log, host.now)
-  let stopped = false
-  let stall: UnreadableEntry | undefined
-  let bytesWhileStalled = 0
-  const stallListeners: ((entry: UnreadableEntry | undefined) => void)[] = []
-  /**
-   * Index of an entry that this version cannot apply. This server must not become leader while its log has that entry,
-   * since it would stall there.
-   */
-  let { unreadable } = deps
+  const { host, raft, disk } = deps
+  const driver = new RaftDriver(deps)
+  const { applier, writer, meters } = driver
+  const submit: Proposer['submit'] = (make) => driver.submit(make)
+  const request: (make: (ticket: number) => RaftInput) => Promise<void> = (make) => submit(make).then(() => {})
+  const proposer = { host, disk, meters, submit, term: () => driver.role.term }
+  const stateMeta = (): SnapshotMeta => {
+    const { committedConfiguration, committedConfigurationIndex } = raft.status(host.now())
+    return {
+      ...applier.applied,
+      configuration: committedConfiguration,
+      configurationIndex: committedConfigurationIndex,
+    }
+  }
+  return {
+    propose: (command) => propose(proposer, command),
+    barrier: () => request((ticket) => ({ kind: 'barrier', ticket })),
+    verify: () => request((ticket) => ({ kind: 'verify', ticket })),
+    change: (change) => request((ticket) => ({ kind: 'change-servers', ticket, change })),
+    transfer: (to = null) => request((ticket) => ({ kind: 'transfer-leadership', ticket, to })),
+    restore: (index, snapshot) => driver.restore(index, snapshot),
+    diskError: () => disk.lowSpace?.() ?? writer.errorMessage(),
+    isDiskFull: () => disk.lowSpace?.() !== undefined || writer.isDiskFull(),
+    leaseHolds: () => raft.leaseHolds(host.now()),
+    leaseEnd: () => raft.leaseEnd(host.now()),
+    lastContact: () => raft.lastContact(host.now()),
+    observe(next) {
+      applier.observer = next
+    },
+    isCaughtUp: () => raft.isCaughtUp(),
+    status: () => raft.status(host.now()),
+    role: () => driver.role,
+    onRole(listener) {
+      driver.roleListeners.push(listener)
+      listener(driver.role)
+    },
+    sinceSnapshot: () => applier.sinceSnapshot(),
+    snapshotMeta() {
+      applier.resetSnapshotBytes()
+      return stateMeta()
+    },
+    stateMeta,
+    snapshotTaken(meta, trailingLogs) {
+      applier.snapshotIndex = meta.index
+      driver.driven.send({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
+    },
+    onReplaced: (listener) => void applier.replacedListeners.push(listener),
+    stalled: () => applier.stall,
+    onStalled: (listener) => void applier.stallListeners.push(listener),
+    start: (first) => driver.start(first),
+    stop: () => driver.stop(),
+  }
+}
 
-  let applied = { index: deps.restored?.index ?? 0, term: deps.restored?.term ?? 0 }
-  let snapshotIndex = applied.index
-  let bytesApplied = 0
-  let bytesAtSnapshot = 0
+class RaftDriver {
+  role: RoleChange = { leading: false, term: 0, leader: null }
+  readonly roleListeners: ((change: RoleChange) => void)[] = []
+  readonly meters: Proposer['meters']
+  readonly driven: Driven<RaftInput>
+  readonly applier: Applier
+  readonly writer: LogWriter
+  readonly #deps: ReplicaDeps
+  readonly #waiters = new Waiters()
+  readonly #restores: Restores
+  #stopped = false
 
-  const meters = replicaMeters(host, raft)
-  const applyMeter = { now: host.now, applied: meters.applied }
-  const queue: Entry[][] = []
-  let applying = false
-  /** The rest of the first entry in the queue, if it is applied over several ticks. */
-  let unfinished: Slices<Result> | undefined
-  let observer: ReplicaObserver | undefined
-  const driven = driveVital<RaftInput, RaftEffect>({ ...raft, take }, host, perform)
-  const restores = new Restores({ host, flush: driven.flush, replace: replaceAll, log })
-  transport.start({ step: driven.send, stepNow: driven.sendNow, installed })
+  constructor(deps: ReplicaDeps) {
+    const { host, raft, disk, transport, log } = deps
+    this.#deps = deps
+    this.meters = replicaMeters(host, raft)
+    const driven = driveVital<RaftInput, RaftEffect>(
+      { ...raft, take: () => this.#take() },
+      host,
+      this.#perform.bind(this),
+    )
+    const applier = new Applier(deps, driven, this.#waiters, { now: host.now, applied: this.meters.applied })
+    this.driven = driven
+    this.applier = applier
+    this.writer = new LogWriter({ host, disk, driven, log, onStored: this.#onStored.bind(this) })
+    this.#restores = new Restores({ host, flush: driven.flush, replace: applier.replace.bind(applier), log })
+    transport.start({ step: driven.send, stepNow: driven.sendNow, installed: applier.install.bind(applier) })
+  }
+
+  start(first: Configuration | null): void {
+    this.applier.start()
+    if (first === null) this.driven.flush()
+    else this.driven.sendNow({ kind: 'bootstrap', configuration: first })
+  }
+
+  stop(): void {
+    this.#stopped = true
+    this.applier.stop()
+    this.driven.sendNow({ kind: 'shutdown' })
+    this.driven.stop()
+    this.meters.stop()
+    this.#deps.transport.stop()
+    this.#restores.stop()
+    this.#waiters.stop()
+  }
+
+  submit(make: (ticket: number) => RaftInput): Promise<Outcome> {
+    if (this.#stopped) return Promise.reject(new ConsulError('shutting-down'))
+    return new Promise((resolve, reject) => this.driven.send(make(this.#waiters.add({ resolve, reject }))))
+  }
+
+  async restore(index: Index, snapshot: UserSnapshot): Promise<void> {
+    if (this.#stopped) await this.#restores.discard(snapshot)
+    await this.submit((ticket) => {
+      this.#restores.add(ticket, snapshot)
+      return { kind: 'restore-snapshot', ticket, index }
+    })
+  }
 
   /** The observer goes first: no thread may still rely on a lease when a vote or TimeoutNow is sent. */
-  function take(): RaftEffect[] {
-    const effects = raft.take()
-    observer?.statusChanged()
+  #take(): RaftEffect[] {
+    const effects = this.#deps.raft.take()
+    this.applier.observer?.statusChanged()
     return effects
   }
 
-  function perform(effect: RaftEffect): void {
+  #perform(effect: RaftEffect): void {
     switch (effect.kind) {
-      case 'persist': {
-        const startedAt = host.now()
-        disk.write(effect).then(
-          () => {
-            writeError = undefined
-            const write = {
-              leading: current.leading,
-              entries: effect.entries.length,
-              shortened: effect.compactTo !== null,
-            }
-            meters.stored(write, host.now() - startedAt)
-            driven.sendNow({ kind: 'persisted', write: effect.write })
-          },
-          (error: unknown) => {
-            const message = messageOf(error)
-            lastDiskError = message
-            writeError = error
-            logWriteError('failed to write the raft log', error)
-            driven.send({ kind: 'persist-failed', write: effect.write, why: message })
-          },
-        )
-        return
-      }
+      case 'persist':
+        return this.writer.write(effect)
       case 'commit':
-        meters.committedBatch(effect.entries.length)
-        // Entries after an unreadable one cannot be applied.
-        if (stall !== undefined) return countStalledBytes(effect.entries)
-        queue.push(effect.entries)
-        if (!applying) applySlice()
-        return
+        this.meters.committedBatch(effect.entries.length)
+        return this.applier.commit(effect.entries)
       case 'accepted':
-        waiters.accepted(effect.ticket, effect.index, effect.term)
-        return
+        return this.#waiters.accepted(effect.ticket, effect.index, effect.term)
       case 'refused':
-        restores.refused(effect.ticket)
-        waiters.refused(effect.ticket, effect.why, effect.message, lastDiskError)
-        return
+        this.#restores.refused(effect.ticket)
+        return this.#waiters.refused(effect.ticket, effect.why, effect.message, this.writer.lastMessage)
       case 'resolved':
-        waiters.resolved(effect.ticket)
-        return
+        return this.#waiters.resolved(effect.ticket)
       case 'role':
-        meters.role(effect.role)
-        current = { leading: effect.role === 'leader', term: effect.term, leader: effect.leader }
-        for (const listener of listeners) listener(current)
+        this.meters.role(effect.role)
+        this.role = { leading: effect.role === 'leader', term: effect.term, leader: effect.leader }
+        for (const listener of this.roleListeners) listener(this.role)
         return
       case 'log':
-        // The Raft core also logs each failed write, so rate-limit that message in the same way.
-        if (writeError !== undefined && effect.fields?.error === lastDiskError)
-          logWriteError(effect.message, writeError)
-        else log[effect.level](effect.message, effect.fields)
-        return
+        return this.writer.log(effect)
       case 'send':
-        transport.send(effect)
-        return
+        return this.#deps.transport.send(effect)
       case 'respond':
-        transport.respond(effect.id, effect.body)
-        return
+        return this.#deps.transport.respond(effect.id, effect.body)
       case 'restore':
-        transport.restore(effect)
-        return
+        return this.#deps.transport.restore(effect)
       case 'replace':
-        void replaceState(effect.ticket, effect.meta)
-        return
+        return void this.#replaceState(effect.ticket, effect.meta)
       default:
         unreachable(effect)
     }
   }
 
-  /** Replaces the state with a leader's snapshot and discards the entries waiting to be applied. */
-  function installed(id: number, meta: SnapshotMeta, commit: () => void): void {
-    if (stopped) return
-    replaceAll(meta, commit)
-    driven.sendNow({ kind: 'restored', id, ok: true })
+  #onStored({ entries, compactTo }: RaftEffect & { kind: 'persist' }, durationMs: number): void {
+    this.meters.stored(
+      { leading: this.role.leading, entries: entries.length, shortened: compactTo !== null },
+      durationMs,
+    )
   }
 
   /** Stores a user-supplied snapshot and, if this server is still leader, replaces the state with it. */
-  async function replaceState(ticket: number, meta: SnapshotMeta): Promise<void> {
-    const startedAt = host.now()
-    const { ok, diskError: message } = await restores.store(ticket, meta)
-    if (ok) meters.restored(host.now() - startedAt)
-    if (message !== undefined) lastDiskError = message
-    if (!stopped) driven.sendNow({ kind: 'replaced', ticket, ok })
-  }
-
-  function replaceAll(meta: SnapshotMeta, commit: () => void): void {
-    unfinished?.return(undefined as never)
-    unfinished = undefined
-    commit()
-    // Drop the unapplied entries: the Raft core emits those after the snapshot again.
-    queue.length = 0
-    applied = { index: meta.index, term: meta.term }
-    snapshotIndex = meta.index
-    bytesAtSnapshot = bytesApplied
-    waiters.replaced(meta.index)
-    for (const listener of replacedListeners) listener()
-    setStall(undefined)
-  }
-
-  /**
-   * A stalled server cannot compact its in-memory log, so it eventually stops replicating to avoid running out of
-   * memory.
-   */
-  function countStalledBytes(entries: readonly Entry[]): void {
-    for (const { data } of entries) bytesWhileStalled += data.length
-    if (bytesWhileStalled < STALLED_BYTES_MAX) return
-    bytesWhileStalled = Number.NEGATIVE_INFINITY
-    log.error('the state machine has been stalled for too long: this server stops replicating and voting')
-    transport.stop()
-  }
-
-  function setStall(entry: UnreadableEntry | undefined): void {
-    if (stall === entry) return
-    stall = entry
-    // Abstain from leadership while stalled, so that the outdated state is not served as current.
-    driven.send({ kind: 'abstain', on: entry !== undefined })
-    for (const listener of stallListeners) listener(entry)
-  }
-
-  /** @returns false if the entry is unfinished, or stalls the state machine */
-  function applyOrStall(entry: Entry): boolean {
-    try {
-      return apply(entry)
-    } catch (error) {
-      if (!(error instanceof UnreadableEntry)) throw error
-      setStall(error)
-      return false
-    }
-  }
-
-  function stateMeta(): SnapshotMeta {
-    const { committedConfiguration, committedConfigurationIndex } = raft.status(host.now())
-    return { ...applied, configuration: committedConfiguration, configurationIndex: committedConfigurationIndex }
-  }
-
-  function applySlice(): void {
-    if (stopped && unfinished !== undefined) return
-    applying = true
-    // Apply in one store batch, so that watchers are woken only once.
-    applying = store.batch(applyUntilDeadline)
-    if (applying) host.soon(applySlice)
-  }
-
-  /** @returns true if the time slice ended before the queue was empty */
-  function applyUntilDeadline(): boolean {
-    const deadline = host.now() + APPLY_SLICE_MS
-    let sinceClockCheck = 0
-    for (let batch = queue[0]; batch !== undefined; batch = queue[0]) {
-      let at = 0
-      const bytesEnd = observer === undefined ? Number.POSITIVE_INFINITY : bytesApplied + OBSERVED_BYTES_MAX
-      for (; at < batch.length && bytesApplied < bytesEnd; at++) {
-        if (++sinceClockCheck > APPLY_STRIDE) {
-          if (host.now() > deadline) break
-          sinceClockCheck = 0
-        }
-        if (!applyOrStall(batch[at]!)) break
-      }
-      const last = batch[at - 1]
-      if (last !== undefined) {
-        applied = { index: last.index, term: last.term }
-        observer?.applied(at === batch.length ? batch : batch.slice(0, at))
-        driven.send({ kind: 'applied', index: last.index })
-      }
-      if (stall !== undefined) {
-        queue.length = 0
-        return false
-      }
-      // The unreadable entry was overwritten by another leader.
-      if (unreadable !== undefined && applied.index >= unreadable) {
-        unreadable = undefined
-        driven.send({ kind: 'abstain', on: false })
-      }
-      if (at < batch.length) queue[0] = batch.slice(at)
-      else queue.shift()
-      if (unfinished !== undefined || (queue.length > 0 && host.now() > deadline)) return true
-    }
-    return false
-  }
-
-  /** @returns false if the entry needs another tick */
-  function apply(entry: Entry): boolean {
-    const decoder = waiters.awaits(entry) ? awaited : deps.reading
-    let outcome = unfinished ?? startEntry(store, chunks, entry, applyMeter, decoder)
-    if (outcome !== undefined && !('kind' in outcome)) {
-      const step = outcome.next()
-      unfinished = step.done === true ? undefined : outcome
-      if (step.done !== true) return false
-      outcome = step.value
-    }
-    bytesApplied += entry.data.length
-    waiters.applied(entry, outcome)
-    return true
-  }
-
-  /**
-   * Submits a request to the Raft core under a new ticket (request ID). Resolves when the core resolves the ticket or,
-   * for a proposal, when it is applied.
-   */
-  function submit(make: (ticket: number) => RaftInput): Promise<Outcome> {
-    if (stopped) return Promise.reject(new ConsulError('shutting-down'))
-    return new Promise((resolve, reject) => driven.send(make(waiters.add({ resolve, reject }))))
-  }
-
-  const done = (outcome: Promise<Outcome>): Promise<void> => outcome.then(() => {})
-
-  function proposeUnchunked(data: Uint8Array): Promise<Outcome> {
-    const startedAt = host.now()
-    return submit((ticket) => ({ kind: 'propose', ticket, data })).then((outcome) => {
-      meters.committed.add(host.now() - startedAt)
-      return outcome
-    })
-  }
-
-  const newOperation = () => new DataView(host.random.bytes(8).slice().buffer).getBigUint64(0)
-
-  /** Proposes one chunk at a time, so that other writes and heartbeats get through in between. */
-  async function proposePieces(pieces: Uint8Array[]): Promise<Outcome> {
-    const { term } = current
-    let outcome: Outcome | undefined
-    for (const chunk of chunksOf(pieces, newOperation())) {
-      if (current.term !== term) throw new ConsulError('no-leader')
-      outcome = await submit((ticket) => ({ kind: 'propose', ticket, ...chunk }))
-    }
-    return outcome!
-  }
-
-  /** Splits a large value into chunks, as Consul does. */
-  async function proposeChunked(data: Uint8Array): Promise<Outcome> {
-    const proposals = splitCommand(data, newOperation()).map((chunk) =>
-      submit((ticket) => ({ kind: 'propose', ticket, data: chunk.data, extensions: chunk.extensions })),
-    )
-    return (await Promise.all(proposals)).at(-1)!
-  }
-
-  return {
-    propose(command) {
-      const lowSpace = disk.lowSpace?.()
-      if (lowSpace !== undefined && !freesSpace(command)) return Promise.reject(diskFull(lowSpace))
-      if (command.type === 'KVRestore' && command.body.Runs.length > 1) return proposePieces(encodeRestore(command))
-      let data: Uint8Array
-      try {
-        data = encodeCommand(command)
-      } catch (error) {
-        return Promise.reject(tooLarge(error))
-      }
-      meters.proposed.add(1)
-      return command.type !== 'KVS' || data.length <= CHUNK_BYTES ? proposeUnchunked(data) : proposeChunked(data)
-    },
-    barrier: () => done(submit((ticket) => ({ kind: 'barrier', ticket }))),
-    verify: () => done(submit((ticket) => ({ kind: 'verify', ticket }))),
-    change: (change) => done(submit((ticket) => ({ kind: 'change-servers', ticket, change }))),
-    transfer: (to = null) => done(submit((ticket) => ({ kind: 'transfer-leadership', ticket, to }))),
-    diskError: () => disk.lowSpace?.() ?? (writeError === undefined ? undefined : messageOf(writeError)),
-    isDiskFull: () =>
-      disk.lowSpace?.() !== undefined || (writeError instanceof DiskError && writeError.kind === 'full'),
-    leaseHolds: () => raft.leaseHolds(host.now()),
-    leaseEnd: () => raft.leaseEnd(host.now()),
-    lastContact: () => raft.lastContact(host.now()),
-    observe(next) {
-      observer = next
-    },
-    isCaughtUp: () => raft.isCaughtUp(),
-    status: () => raft.status(host.now()),
-    role: () => current,
-    start(first) {
-      if (unreadable !== undefined) driven.send({ kind: 'abstain', on: true })
-      if (first === null) driven.flush()
-      else driven.sendNow({ kind: 'bootstrap', configuration: first })
-    },
-    onRole(listener) {
-      listeners.push(listener)
-      listener(current)
-    },
-    sinceSnapshot: () => ({ entries: applied.index - snapshotIndex, bytes: bytesApplied - bytesAtSnapshot }),
-    snapshotMeta() {
-      bytesAtSnapshot = bytesApplied
-      return stateMeta()
-    },
-    stateMeta,
-    async restore(index, snapshot) {
-      if (stopped) {
-        await restores.discard(snapshot)
-        throw new ConsulError('shutting-down')
-      }
-      await submit((ticket) => {
-        restores.add(ticket, snapshot)
-        return { kind: 'restore-snapshot', ticket, index }
-      })
-    },
-    onReplaced: (listener) => void replacedListeners.push(listener),
-    stalled: () => stall,
-    onStalled: (listener) => void stallListeners.push(listener),
-    snapshotTaken(meta, trailingLogs) {
-      snapshotIndex = meta.index
-      driven.send({ kind: 'snapshot-taken', meta, ...(trailingLogs !== undefined && { trailingLogs }) })
-    },
-    stop() {
-      stopped = true
-      driven.sendNow({ kind: 'shutdown' })
-      driven.stop()
-      meters.stop()
-      transport.stop()
-      restores.stop()
-      waiters.stop()
-    },
+  async #replaceState(ticket: number, meta: SnapshotMeta): Promise<void> {
+    const startedAt = this.#deps.host.now()
+    const { ok, diskError } = await this.#restores.store(ticket, meta)
+    if (ok) this.meters.restored(this.#deps.host.now() - startedAt)
+    if (diskError !== undefined) this.writer.lastMessage = diskError
+    if (!this.#stopped) this.driven.sendNow({ kind: 'replaced', ticket, ok })
   }
 }

@@ -6,7 +6,7 @@
 import { containment, type OnException } from '../../base/containment.ts'
 import { codeOf } from '../../base/errno.ts'
 import { joinHostPort } from '../../base/host-port.ts'
-import { type Limit, limitReporter } from '../../base/limits.ts'
+import { type Limit, limitReporter, type ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import type { TransferLimits } from '../../base/transfer-budget.ts'
 import { afterOn, makeTransfers, type Transfers } from '../../base/transfers.ts'
@@ -17,7 +17,7 @@ import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
-import { type PortCaller, serveCalls } from './calls.ts'
+import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
 import { makeMux } from './mux.ts'
 import { isGossip } from './protocols.ts'
@@ -125,28 +125,23 @@ export interface ServerPort extends Listener {
 
 /** Binds the port immediately, so that its number is known (0 picks a free one). Serving starts with `open`. */
 export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHandlers>): Promise<ServerPort> {
-  const { host, bind, log, tls } = deps
-  const { handshakeMs } = deps.limits
-  const meters = portMeters(host.metrics)
+  const { host, bind, log } = deps
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const contain = containment(host, log)
-  const validators = new Validators()
-  const encoder = new ReplyEncoder(host)
-  const transfers = makeTransfers('RPC', reportLimit, afterOn(host), deps.limits.transfers)
   const perClient = new Map<string, number>()
-  let handlers: ProtocolHandlers | undefined
   const early: Conn[] = []
+  let protocols: ProtocolSwitch | undefined
 
-  function admit(conn: Conn): boolean {
+  function accept(conn: Conn): void {
     const { host: client } = conn.remote
     const open = perClient.get(client) ?? 0
     const { connsPerClientMax } = deps.limits
     if (connsPerClientMax > 0 && open >= connsPerClientMax) {
       reportLimit(CLIENT_CONNECTIONS, { client, max: connsPerClientMax })
-      return false
+      return conn.destroy()
     }
     perClient.set(client, open + 1)
-    return true
+    if (protocols === undefined) early.push(conn)
+    else protocols.serve(conn)
   }
 
   function release({ remote }: Conn): void {
@@ -155,28 +150,57 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     else perClient.delete(remote.host)
   }
 
+  const listener = await host.listen(bind, accept, { connectionsLimit: CONNECTIONS, reportLimit })
+  return {
+    address: listener.address,
+    close: () => listener.close(),
+    open(handlers) {
+      protocols = new ProtocolSwitch({ ...deps, ...handlers, reportLimit, release })
+      for (const conn of early.splice(0)) protocols.serve(conn)
+    },
+  }
+}
+
+interface SwitchDeps extends ServerPortDeps {
+  reportLimit: ReportLimit
+  /** Called when a TCP connection has closed. */
+  release(conn: Conn): void
+}
+
+/** Hands each admitted connection to the handler of its protocol. */
+class ProtocolSwitch {
+  readonly #deps: SwitchDeps
+  /** What the calls of all connections share. */
+  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder'>
+  readonly #validators = new Validators()
+  readonly #transfers: Transfers
+
+  constructor(deps: SwitchDeps) {
+    const { host, log, limits, reportLimit } = deps
+    this.#deps = deps
+    const encoder = new ReplyEncoder(host)
+    this.#calls = { log, meters: portMeters(host.metrics), contain: containment(host, log), encoder }
+    this.#transfers = makeTransfers('RPC', reportLimit, afterOn(host), limits.transfers)
+  }
+
   /** @param secured set if the connection is inside TLS */
-  function serveConn(conn: Conn, secured?: SecureConn): void {
+  serve(conn: Conn, secured?: SecureConn): void {
+    const { host, limits, log, reportLimit, release } = this.#deps
     const from = joinHostPort(conn.remote.host, conn.remote.port)
     let inner: ConnHandler | undefined
-    if (handshakeMs > 0) conn.deadline(host.now() + handshakeMs)
+    if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     conn.open({
-      data(chunk) {
-        if (inner === undefined) {
-          conn.deadline(null)
-          if (secured === undefined && upgradeToTls(conn, chunk, from)) {
-            inner = IGNORE
-            return
-          }
-          inner = handlerFor(chunk[0]!, conn, from, secured)
-          if (inner === undefined) return
-          if (chunk.length > 1) inner.data(chunk.subarray(1))
-        } else inner.data(chunk)
+      data: (chunk) => {
+        if (inner !== undefined) return inner.data(chunk)
+        conn.deadline(null)
+        if (secured === undefined && this.#upgradeToTls(conn, chunk, from)) {
+          inner = IGNORE
+          return
+        }
+        inner = this.#handlerFor(chunk[0]!, conn, from, secured)
+        if (chunk.length > 1) inner?.data(chunk.subarray(1))
       },
-      end() {
-        if (inner === undefined) conn.destroy()
-        else inner.end()
-      },
+      end: () => (inner === undefined ? conn.destroy() : inner.end()),
       drain: () => inner?.drain?.(),
       close(error) {
         if (secured === undefined) release(conn)
@@ -190,28 +214,28 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   }
 
   /** @returns whether the connection is being upgraded to TLS */
-  function upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
+  #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string): boolean {
+    const { tls, host, limits, bootstrap, gossip } = this.#deps
     const byte = chunk[0]!
     const isNativeTls = byte > BYTE_MAX && tls?.nativeTls === true
-    const { bootstrap, gossip } = handlers!
     const isBootstrap = byte === BOOTSTRAP_TLS && bootstrap !== undefined
     if (tls === undefined || (byte !== TLS && !isBootstrap && !isNativeTls)) return false
-    if (handshakeMs > 0) conn.deadline(host.now() + handshakeMs)
+    if (limits.handshakeMs > 0) conn.deadline(host.now() + limits.handshakeMs)
     const handshake = isNativeTls
       ? tls.acceptNative(conn, chunk).then(({ conn: secured, purpose }) => {
           if (gossip !== undefined && isGossip(secured.protocol)) gossip(secured)
           else if (purpose === undefined)
             secured.destroy(new Error(`unsupported ALPN protocol: ${secured.protocol || 'none'}`))
-          else secured.open(handlerFor(purpose, secured, from, secured) ?? IGNORE)
+          else secured.open(this.#handlerFor(purpose, secured, from, secured) ?? IGNORE)
         })
       : isBootstrap
         ? tls.acceptBootstrap(conn, chunk.subarray(1)).then((secured) => {
-            const requests = requestsOf(transfers, conn)
+            const requests = requestsOf(this.#transfers, conn)
             const serve = (duplex: Duplex) =>
-              serveCalls(duplex, { caller: bootstrap, log, meters, methods: 'bootstrap', contain, encoder, requests })
-            secured.open(guardedHandler(plainDuplex(secured, from, serve), closing(secured, from)))
+              new CallServer(duplex, { ...this.#calls, caller: bootstrap, methods: 'bootstrap', requests })
+            secured.open(guardedHandler(plainDuplex(secured, from, serve), this.#closing(secured, from)))
           })
-        : tls.accept(conn, chunk.subarray(1)).then((secured) => serveConn(secured, secured))
+        : tls.accept(conn, chunk.subarray(1)).then((secured) => this.serve(secured, secured))
     handshake.then(
       () => conn.deadline(isBootstrap ? host.now() + BOOTSTRAP_TIMEOUT_MS : null),
       // `tls` has logged the reason.
@@ -220,49 +244,49 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     return true
   }
 
-  function closing(conn: Conn, from: string): OnException {
+  #closing(conn: Conn, from: string): OnException {
     return (error) => {
-      contain('connection', error, { conn: `from=${from}` })
+      this.#calls.contain('connection', error, { conn: `from=${from}` })
       conn.destroy()
     }
   }
 
-  function rpcHandler(isMultiplexed: boolean, conn: Conn, from: string, budgets: Transfers | undefined): ConnHandler {
-    const { caller } = handlers!
+  #rpcHandler(isMultiplexed: boolean, conn: Conn, from: string, budgets: Transfers | undefined): ConnHandler {
+    const { log, host, caller, reportLimit } = this.#deps
     const requests = budgets && requestsOf(budgets, conn)
     const responses = budgets?.responses
-    const serve = (duplex: Duplex) =>
-      serveCalls(duplex, { caller, log, meters, methods: 'all', contain, encoder, reportLimit, validators, requests })
-    if (!isMultiplexed) return plainDuplex(conn, from, serve, responses && { responses, now: () => host.now() })
-    return makeMux({
-      host: guardedTimers(host, closing(conn, from)),
-      conn,
-      role: 'server',
-      from,
-      serve,
+    const calls = {
+      ...this.#calls,
+      caller,
+      methods: 'all',
       reportLimit,
-      responses,
-      closed(error) {
-        if (error !== undefined)
-          log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
-      },
-    }).handler
+      validators: this.#validators,
+      requests,
+    } as const
+    const serve = (duplex: Duplex) => new CallServer(duplex, calls)
+    if (!isMultiplexed) return plainDuplex(conn, from, serve, responses && { responses, now: () => host.now() })
+    const closed = (error: Error | undefined) => {
+      if (error !== undefined)
+        log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
+    }
+    const timers = guardedTimers(host, this.#closing(conn, from))
+    return makeMux({ host: timers, conn, role: 'server', from, serve, reportLimit, responses, closed }).handler
   }
 
-  function handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
-    const { raft, snapshot, grpc, isServer = () => false } = handlers!
+  #handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {
+    const { tls, log, host, raft, snapshot, grpc, isServer = () => false } = this.#deps
     if (secured === undefined && tls?.rejectsPlaintext) {
       log.warn('Non-TLS connection attempted with VerifyIncoming set', { conn: `from=${from}` })
       conn.destroy()
       return undefined
     }
-    const fail = closing(conn, from)
-    meters.accepted.add(1)
+    const fail = this.#closing(conn, from)
+    this.#calls.meters.accepted.add(1)
     switch (byte) {
       case RPC:
       case MULTIPLEXED: {
-        const budgets = isServer(conn, secured) ? undefined : transfers
-        return guardedHandler(rpcHandler(byte === MULTIPLEXED, conn, from, budgets), fail)
+        const budgets = isServer(conn, secured) ? undefined : this.#transfers
+        return guardedHandler(this.#rpcHandler(byte === MULTIPLEXED, conn, from, budgets), fail)
       }
       case RAFT:
         if (secured !== undefined && !tls!.mayBeServer(secured)) {
@@ -270,7 +294,7 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
           conn.destroy()
           return undefined
         }
-        meters.raft.add(1)
+        this.#calls.meters.raft.add(1)
         return raft(conn)
       case SNAPSHOT:
         return guardedHandler(serveSnapshot(host, conn, from, snapshot, log), fail)
@@ -278,28 +302,11 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
         return grpc(conn, isServer(conn, secured))
       default: {
         const what = NAMES[byte]
-        log.error(what === undefined ? 'unrecognized RPC byte' : `${what} is not served on this port`, {
-          byte,
-          conn: `from=${from}`,
-        })
+        const message = what === undefined ? 'unrecognized RPC byte' : `${what} is not served on this port`
+        log.error(message, { byte, conn: `from=${from}` })
         conn.destroy()
         return undefined
       }
     }
-  }
-
-  const accept = (conn: Conn) => {
-    if (!admit(conn)) conn.destroy()
-    else if (handlers === undefined) early.push(conn)
-    else serveConn(conn)
-  }
-  const listener = await host.listen(bind, accept, { connectionsLimit: CONNECTIONS, reportLimit })
-  return {
-    address: listener.address,
-    close: () => listener.close(),
-    open(protocolHandlers) {
-      handlers = protocolHandlers
-      for (const conn of early.splice(0)) serveConn(conn)
-    },
   }
 }

@@ -11,7 +11,7 @@ import type { Caller } from '../../model/rpc.ts'
 import { METHOD_CODECS } from '../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../wire/rpc/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
-import { serveCalls } from './calls.ts'
+import { CallServer } from './calls.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 
 let now = 0
@@ -35,7 +35,7 @@ async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10)
   } as unknown as Caller
   const reader = new ResponseReader()
   return new Promise((done) => {
-    const handler = serveCalls(
+    const handler = new CallServer(
       {
         from: 'x',
         unsent: 0,
@@ -80,7 +80,7 @@ test('oversized arguments of an unauthenticated method are rejected without deco
     end: () => assert.fail('the stream was ended'),
   }
   const reported: string[] = []
-  const handler = serveCalls(duplex, {
+  const handler = new CallServer(duplex, {
     ...DEPS,
     caller,
     methods: 'all',
@@ -130,7 +130,7 @@ function listingStream(name: string, counts: number[], responses: string[], sour
       for (const { body } of reader.push(bytes)) responses.push(`${name} ${reply.read(body).Keys?.length}`)
     },
   }
-  const handler = serveCalls(duplex, { ...DEPS, caller, methods: 'all' })
+  const handler = new CallServer(duplex, { ...DEPS, caller, methods: 'all' })
   for (const count of counts) {
     const given = { ...args.zero(), Prefix: String(count) }
     handler.data(encodeCall(1, 'KVS.ListKeys', (w) => args.write(w, given)).slice())
@@ -154,7 +154,7 @@ test('the large replies of closed streams give up their turn', async () => {
   const closing = ['encoding', 'waiting'].map((name) => listingStream(name, [50_000], responses))
   listingStream('open', [10_000], responses)
   await tick()
-  for (const handler of closing) handler.close(undefined)
+  for (const handler of closing) handler.close()
   while (responses.length < 1) await tick()
   assert.deepEqual(responses, ['open 10000'])
 })

@@ -5,7 +5,7 @@
 
 import { type Activity, startActivity } from '../../base/activity.ts'
 import type { Contain } from '../../base/containment.ts'
-import { IGNORE_LIMITS, type ReportLimit } from '../../base/limits.ts'
+import type { ReportLimit } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
@@ -64,222 +64,237 @@ export interface CallsDeps {
   requests?: PeerBudget | undefined
 }
 
-export function serveCalls(duplex: Duplex, deps: CallsDeps): DuplexHandler {
-  const { caller, log, meters, methods, contain, encoder, reportLimit = IGNORE_LIMITS, validators } = deps
-  const reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, (header) =>
-    argumentBytesMax(header, caller.valueBytesMax),
-  )
-  const waiting: Received<CallHeader>[] = []
-  let busy = false
-  let blocked = false
-  let closed = false
+export class CallServer implements DuplexHandler {
+  readonly #duplex: Duplex
+  readonly #deps: CallsDeps
+  readonly #reader: CallReader
+  readonly #waiting: Received<CallHeader>[] = []
+  #busy = false
+  #blocked = false
+  #closed = false
   /** Bytes received and not yet credited to the peer's flow control window. */
-  let uncredited = 0
+  #uncredited = 0
   /** Cancels the call in progress. */
-  let cancellation: Cancellation | undefined
+  #cancellation: Cancellation | undefined
   /** Whether the call in progress may be aborted, since its client can repeat it. */
-  let isRepeatable = false
-  const requests = deps.requests && new StreamRequests(deps.requests, { reader, waiting, credit, abort })
+  #isRepeatable = false
+  readonly #requests: StreamRequests | undefined
 
-  function abort(): boolean {
-    if (busy && !isRepeatable) return false
-    close()
-    duplex.destroy()
+  constructor(duplex: Duplex, deps: CallsDeps) {
+    const { caller, methods } = deps
+    this.#duplex = duplex
+    this.#deps = deps
+    this.#reader = new CallReader(methods === 'bootstrap' ? BOOTSTRAP_BYTES_MAX : undefined, (header) =>
+      argumentBytesMax(header, caller.valueBytesMax),
+    )
+    const stream = {
+      reader: this.#reader,
+      waiting: this.#waiting,
+      credit: () => this.#credit(),
+      abort: () => this.#abort(),
+    }
+    this.#requests = deps.requests && new StreamRequests(deps.requests, stream)
+  }
+
+  data(bytes: Uint8Array): void {
+    if (this.#closed) return
+    this.#uncredited += bytes.length
+    try {
+      const calls = this.#reader.push(bytes)
+      for (const call of calls) this.#waiting.push(call)
+      this.#requests?.onReceived(bytes.length, calls)
+    } catch (error) {
+      if (!(error instanceof MsgpackError)) throw error
+      this.#deps.log.error('RPC error', { conn: `from=${this.#duplex.from}`, error: error.message })
+      return this.#finish()
+    }
+    this.#credit()
+    this.#run()
+  }
+
+  end(): void {
+    this.#cancellation?.abort()
+    this.#finish()
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#waiting.length = 0
+    this.#requests?.close()
+    this.#cancellation?.abort()
+  }
+
+  #abort(): boolean {
+    if (this.#busy && !this.#isRepeatable) return false
+    this.close()
+    this.#duplex.destroy()
     return true
   }
 
-  function close(): void {
-    closed = true
-    waiting.length = 0
-    requests?.close()
-    cancellation?.abort()
+  #credit(): void {
+    if (this.#uncredited === 0 || this.#waiting.length > WAITING_CALLS_MAX || this.#requests?.mustWait) return
+    this.#duplex.consumed(this.#uncredited)
+    this.#uncredited = 0
   }
 
-  function credit(): void {
-    if (uncredited === 0 || waiting.length > WAITING_CALLS_MAX || requests?.mustWait) return
-    duplex.consumed(uncredited)
-    uncredited = 0
+  #finish(): void {
+    if (this.#closed) return
+    this.#closed = true
+    this.#waiting.length = 0
+    this.#requests?.close()
+    this.#duplex.end()
   }
 
-  function finish(): void {
-    if (closed) return
-    closed = true
-    waiting.length = 0
-    requests?.close()
-    duplex.end()
-  }
-
-  function run(): void {
-    while (!busy && !closed && !blocked) {
-      requests?.onServed()
-      if (duplex.unsent > UNSENT_BYTES_MAX) {
-        blocked = true
-        duplex.whenSent(() => {
-          blocked = false
-          run()
+  #run(): void {
+    while (!this.#busy && !this.#closed && !this.#blocked) {
+      this.#requests?.onServed()
+      if (this.#duplex.unsent > UNSENT_BYTES_MAX) {
+        this.#blocked = true
+        this.#duplex.whenSent(() => {
+          this.#blocked = false
+          this.#run()
         })
         return
       }
-      const next = waiting.shift()
+      const next = this.#waiting.shift()
       if (next === undefined) return
-      requests?.onServing(next)
-      credit()
-      serve(next)
+      this.#requests?.onServing(next)
+      this.#credit()
+      this.#serve(next)
     }
   }
 
-  function serve({ header, body, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
-    const { Seq: seq, ServiceMethod: name } = header
+  #serve({ header, body, exceededBytesMax, isDiscarded }: Received<CallHeader>): void {
+    const { meters, methods, reportLimit, caller } = this.#deps
+    const name = header.ServiceMethod
     meters.requests.add(1)
     const isServed = (method: string) => isBootstrapMethod(method) === (methods === 'bootstrap')
     const codec = isServed(name) ? methodCodec(name) : undefined
     if (codec === undefined) {
-      failStream(
-        seq,
-        name,
-        unknownMethod(name, (service) => isServed(`${service}.`) && isService(service)),
-      )
-      return
+      const text = unknownMethod(name, (service) => isServed(`${service}.`) && isService(service))
+      return this.#failStream(header, text)
     }
     if (exceededBytesMax !== undefined) {
-      reportLimit(ARGUMENT_SIZE, { method: name, client: duplex.from, max: exceededBytesMax })
-      fail(seq, name, `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`)
-      return
+      reportLimit?.(ARGUMENT_SIZE, { method: name, client: this.#duplex.from, max: exceededBytesMax })
+      const text = `RPC request too large: the arguments of ${name} are limited to ${exceededBytesMax} bytes`
+      return this.#fail(header, text)
     }
-    if (isDiscarded) {
-      // Agents retry after this error, writes too.
-      fail(seq, name, ERRORS['retry-elsewhere'].text)
-      return
-    }
-    startActivity(() => ({ name: `RPC ${name}`, from: duplex.from }))
+    // Agents retry after this error, writes too.
+    if (isDiscarded) return this.#fail(header, ERRORS['retry-elsewhere'].text)
+    startActivity(() => ({ name: `RPC ${name}`, from: this.#duplex.from }))
     try {
       const args = readArguments(name as Method, codec.args, body, caller.largeWrites)
-      if (args instanceof Promise) performLater(header, codec, args)
-      else perform(header, codec, args)
+      if (args instanceof Promise) void this.#performLater(header, codec, args)
+      else this.#perform(header, codec, args)
     } catch (error) {
-      refuse(header, error)
+      this.#refuse(header, error)
     }
   }
 
-  function refuse({ Seq: seq, ServiceMethod: method }: CallHeader, error: unknown): void {
-    if (error instanceof ArgumentsTooLarge) reportLimit(ARGUMENT_VALUES, { method, client: duplex.from })
-    if (error instanceof MsgpackError) failStream(seq, method, error.message)
-    else fail(seq, method, textOf(error))
+  #refuse(header: CallHeader, error: unknown): void {
+    if (error instanceof ArgumentsTooLarge)
+      this.#deps.reportLimit?.(ARGUMENT_VALUES, { method: header.ServiceMethod, client: this.#duplex.from })
+    if (error instanceof MsgpackError) this.#failStream(header, error.message)
+    else this.#fail(header, this.#textOf(error))
   }
 
-  function performLater(header: CallHeader, codec: MethodCodec<Method>, pending: Promise<Args<Method>>): void {
-    busy = true
-    void pending
-      .then((args) => {
-        busy = false
-        if (!closed) perform(header, codec, args)
-      })
-      .then(run, (error: unknown) => {
-        refuse(header, error)
-        serveNext()
-      })
+  async #performLater(header: CallHeader, codec: MethodCodec<Method>, pending: Promise<Args<Method>>): Promise<void> {
+    this.#busy = true
+    try {
+      const args = await pending
+      this.#busy = false
+      if (!this.#closed) this.#perform(header, codec, args)
+    } catch (error) {
+      this.#refuse(header, error)
+      return this.#serveNext()
+    }
+    this.#run()
   }
 
   /** Responds synchronously if possible, so that a fast read allocates no promise. */
-  function perform(header: CallHeader, codec: MethodCodec<Method>, args: Args<Method>): void {
+  #perform(header: CallHeader, codec: MethodCodec<Method>, args: Args<Method>): void {
     const method = header.ServiceMethod as Method
-    const activity = () => ({ name: `RPC ${method}`, token: (args as QueryOptions).Token ?? '', from: duplex.from })
+    const { from } = this.#duplex
+    const activity = () => ({ name: `RPC ${method}`, token: (args as QueryOptions).Token ?? '', from })
     startActivity(activity)
-    const peeked = caller.peek(method, args)
-    if (peeked !== undefined && respond(header, codec, peeked, activity)) return
-    busy = true
-    isRepeatable = isIdempotent(method)
+    const peeked = this.#deps.caller.peek(method, args)
+    if (peeked !== undefined && this.#respond(header, codec, peeked, activity)) return
+    this.#busy = true
+    this.#isRepeatable = isIdempotent(method)
     if (peeked !== undefined) return
-    caller.call(method, args, { signal: signal(), activity }).then(
-      (reply) => deliver(header, codec, reply, activity),
-      (error: unknown) => failCall(header, error),
+    this.#deps.caller.call(method, args, { signal: this.#signal(), activity }).then(
+      (reply) => this.#deliver(header, codec, reply, activity),
+      (error: unknown) => this.#failCall(header, error),
     )
   }
 
-  function signal(): Cancellation {
-    cancellation ??= new Cancellation()
-    return cancellation
+  readonly #signal = (): Cancellation => {
+    this.#cancellation ??= new Cancellation()
+    return this.#cancellation
   }
 
   /** Responds to the call in progress. */
-  function deliver(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): void {
+  #deliver(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): void {
     // One change can wake all queries of a connection. Their replies share the rows until they are encoded.
-    if (isRepeatable && !closed && duplex.unsent > UNSENT_BYTES_MAX)
-      return duplex.whenSent(() => deliver(header, codec, reply, activity))
+    if (this.#isRepeatable && !this.#closed && this.#duplex.unsent > UNSENT_BYTES_MAX)
+      return this.#duplex.whenSent(() => this.#deliver(header, codec, reply, activity))
     startActivity(activity)
     try {
-      if (!respond(header, codec, reply, activity)) return
+      if (!this.#respond(header, codec, reply, activity)) return
     } catch (error) {
-      return failCall(header, error)
+      return this.#failCall(header, error)
     }
-    serveNext()
+    this.#serveNext()
   }
 
-  function failCall({ Seq, ServiceMethod }: CallHeader, error: unknown): void {
-    fail(Seq, ServiceMethod, textOf(error))
-    serveNext()
+  #failCall(header: CallHeader, error: unknown): void {
+    this.#fail(header, this.#textOf(error))
+    this.#serveNext()
   }
 
-  function serveNext(): void {
-    busy = false
-    isRepeatable = false
-    cancellation = undefined
-    run()
+  #serveNext(): void {
+    this.#busy = false
+    this.#isRepeatable = false
+    this.#cancellation = undefined
+    this.#run()
   }
 
   /** As in net/rpc, a protocol-level error ends the stream. */
-  function failStream(seq: number, method: string, text: string): void {
-    fail(seq, method, text)
-    finish()
+  #failStream(header: CallHeader, text: string): void {
+    this.#fail(header, text)
+    this.#finish()
   }
 
   /** @returns false if the reply is large; it is then sent later, and `serveNext` follows */
-  function respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): boolean {
-    if (closed) return true
-    const parts = encoder.encode(encodeReply(header, codec, reply, validators), signal)
-    if (Array.isArray(parts)) send(parts)
-    else if (parts === undefined) encoder.whenFree(() => deliver(header, codec, reply, activity))
-    else void parts.then(send).then(serveNext, (error: unknown) => failCall(header, error))
+  #respond(header: CallHeader, codec: MethodCodec<Method>, reply: unknown, activity: Activity): boolean {
+    const { encoder, validators } = this.#deps
+    if (this.#closed) return true
+    const parts = encoder.encode(encodeReply(header, codec, reply, validators), this.#signal)
+    if (Array.isArray(parts)) this.#send(parts)
+    else if (parts === undefined) encoder.whenFree(() => this.#deliver(header, codec, reply, activity))
+    else {
+      const sent = parts.then((encoded) => this.#send(encoded))
+      sent.then(
+        () => this.#serveNext(),
+        (error: unknown) => this.#failCall(header, error),
+      )
+    }
     return Array.isArray(parts)
   }
 
-  function send(parts: Uint8Array[]): void {
-    if (!closed) for (const part of parts) duplex.write(part)
+  #send(parts: Uint8Array[]): void {
+    if (!this.#closed) for (const part of parts) this.#duplex.write(part)
   }
 
-  function fail(seq: number, method: string, text: string): void {
-    meters.failures.add(1)
-    if (!closed) duplex.write(encodeErrorResponse(seq, method, text))
+  #fail({ Seq, ServiceMethod }: CallHeader, text: string): void {
+    this.#deps.meters.failures.add(1)
+    if (!this.#closed) this.#duplex.write(encodeErrorResponse(Seq, ServiceMethod, text))
   }
 
-  function textOf(error: unknown): string {
+  #textOf(error: unknown): string {
     if (error instanceof ConsulError) return error.message
-    contain('rpc', error, { conn: `from=${duplex.from}` })
+    this.#deps.contain('rpc', error, { conn: `from=${this.#duplex.from}` })
     return messageOf(error)
-  }
-
-  return {
-    data(bytes) {
-      if (closed) return
-      uncredited += bytes.length
-      try {
-        const calls = reader.push(bytes)
-        for (const call of calls) waiting.push(call)
-        requests?.onReceived(bytes.length, calls)
-      } catch (error) {
-        if (!(error instanceof MsgpackError)) throw error
-        log.error('RPC error', { conn: `from=${duplex.from}`, error: error.message })
-        finish()
-        return
-      }
-      credit()
-      run()
-    },
-    end() {
-      cancellation?.abort()
-      finish()
-    },
-    close,
   }
 }
 
