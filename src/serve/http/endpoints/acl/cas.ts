@@ -41,3 +41,9 @@ export async function writeAcl<M extends AclCasMethod>(
     )
   }
 }
+
+/** The declaration of a write that takes `?cas`. */
+export const CONDITIONAL = {
+  parameters: ['dc', 'cas'],
+  statuses: { 409: { description: 'The ModifyIndex is not the one in cas. Nothing was written', response: 'text' } },
+} as const

@@ -4,15 +4,13 @@ import { DOCUMENT_BODY, OBJECT_BODY, SMALL_BODY } from '../../framework/body-lim
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
 import { BLOCKING_PARAMS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import * as acl from './acl.ts'
+import { CONDITIONAL } from './cas.ts'
+import { LEGACY_RULE_ENDPOINTS, LEGACY_TOKEN_ENDPOINTS } from './legacy-routes.ts'
 import * as logins from './login.ts'
+import { AUTH_METHOD_ENDPOINTS, LOGIN_ENDPOINTS } from './login-routes.ts'
 import * as templated from './templated.ts'
 
 const ACL_READ = requires('acl:read')
-/** A write that takes `?cas` (cas.ts). */
-const CONDITIONAL = {
-  parameters: ['dc', 'cas'],
-  statuses: { 409: { description: 'The ModifyIndex is not the one in cas. Nothing was written', response: 'text' } },
-} as const
 
 export const ACL_ENDPOINTS: readonly Endpoint[] = [
   {
@@ -28,134 +26,8 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/acl/create',
-    handler: acl.legacy,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Create a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        body: 'GivenLegacyAcl',
-        response: 'Id',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/update',
-    handler: acl.legacy,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Update a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        body: 'GivenLegacyAcl',
-        response: 'Id',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/destroy/{id}',
-    handler: acl.legacy,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Delete a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/info/{id}',
-    handler: acl.legacy,
-    methods: {
-      GET: {
-        summary: 'Read a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        parameters: BLOCKING_PARAMS,
-        response: 'LegacyAcl[]',
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
-  {
-    path: '/v1/acl/clone/{id}',
-    handler: acl.legacy,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Clone a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        response: 'Id',
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
-  {
-    path: '/v1/acl/list',
-    handler: acl.legacy,
-    methods: {
-      GET: {
-        summary: 'List legacy tokens (removed: returns 404)',
-        permission: NO_PERMISSION,
-        parameters: BLOCKING_PARAMS,
-        response: 'LegacyAcl[]',
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
-  {
-    path: '/v1/acl/login',
-    handler: logins.login,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: "Exchange an auth method's bearer token for an ACL token",
-        permission: viaRpc('ACL.Login'),
-        body: 'AclLogin',
-        response: 'AclToken',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/logout',
-    handler: logins.logout,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: "Delete the request's token, which a login created",
-        permission: viaRpc('ACL.Logout'),
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/oidc/auth-url',
-    handler: logins.beginOidc,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: "Start an OIDC login and get the provider's authorization URL",
-        permission: viaRpc('ACL.OIDCAuthURL'),
-        body: 'AclOidcBegin',
-        response: 'AclOidcAuthUrl',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/oidc/callback',
-    handler: logins.finishOidc,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: 'Exchange an OIDC authorization code for an ACL token',
-        permission: viaRpc('ACL.OIDCCallback'),
-        body: 'AclOidcFinish',
-        response: 'AclToken',
-      },
-    },
-  },
+  ...LEGACY_TOKEN_ENDPOINTS,
+  ...LOGIN_ENDPOINTS,
   {
     path: '/v1/acl/replication',
     handler: acl.replication,
@@ -340,138 +212,8 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/acl/binding-rules',
-    handler: acl.bindingRules,
-    methods: {
-      GET: {
-        summary: 'List binding rules',
-        permission: viaRpc('ACL.BindingRuleList'),
-        parameters: [...BLOCKING_PARAMS, 'authmethod'],
-        response: 'AclBindingRule[]',
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
-  {
-    path: '/v1/acl/binding-rule',
-    handler: acl.createBindingRule,
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      PUT: {
-        summary: 'Create a binding rule',
-        permission: viaRpc('ACL.BindingRuleSet'),
-        ...CONDITIONAL,
-        body: 'GivenAclBindingRule',
-        response: 'AclBindingRule',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/binding-rule/{id}',
-    handler: acl.bindingRuleById,
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      GET: {
-        summary: 'Read a binding rule',
-        permission: viaRpc('ACL.BindingRuleRead'),
-        parameters: READ_PARAMS,
-        response: 'AclBindingRule',
-        headers: QUERY_HEADERS,
-      },
-      PUT: {
-        summary: 'Update a binding rule',
-        permission: viaRpc('ACL.BindingRuleSet'),
-        ...CONDITIONAL,
-        body: 'GivenAclBindingRule',
-        response: 'AclBindingRule',
-      },
-      DELETE: {
-        summary: 'Delete a binding rule',
-        permission: viaRpc('ACL.BindingRuleDelete'),
-        ...CONDITIONAL,
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/auth-methods',
-    handler: acl.authMethods,
-    methods: {
-      GET: {
-        summary: 'List auth methods',
-        permission: viaRpc('ACL.AuthMethodList'),
-        parameters: BLOCKING_PARAMS,
-        response: 'AclAuthMethodListed[]',
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
-  {
-    path: '/v1/acl/auth-method',
-    handler: acl.createAuthMethod,
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      PUT: {
-        summary: 'Create an auth method',
-        permission: viaRpc('ACL.AuthMethodSet'),
-        ...CONDITIONAL,
-        body: 'GivenAclAuthMethod',
-        response: 'AclAuthMethod',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/auth-method/{name}',
-    handler: acl.authMethodByName,
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      GET: {
-        summary: 'Read an auth method',
-        permission: viaRpc('ACL.AuthMethodRead'),
-        parameters: READ_PARAMS,
-        response: 'AclAuthMethod',
-        headers: QUERY_HEADERS,
-      },
-      PUT: {
-        summary: 'Update an auth method',
-        permission: viaRpc('ACL.AuthMethodSet'),
-        ...CONDITIONAL,
-        body: 'GivenAclAuthMethod',
-        response: 'AclAuthMethod',
-      },
-      DELETE: {
-        summary: 'Delete an auth method',
-        permission: viaRpc('ACL.AuthMethodDelete'),
-        ...CONDITIONAL,
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/rules/translate',
-    handler: acl.legacy,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: 'Translate legacy rules (removed: returns 404)',
-        permission: NO_PERMISSION,
-        body: 'text',
-        response: 'text',
-      },
-    },
-  },
-  {
-    path: '/v1/acl/rules/translate/{accessor}',
-    handler: acl.legacy,
-    methods: {
-      GET: {
-        summary: 'Translate the rules of a legacy token (removed: returns 404)',
-        permission: NO_PERMISSION,
-        response: 'text',
-      },
-    },
-  },
+  ...AUTH_METHOD_ENDPOINTS,
+  ...LEGACY_RULE_ENDPOINTS,
   {
     path: '/v1/acl/tokens',
     handler: acl.tokens,
