@@ -8,7 +8,7 @@ import type { RaftHandle } from '../agent/raft/inbound.ts'
 import type { Restore, SnapshotSink, SnapshotSource } from '../agent/raft/install.ts'
 import type { Transport } from '../agent/raft/transport.ts'
 import type { Millis } from '../base/units.ts'
-import type { RaftReply, RaftRequest } from '../core/raft/messages.ts'
+import type { RaftInput, RaftReply, RaftRequest } from '../core/raft/messages.ts'
 import type { Network } from './network.ts'
 import type { World } from './world.ts'
 
@@ -43,71 +43,43 @@ interface InboundRequest {
   begin: ((restore: Restore) => void) | undefined
 }
 
-export function makeSimTransport({
-  name,
-  world,
-  network,
-  live,
-  peer,
-  source,
-  sink,
-  breaksOff,
-}: SimTransportDeps): SimTransport {
+export function makeSimTransport(deps: SimTransportDeps): SimTransport {
+  const { name, world, network, live, peer, source, sink, breaksOff } = deps
   let core: RaftHandle | undefined
   const outbound = new Set<number>()
   const inbound = new Map<number, InboundRequest>()
   let requests = 0
 
-  function lost(id: number): void {
-    if (outbound.delete(id)) core?.step({ kind: 'lost', id })
+  const after = (ms: Millis, run: () => void) => void world.after(ms, live(run))
+
+  /** Only the first outcome of a request reaches the core. */
+  function settle(outcome: RaftInput & { kind: 'reply' | 'lost' }): void {
+    if (outbound.delete(outcome.id)) core?.step(outcome)
   }
 
   function sendRequest(id: number, to: string, body: RaftRequest, chunks?: Uint8Array[]): void {
+    const respond: typeof settle = (outcome) =>
+      network.send(
+        to,
+        name,
+        live(() => settle(outcome)),
+      )
     const arrive = () => {
       const remote = peer(to)
-      if (remote === undefined) return
-      if (body.type === 'pre-vote' && !remote.knows) {
-        remote.live(() =>
-          network.send(
-            to,
-            name,
-            live(() => {
-              if (outbound.delete(id)) core?.step({ kind: 'lost', id, unknownType: true })
-            }),
-          ),
-        )()
-        return
-      }
-      remote.live(() =>
-        remote.receive(body, chunks, (reply) =>
-          network.send(
-            to,
-            name,
-            live(() => {
-              if (outbound.delete(id)) core?.step({ kind: 'reply', id, body: reply })
-            }),
-          ),
-        ),
-      )()
+      remote?.live(() => {
+        if (body.type === 'pre-vote' && !remote.knows) respond({ kind: 'lost', id, unknownType: true })
+        else remote.receive(body, chunks, (reply) => respond({ kind: 'reply', id, body: reply }))
+      })()
     }
     network.send(name, to, arrive)
     // Also deliver a late duplicate, which only its term distinguishes from a new request.
     if (body.type === 'timeout-now') network.sendLate(LATE_DUPLICATE_MS_MAX, arrive)
-    world.after(
-      RESPONSE_TIMEOUT_MS,
-      live(() => lost(id)),
-    )
+    after(RESPONSE_TIMEOUT_MS, () => settle({ kind: 'lost', id }))
   }
 
   async function install(id: number, to: string, body: Extract<RaftRequest, { type: 'install' }>): Promise<void> {
     const snapshot = await source.open(body.lastIndex)
-    if (snapshot === null) {
-      world.after(
-        1,
-        live(() => lost(id)),
-      )
-      return
-    }
+    if (snapshot === null) return after(1, () => settle({ kind: 'lost', id }))
     const chunks: Uint8Array[] = []
     for await (const chunk of snapshot.chunks()) chunks.push(chunk.slice())
     snapshot.release()
@@ -159,13 +131,7 @@ export function makeSimTransport({
           fail(error)
           return
         }
-        if (!isComplete) {
-          world.after(
-            5,
-            live(() => fail(new Error('the connection was lost'))),
-          )
-          return
-        }
+        if (!isComplete) return after(5, () => fail(new Error('the connection was lost')))
         target.finish().then((commit) => live(() => core?.installed(id, restore.meta, commit))(), fail)
       }
       core?.stepNow({ kind: 'request', id, body })

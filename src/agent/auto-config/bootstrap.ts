@@ -8,6 +8,7 @@ import { readFileSync } from 'node:fs'
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { textOfFile } from '../../base/file-text.ts'
 import { joinHostPort } from '../../base/host-port.ts'
+import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { meshIdText } from '../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../host/host.ts'
@@ -17,7 +18,7 @@ import type { AutoConfigResponse } from '../../model/cluster/auto-config.ts'
 import type { IndexedCaRoots, IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
-import { withoutPort } from '../config/auto-config.ts'
+import { type AutoConfigClient, withoutPort } from '../config/auto-config.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../discover/discover.ts'
 import { resolveJoin } from '../gossip/addresses.ts'
@@ -26,8 +27,7 @@ import type { ExpiryMonitor } from '../tls/expiry.ts'
 import type { AgentTls, AutoTlsMaterial } from '../tls/tls.ts'
 import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
 
-/** Initial retry backoff, doubled after each failure. Jitter spreads out the agents of a cluster that was down. */
-/** 1 s to 60 s, as in Consul, and up to a quarter more. */
+/** 1 s to 60 s, as in Consul, and up to a quarter more, which spreads out the agents of a cluster that was down. */
 const BACKOFF: BackoffPolicy = { firstMs: 1_250, maxMs: 75_000, jitter: 0.2 }
 
 export interface BootstrapDeps {
@@ -69,70 +69,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   /** Set only with `auto_config`. */
   let response: AutoConfigResponse | undefined
 
-  /** Lookups start only if none of the known servers responds. */
-  async function* addresses(known: readonly string[], signal: AbortSignal): AsyncGenerator<Address> {
-    yield* resolve(known)
-    for await (const batch of discover(client.servers, { host, cluster: client.by, signal })) {
-      yield* resolve(client.by === 'auto_encrypt' ? batch.map(withoutPort) : batch)
-    }
-  }
-
-  async function* resolve(servers: readonly string[]): AsyncGenerator<Address> {
-    for (const server of servers) {
-      const { at, problem } = await resolveJoin(host, server, config.ports.server)
-      if (problem !== undefined) log.warn('IP resolution failed', { host: server, error: problem })
-      yield* at
-    }
-  }
-
-  async function tryServers<M extends BootstrapMethod>(
-    method: M,
-    args: Args<M>,
-    known: readonly string[],
-    signal: AbortSignal,
-  ): Promise<Reply<M> | undefined> {
-    for await (const address of addresses(known, signal)) {
-      if (signal.aborted) return undefined
-      const addr = joinHostPort(address.host, address.port)
-      log.debug(`making ${method} RPC`, { addr })
-      try {
-        return await bootstrapCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
-      } catch (error) {
-        if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
-      }
-    }
-    return undefined
-  }
-
-  /** @param args called for each attempt */
-  async function callWithRetry<M extends BootstrapMethod>(
-    method: M,
-    args: () => Promise<Args<M>>,
-    known: readonly string[],
-    signal: AbortSignal,
-  ): Promise<Reply<M>> {
-    for (let failures = 1; ; failures++) {
-      try {
-        const reply = await tryServers(method, await args(), known, signal)
-        if (reply !== undefined) return reply
-        const what = client.by === 'auto_config' ? 'No server' : 'No servers'
-        if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
-      } catch (error) {
-        log.error(messageOf(error))
-      }
-      if (!signal.aborted) await sleep(host, backoffMs(BACKOFF, failures, host.random.float()), signal)
-      if (!signal.aborted) continue
-      log.info('interrupted while requesting the initial configuration from the servers')
-      throw new Error(`interrupted during ${client.by}`)
-    }
-  }
-
-  async function makeCsr() {
-    // The trust domain is not known yet; the servers fill it in.
-    const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
-    const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
-    return signer.run('request', { names: [...client.names, id], authority: false, keyType: 'ec', keyBits: 256 })
-  }
+  const search = (known: readonly string[], signal: AbortSignal) => ({ host, tls, config, client, log, known, signal })
 
   async function adopt(certified: AgentCertificate | undefined, extra: Partial<AutoTlsMaterial> = {}): Promise<void> {
     await tls.updateAutoTls({ ...(certified && credentialsOf(certified)), ...extra })
@@ -140,10 +77,10 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   }
 
   async function autoEncrypt(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate> {
-    const { request: CSR, privateKey } = await makeCsr()
+    const { request: CSR, privateKey } = await makeCsr(signer, config, client)
     const { datacenter: Datacenter } = config
     const args = async () => ({ Datacenter, CSR, Token: tokens.forAgent() })
-    const signed = await callWithRetry('AutoEncrypt.Sign', args, known, signal)
+    const signed = await callWithRetry(search(known, signal), 'AutoEncrypt.Sign', args)
     const certified = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
     await adopt(certified, {
       caPems: signed.ManualCARoots ?? [],
@@ -152,25 +89,12 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     return certified
   }
 
-  function introToken(): string {
-    if (client.introToken !== '') return client.introToken
-    let text: string
-    try {
-      text = textOfFile(readFileSync(client.introTokenFile))
-    } catch (error) {
-      throw new Error(`Failed to read intro token from file: ${messageOf(error)}`, { cause: error })
-    }
-    if (text.trim() === '') throw new Error('intro_token_file did not contain any token')
-    log.secrets.hide(text.trim())
-    return text.trim()
-  }
-
   async function autoConfig(known: readonly string[], signal: AbortSignal): Promise<AutoConfigResponse> {
-    const { request: CSR, privateKey } = await makeCsr()
+    const { request: CSR, privateKey } = await makeCsr(signer, config, client)
     const { datacenter: Datacenter, nodeName: Node } = config
     const extra = { Segment: '', Partition: '', ConsulToken: '' }
-    const args = async () => ({ Datacenter, Node, ...extra, JWT: introToken(), CSR })
-    const reply = await callWithRetry('AutoConfig.InitialConfiguration', args, known, signal)
+    const args = async () => ({ Datacenter, Node, ...extra, JWT: introToken(client, log), CSR })
+    const reply = await callWithRetry(search(known, signal), 'AutoConfig.InitialConfiguration', args)
     const { Certificate } = reply
     return { ...reply, Certificate: Certificate && { ...Certificate, PrivateKeyPEM: privateKey } }
   }
@@ -219,6 +143,93 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
       await persistAutoConfig(disk, response)
     },
   }
+}
+
+/** One search for a server that responds. */
+interface Search extends Pick<BootstrapDeps, 'host' | 'tls' | 'config'> {
+  client: AutoConfigClient
+  log: Log
+  known: readonly string[]
+  signal: AbortSignal
+}
+
+/** @param args called for each attempt */
+async function callWithRetry<M extends BootstrapMethod>(
+  search: Search,
+  method: M,
+  args: () => Promise<Args<M>>,
+): Promise<Reply<M>> {
+  const { host, client, log, signal } = search
+  for (let failures = 1; ; failures++) {
+    try {
+      const reply = await tryServers(search, method, await args())
+      if (reply !== undefined) return reply
+      const what = client.by === 'auto_config' ? 'No server' : 'No servers'
+      if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
+    } catch (error) {
+      log.error(messageOf(error))
+    }
+    if (!signal.aborted) await sleep(host, backoffMs(BACKOFF, failures, host.random.float()), signal)
+    if (!signal.aborted) continue
+    log.info('interrupted while requesting the initial configuration from the servers')
+    throw new Error(`interrupted during ${client.by}`)
+  }
+}
+
+async function tryServers<M extends BootstrapMethod>(
+  search: Search,
+  method: M,
+  args: Args<M>,
+): Promise<Reply<M> | undefined> {
+  const { host, tls, config, log, signal } = search
+  for await (const address of addresses(search)) {
+    if (signal.aborted) return undefined
+    const addr = joinHostPort(address.host, address.port)
+    log.debug(`making ${method} RPC`, { addr })
+    try {
+      return await bootstrapCall({ host, tls, datacenter: config.datacenter }, address, method, args, signal)
+    } catch (error) {
+      if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
+    }
+  }
+  return undefined
+}
+
+/** Lookups start only if none of the known servers responds. */
+async function* addresses(search: Search): AsyncGenerator<Address> {
+  const { host, client, known, signal } = search
+  yield* resolve(search, known)
+  for await (const batch of discover(client.servers, { host, cluster: client.by, signal })) {
+    yield* resolve(search, client.by === 'auto_encrypt' ? batch.map(withoutPort) : batch)
+  }
+}
+
+async function* resolve({ host, config, log }: Search, servers: readonly string[]): AsyncGenerator<Address> {
+  for (const server of servers) {
+    const { at, problem } = await resolveJoin(host, server, config.ports.server)
+    if (problem !== undefined) log.warn('IP resolution failed', { host: server, error: problem })
+    yield* at
+  }
+}
+
+function makeCsr(signer: CertSigner, config: RuntimeConfig, client: AutoConfigClient) {
+  // The trust domain is not known yet; the servers fill it in.
+  const at = { host: 'unknown', partition: 'default', datacenter: config.datacenter }
+  const id = { type: 'url', value: meshIdText({ kind: 'agent', ...at, agent: config.nodeName }) } as const
+  return signer.run('request', { names: [...client.names, id], authority: false, keyType: 'ec', keyBits: 256 })
+}
+
+function introToken(client: AutoConfigClient, log: Log): string {
+  if (client.introToken !== '') return client.introToken
+  let text: string
+  try {
+    text = textOfFile(readFileSync(client.introTokenFile))
+  } catch (error) {
+    throw new Error(`Failed to read intro token from file: ${messageOf(error)}`, { cause: error })
+  }
+  if (text.trim() === '') throw new Error('intro_token_file did not contain any token')
+  log.secrets.hide(text.trim())
+  return text.trim()
 }
 
 function credentialsOf({ issued, roots }: AgentCertificate): Pick<AutoTlsMaterial, 'roots' | 'cert' | 'key'> {

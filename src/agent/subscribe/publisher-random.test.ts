@@ -14,7 +14,7 @@ import { SERVICE_HEALTH } from '../../model/catalog/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { makePublisher } from './publisher.ts'
+import { Publisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 import { View } from './view.ts'
@@ -32,7 +32,7 @@ function setup(random: Random) {
   const host = { now: () => now++, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
   const begin = makeSlices(host)
   const cluster = makeCluster()
-  const publisher = makePublisher(host, cluster.store, begin)
+  const publisher = new Publisher(host, cluster.store, begin)
 
   function makeClient(service: string) {
     const unframe = makeUnframe(1 << 20)

@@ -7,7 +7,7 @@ import { SERVICE_HEALTH, type SubscribeEvent } from '../../model/catalog/subscri
 import { GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
-import { makePublisher } from './publisher.ts'
+import { Publisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 
@@ -19,7 +19,7 @@ const begin = makeSlices(host)
 
 function setup() {
   const cluster = makeCluster()
-  const publisher = makePublisher(host, cluster.store, begin)
+  const publisher = new Publisher(host, cluster.store, begin)
   const register = (Node: string, Service = 'web', Port = 1, Tags: string[] = []) =>
     cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service, Port, Tags }) }))
   return {

@@ -32,7 +32,24 @@ export interface Access {
   since: Index
 }
 
-export interface Publisher {
+export class Publisher {
+  readonly #host: Pick<Host, 'now' | 'wake'>
+  readonly #store: Store
+  readonly #begin: Schedule
+  readonly #subjects = new Map<string, Map<object, SubscriberGroup>>()
+  /** Tasks that must finish before later commits are published. The first one is running. */
+  readonly #tasks: (() => Iterable<void>)[] = []
+  /** Incremented by `endAll`, which invalidates running tasks. */
+  #epoch = 0
+  #offCommit: Cancel | undefined
+  #cancelEviction: Cancel | undefined
+
+  constructor(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Schedule) {
+    this.#host = host
+    this.#store = store
+    this.#begin = begin
+  }
+
   /**
    * @param authorizer subscribers with the same permissions share a group
    * @param since the index of the token's last ACL change; the snapshot has at least this index, so that blocking
@@ -45,85 +62,103 @@ export interface Publisher {
     { authorizer, since }: Access,
     subscriber: Subscriber,
     resubscribed: boolean,
-  ): Cancel
+  ): Cancel {
+    const key = healthSubject(subject)
+    let group: SubscriberGroup | undefined
+    let unsubscribed = false
+    if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
+    const joinGroup = () => {
+      group = this.#groupOf(
+        key,
+        subject.peer ? importedAuthorizer(authorizer) : authorizer,
+        permissionsKeyOf(authorizer),
+      )
+      this.#scheduleEviction()
+      this.#beginFor(
+        group,
+        group.join(subscriber, () => this.#view(subject), since),
+      )
+    }
+    const join = guarded(joinGroup, (error) => subscriber.end(statusOf(error)))
+    if (this.#tasks.length === 0) join()
+    else
+      this.#serialize(() => {
+        if (!unsubscribed) join()
+        return []
+      })
+    return () => {
+      unsubscribed = true
+      group?.leave(subscriber)
+      if (group?.empty) this.#drop(key, permissionsKeyOf(authorizer))
+    }
+  }
+
   /** Ends all subscriptions with this error. */
-  endAll(reason: GrpcError): void
-}
-
-export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Schedule): Publisher {
-  const subjects = new Map<string, Map<object, SubscriberGroup>>()
-  /** Tasks that must finish before later commits are published. The first one is running. */
-  const tasks: (() => Iterable<void>)[] = []
-  /** Incremented by `endAll`, which invalidates running tasks. */
-  let epoch = 0
-  let offCommit: Cancel | undefined
-  let cancelEviction: Cancel | undefined
-
-  function endAll(reason: GrpcError): void {
-    epoch += 1
-    for (const groups of subjects.values()) for (const group of groups.values()) group.end(reason)
+  endAll(reason: GrpcError): void {
+    this.#epoch += 1
+    for (const groups of this.#subjects.values()) for (const group of groups.values()) group.end(reason)
   }
 
   /** For work that all subjects share: any subscriber may have missed a change. */
-  function failAll(error: unknown): void {
-    endAll(statusOf(error))
+  #failAll(error: unknown): void {
+    this.endAll(statusOf(error))
   }
 
-  function failTasks(error: unknown): void {
-    tasks.shift()
-    failAll(error)
-    if (tasks.length > 0) begin(runTasks(), failTasks)
+  #failTasks(error: unknown): void {
+    this.#tasks.shift()
+    this.#failAll(error)
+    if (this.#tasks.length > 0) this.#begin(this.#runTasks(), (error) => this.#failTasks(error))
   }
 
-  function beginFor(group: SubscriberGroup, task: Steps): void {
-    begin(task, (error) => group.end(statusOf(error)))
+  #beginFor(group: SubscriberGroup, task: Steps): void {
+    this.#begin(task, (error) => group.end(statusOf(error)))
   }
 
-  function onCommit({ index, changes }: Commit): void {
+  #onCommit({ index, changes }: Commit): void {
     const crowded: DeferredNode[] = []
-    const updates = store.read((txn) => healthUpdates(txn, changes, subjects, crowded))
-    if (crowded.length === 0 && tasks.length === 0) enqueue(index, updates)
-    else serialize(() => scanNodes(index, updates, crowded))
+    const updates = this.#store.read((txn) => healthUpdates(txn, changes, this.#subjects, crowded))
+    if (crowded.length === 0 && this.#tasks.length === 0) this.#enqueue(index, updates)
+    else this.#serialize(() => this.#scanNodes(index, updates, crowded))
   }
 
-  function enqueue(index: Index, updates: HealthUpdates): void {
+  #enqueue(index: Index, updates: HealthUpdates): void {
     for (const [key, changed] of updates) {
       // The subscribers may have left meanwhile.
-      for (const group of subjects.get(key)?.values() ?? []) {
-        if (group.enqueue(index, changed)) beginFor(group, group.publish())
+      for (const group of this.#subjects.get(key)?.values() ?? []) {
+        if (group.enqueue(index, changed)) this.#beginFor(group, group.publish())
       }
     }
   }
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
-  function serialize(work: () => Iterable<void>): void {
-    if (tasks.push(work) === 1) begin(runTasks(), failTasks)
+  #serialize(work: () => Iterable<void>): void {
+    if (this.#tasks.push(work) === 1) this.#begin(this.#runTasks(), (error) => this.#failTasks(error))
   }
 
-  function* runTasks(): Generator<void> {
-    for (let work = tasks[0]; work !== undefined; work = tasks[0]) {
+  *#runTasks(): Generator<void> {
+    for (let work = this.#tasks[0]; work !== undefined; work = this.#tasks[0]) {
       yield* work()
-      tasks.shift()
+      this.#tasks.shift()
     }
   }
 
-  function* scanNodes(index: Index, updates: HealthUpdates, nodes: readonly DeferredNode[]): Generator<void> {
-    const startEpoch = epoch
-    const { rows } = store.snapshot()
+  *#scanNodes(index: Index, updates: HealthUpdates, nodes: readonly DeferredNode[]): Generator<void> {
+    const startEpoch = this.#epoch
+    const { rows } = this.#store.snapshot()
     try {
       for (const node of nodes) {
-        for (const [subject, changed] of yield* nodeUpdates(rows, node, subjects)) {
+        for (const [subject, changed] of yield* nodeUpdates(rows, node, this.#subjects)) {
           updates.set(subject, new Map([...(updates.get(subject) ?? []), ...changed]))
         }
       }
     } finally {
       rows.release()
     }
-    if (epoch === startEpoch) enqueue(index, updates)
+    if (this.#epoch === startEpoch) this.#enqueue(index, updates)
   }
 
-  function view(subject: HealthSubject): View {
-    const { rows } = store.snapshot()
+  #view(subject: HealthSubject): View {
+    const { rows } = this.#store.snapshot()
     try {
       const { index, instances } = healthSnapshot(rows, subject)
       // Index 0 is reserved for subscribers without a view.
@@ -134,68 +169,42 @@ export function makePublisher(host: Pick<Host, 'now' | 'wake'>, store: Store, be
     }
   }
 
-  function scheduleEviction(): void {
-    cancelEviction ??= host.wake(host.now() + SNAPSHOT_CACHE_MS, () => {
-      cancelEviction = undefined
-      for (const groups of subjects.values()) for (const group of groups.values()) group.dropSnapshot()
+  #scheduleEviction(): void {
+    this.#cancelEviction ??= this.#host.wake(this.#host.now() + SNAPSHOT_CACHE_MS, () => {
+      this.#cancelEviction = undefined
+      for (const groups of this.#subjects.values()) for (const group of groups.values()) group.dropSnapshot()
     })
   }
 
-  function groupOf(key: string, authorizer: Authorizer, permissionsKey: object): SubscriberGroup {
-    let groups = subjects.get(key)
+  #groupOf(key: string, authorizer: Authorizer, permissionsKey: object): SubscriberGroup {
+    let groups = this.#subjects.get(key)
     if (groups === undefined) {
       groups = new Map()
-      subjects.set(key, groups)
-      offCommit ??= store.onCommit(guarded(onCommit, failAll))
+      this.#subjects.set(key, groups)
+      this.#offCommit ??= this.#store.onCommit(
+        guarded(
+          (arg0) => this.#onCommit(arg0),
+          (error) => this.#failAll(error),
+        ),
+      )
     }
     let group = groups.get(permissionsKey)
     if (group === undefined) {
-      group = new SubscriberGroup(authorizer, store.applied)
+      group = new SubscriberGroup(authorizer, this.#store.applied)
       groups.set(permissionsKey, group)
     }
     return group
   }
 
-  function drop(key: string, permissionsKey: object): void {
-    const groups = subjects.get(key)!
+  #drop(key: string, permissionsKey: object): void {
+    const groups = this.#subjects.get(key)!
     groups.delete(permissionsKey)
-    if (groups.size === 0) subjects.delete(key)
-    if (subjects.size > 0) return
-    offCommit?.()
-    offCommit = undefined
-    cancelEviction?.()
-    cancelEviction = undefined
-  }
-
-  return {
-    subscribe(subject, { authorizer, since }, subscriber, resubscribed) {
-      const key = healthSubject(subject)
-      let group: SubscriberGroup | undefined
-      let unsubscribed = false
-      if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-      const joinGroup = () => {
-        group = groupOf(key, subject.peer ? importedAuthorizer(authorizer) : authorizer, permissionsKeyOf(authorizer))
-        scheduleEviction()
-        beginFor(
-          group,
-          group.join(subscriber, () => view(subject), since),
-        )
-      }
-      const join = guarded(joinGroup, (error) => subscriber.end(statusOf(error)))
-      if (tasks.length === 0) join()
-      else
-        serialize(() => {
-          if (!unsubscribed) join()
-          return []
-        })
-      return () => {
-        unsubscribed = true
-        group?.leave(subscriber)
-        if (group?.empty) drop(key, permissionsKeyOf(authorizer))
-      }
-    },
-
-    endAll,
+    if (groups.size === 0) this.#subjects.delete(key)
+    if (this.#subjects.size > 0) return
+    this.#offCommit?.()
+    this.#offCommit = undefined
+    this.#cancelEviction?.()
+    this.#cancelEviction = undefined
   }
 }
 

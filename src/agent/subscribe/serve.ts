@@ -34,7 +34,7 @@ import type { Replica } from '../raft/replica.ts'
 import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
 import { makeForwarding } from './forward.ts'
-import { type Access, makePublisher } from './publisher.ts'
+import { type Access, Publisher } from './publisher.ts'
 import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 import type { TopicPublisher } from './topic-publisher.ts'
@@ -93,9 +93,9 @@ export interface Subscriptions {
 }
 
 export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
-  const { host, config, store, replica, pool, log } = deps
+  const { host, config, store, replica, log } = deps
   const begin = makeSlices(host)
-  const publisher = makePublisher(host, store, begin)
+  const publisher = new Publisher(host, store, begin)
   let topics: TopicPublisher | undefined
   const forwarding = makeForwarding(host, deps.router)
   const meters = grpcMeters(host.metrics, 'internal')
@@ -127,37 +127,6 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     return (...rest) => subscribe(subject, ...rest)
   }
 
-  async function until(condition: () => boolean): Promise<boolean> {
-    const end = host.now() + config.rpcHoldTimeout
-    while (!condition()) {
-      if (stopped || host.now() >= end) return false
-      await sleep(host, POLL_MS)
-    }
-    return !stopped
-  }
-
-  /**
-   * Subscriptions require this, like any stale read: the age of the state is unknown until this server has heard from a
-   * leader.
-   */
-  const hadLeaderContact = () => replica.role().leader !== null || replica.status().lastContact !== null
-
-  /** The leader's last log index. A subscriber's index beyond it is from before a restore or from another cluster. */
-  async function endOfLog(): Promise<Index> {
-    const { leading, leader } = replica.role()
-    if (leading || leader === null) return replica.status().lastIndex
-    return (await pool.call(leader.address, 'Status.RaftStats', {})).LastIndex
-  }
-
-  /** @throws GrpcError if this server cannot serve the subscription now */
-  async function catchUp(clientIndex: Index): Promise<void> {
-    if (replica.stalled() !== undefined) throw BEHIND
-    if (!(await until(hadLeaderContact))) throw stopped ? STOPPING : NO_LEADER
-    let needed = replica.status().commitIndex
-    if (clientIndex > needed) needed = Math.min(clientIndex, await endOfLog().catch(() => clientIndex))
-    if (!(await until(() => store.applied >= needed))) throw stopped ? STOPPING : BEHIND
-  }
-
   /**
    * Records the index of an ACL change. The token's subscribers will resubscribe and need a later index than the one
    * they have.
@@ -187,7 +156,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       return forwarding.forward(call, datacenter, outgoing)
     }
     const subscribeTo = await sourceOf(request)
-    await catchUp(clientIndex)
+    await catchUp(deps, clientIndex, () => stopped)
     log.trace('new subscription', {
       topic: request.Topic,
       key: request.NamedSubject?.Key || request.Key,
@@ -225,6 +194,33 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       return server.stop()
     },
   }
+}
+
+/** @throws GrpcError if this server cannot serve the subscription now */
+async function catchUp(deps: SubscribeDeps, clientIndex: Index, isStopped: () => boolean): Promise<void> {
+  const { host, config, store, replica } = deps
+  async function waitFor(condition: () => boolean, onTimeout: GrpcError): Promise<void> {
+    const end = host.now() + config.rpcHoldTimeout
+    while (!isStopped()) {
+      if (condition()) return
+      if (host.now() >= end) throw onTimeout
+      await sleep(host, POLL_MS)
+    }
+    throw STOPPING
+  }
+  if (replica.stalled() !== undefined) throw BEHIND
+  // As for any stale read, the age of the state is unknown until this server has heard from a leader.
+  await waitFor(() => replica.role().leader !== null || replica.status().lastContact !== null, NO_LEADER)
+  let needed = replica.status().commitIndex
+  if (clientIndex > needed) needed = Math.min(clientIndex, await endOfLog(deps).catch(() => clientIndex))
+  await waitFor(() => store.applied >= needed, BEHIND)
+}
+
+/** The leader's last log index. A subscriber's index beyond it is from before a restore or from another cluster. */
+async function endOfLog({ replica, pool }: SubscribeDeps): Promise<Index> {
+  const { leading, leader } = replica.role()
+  if (leading || leader === null) return replica.status().lastIndex
+  return (await pool.call(leader.address, 'Status.RaftStats', {})).LastIndex
 }
 
 /** @throws GrpcError */

@@ -6,6 +6,7 @@ import { constants } from 'node:fs'
 import { type FileHandle, open, readdir, rm, stat } from 'node:fs/promises'
 import { basename, dirname, extname, join } from 'node:path'
 import { messageOf } from '../../base/message-of.ts'
+import type { WallMs } from '../../base/units.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { makeFolders } from './folders.ts'
 
@@ -25,26 +26,77 @@ interface OpenFile {
 }
 
 /** @throws Error when the file cannot be opened */
-export async function openEventFile(options: EventFileOptions): Promise<EventFile> {
-  const { path, mode, rotateBytes, rotateMs, maxFiles, clock, failed, recovered } = options
-  const extension = extname(path)
-  const stem = basename(path, extension)
-  const folder = dirname(path)
-  const rotates = rotateBytes > 0 || rotateMs > 0
-  let waiting: string[] = []
-  let waitingBytes = 0
-  let writing: Promise<void> | undefined
-  let lost = 0
-  /** The file ends with a partial line. */
-  let torn = false
-  let checkedAt = clock()
-  let lastName = 0n
-  let current: OpenFile | undefined = await openNext()
+export function openEventFile(options: EventFileOptions): Promise<EventFile> {
+  return new RotatingFile(options).open()
+}
 
-  async function openNext(): Promise<OpenFile> {
-    await makeFolders(folder, FOLDER_MODE)
+class RotatingFile implements EventFile {
+  readonly #options: EventFileOptions
+  readonly #extension: string
+  readonly #stem: string
+  readonly #folder: string
+  readonly #rotates: boolean
+  #waiting: string[] = []
+  #waitingBytes = 0
+  #writing: Promise<void> | undefined
+  #lost = 0
+  /** The file ends with a partial line. */
+  #torn = false
+  #checkedAt: WallMs
+  #lastName = 0n
+  #current: OpenFile | undefined
+
+  constructor(options: EventFileOptions) {
+    const { path, rotateMs, rotateBytes, clock } = options
+    this.#options = options
+    this.#extension = extname(path)
+    this.#stem = basename(path, this.#extension)
+    this.#folder = dirname(path)
+    this.#rotates = rotateBytes > 0 || rotateMs > 0
+    this.#checkedAt = clock()
+  }
+
+  async open(): Promise<this> {
+    this.#current = await this.#openNext()
+    return this
+  }
+
+  async flush(): Promise<void> {
+    await this.#writing
+    this.#start()
+    await this.#writing
+  }
+
+  write(line: string): void {
+    if (this.#waitingBytes > BUFFERED_BYTES_MAX) {
+      if (this.#lost === 0) this.#options.failed('the write buffer is full because the disk is too slow')
+      this.#lost += 1
+      return
+    }
+    this.#waiting.push(line)
+    this.#waitingBytes += line.length
+    // Batch the lines written during this tick.
+    if (this.#waiting.length === 1 && this.#writing === undefined) setImmediate(() => this.#start())
+  }
+
+  async reopen(): Promise<void> {
+    await this.flush()
+    const last = this.#current
+    this.#current = undefined
+    await last?.file.close()
+  }
+
+  async close(): Promise<void> {
+    await this.flush()
+    await this.#current?.file.close()
+    this.#current = undefined
+  }
+
+  async #openNext(): Promise<OpenFile> {
+    const { clock, path, mode } = this.#options
+    await makeFolders(this.#folder, FOLDER_MODE)
     const now = clock()
-    const name = rotates ? join(folder, `${stem}-${nameOf(now)}${extension}`) : path
+    const name = this.#rotates ? join(this.#folder, `${this.#stem}-${this.#nameOf(now)}${this.#extension}`) : path
     const file = await open(name, constants.O_APPEND | constants.O_CREAT | constants.O_WRONLY, mode)
     const found = await file.stat()
     // Apply the mode regardless of the umask.
@@ -53,109 +105,81 @@ export async function openEventFile(options: EventFileOptions): Promise<EventFil
   }
 
   /** Returns a strictly increasing timestamp in nanoseconds. */
-  function nameOf(now: number): bigint {
+  #nameOf(now: number): bigint {
     const nanos = BigInt(Math.round(now * 1000)) * 1000n
-    lastName = nanos > lastName ? nanos : lastName + 1n
-    return lastName
+    this.#lastName = nanos > this.#lastName ? nanos : this.#lastName + 1n
+    return this.#lastName
   }
 
-  async function prune(): Promise<void> {
+  async #prune(): Promise<void> {
+    const { maxFiles } = this.#options
     if (maxFiles === 0) return
     const own = (name: string) =>
-      name.startsWith(`${stem}-`) &&
-      name.endsWith(extension) &&
-      /^\d+$/.test(name.slice(stem.length + 1, -extension.length || undefined))
-    const old = (await readdir(folder)).filter((name) => own(name) && join(folder, name) !== current?.path).sort()
+      name.startsWith(`${this.#stem}-`) &&
+      name.endsWith(this.#extension) &&
+      /^\d+$/.test(name.slice(this.#stem.length + 1, -this.#extension.length || undefined))
+    const old = (await readdir(this.#folder))
+      .filter((name) => own(name) && join(this.#folder, name) !== this.#current?.path)
+      .sort()
     const stale = maxFiles < 0 ? old : old.slice(0, Math.max(0, old.length - maxFiles))
-    for (const name of stale) await rm(join(folder, name), { force: true })
+    for (const name of stale) await rm(join(this.#folder, name), { force: true })
   }
 
-  async function rotate(): Promise<void> {
-    const last = current
-    current = await openNext()
-    torn = false
+  async #rotate(): Promise<void> {
+    const last = this.#current
+    this.#current = await this.#openNext()
+    this.#torn = false
     await last?.file.close().catch(() => {})
-    if (rotates) await prune().catch(() => {})
+    if (this.#rotates) await this.#prune().catch(() => {})
   }
 
   /** Returns the file to write to, reopening or rotating it if needed. */
-  async function currentFile(): Promise<OpenFile> {
-    if (current === undefined || (await wasMoved(current))) await rotate()
+  async #currentFile(): Promise<OpenFile> {
+    if (this.#current === undefined || (await this.#wasMoved(this.#current))) await this.#rotate()
     // If rotation fails, keep writing to the current file.
-    else if (isDueForRotation(current)) await rotate().catch(() => {})
-    return current!
+    else if (this.#isDueForRotation(this.#current)) await this.#rotate().catch(() => {})
+    return this.#current!
   }
 
-  function isDueForRotation({ since, bytes }: OpenFile): boolean {
+  #isDueForRotation({ since, bytes }: OpenFile): boolean {
+    const { rotateBytes, rotateMs, clock } = this.#options
     return (rotateBytes > 0 && bytes >= rotateBytes) || (rotateMs > 0 && clock() - since >= rotateMs)
   }
 
-  async function wasMoved({ path: name, isRegular, file }: OpenFile): Promise<boolean> {
-    const now = clock()
-    if (!isRegular || now - checkedAt < MOVE_CHECK_MS) return false
-    checkedAt = now
+  async #wasMoved({ path: name, isRegular, file }: OpenFile): Promise<boolean> {
+    const now = this.#options.clock()
+    if (!isRegular || now - this.#checkedAt < MOVE_CHECK_MS) return false
+    this.#checkedAt = now
     const [here, ours] = await Promise.all([stat(name).catch(() => undefined), file.stat()])
     return here === undefined || here.ino !== ours.ino || here.dev !== ours.dev
   }
 
-  async function writeAll(): Promise<void> {
-    while (waiting.length > 0) {
-      const lines = waiting
-      waiting = []
-      waitingBytes = 0
+  async #writeAll(): Promise<void> {
+    while (this.#waiting.length > 0) {
+      const lines = this.#waiting
+      this.#waiting = []
+      this.#waitingBytes = 0
       try {
-        const at = await currentFile()
-        const bytes = Buffer.from(`${torn ? '\n' : ''}${lines.join('\n')}\n`)
+        const at = await this.#currentFile()
+        const bytes = Buffer.from(`${this.#torn ? '\n' : ''}${lines.join('\n')}\n`)
         for (let done = 0; done < bytes.length; ) {
           const { bytesWritten } = await at.file.write(bytes, done)
           done += bytesWritten
           at.bytes += bytesWritten
-          torn = done < bytes.length
+          this.#torn = done < bytes.length
         }
-        if (lost > 0) recovered(lost)
-        lost = 0
+        if (this.#lost > 0) this.#options.recovered(this.#lost)
+        this.#lost = 0
       } catch (error) {
-        if (lost === 0) failed(messageOf(error))
-        lost += lines.length
+        if (this.#lost === 0) this.#options.failed(messageOf(error))
+        this.#lost += lines.length
       }
     }
   }
 
-  function start(): void {
-    writing ??= writeAll().finally(() => {
-      writing = undefined
+  #start(): void {
+    this.#writing ??= this.#writeAll().finally(() => {
+      this.#writing = undefined
     })
-  }
-
-  async function flush(): Promise<void> {
-    await writing
-    start()
-    await writing
-  }
-
-  return {
-    flush,
-    write(line) {
-      if (waitingBytes > BUFFERED_BYTES_MAX) {
-        if (lost === 0) failed('the write buffer is full because the disk is too slow')
-        lost += 1
-        return
-      }
-      waiting.push(line)
-      waitingBytes += line.length
-      // Batch the lines written during this tick.
-      if (waiting.length === 1 && writing === undefined) setImmediate(start)
-    },
-    async reopen() {
-      await flush()
-      const last = current
-      current = undefined
-      await last?.file.close()
-    },
-    async close() {
-      await flush()
-      await current?.file.close()
-      current = undefined
-    },
   }
 }

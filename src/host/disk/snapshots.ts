@@ -41,93 +41,98 @@ interface Received extends ReceivedState {
 
 const NOT_SEALED: Sealing = { cipher: undefined, enabled: false }
 
-export interface OpenedSnapshots extends SnapshotDisk {
-  /**
-   * Rewrites the snapshots that do not match the encryption setting.
-   * @returns whether all match now
-   */
-  refresh(): Promise<boolean>
+/** @param folder an existing directory that contains only snapshots */
+export async function openSnapshotDisk(folder: string, log: Log, sealing = NOT_SEALED): Promise<SnapshotFolder> {
+  await removeUnfinished(folder)
+  return new SnapshotFolder(folder, log, sealing)
 }
 
-/** @param folder an existing directory that contains only snapshots */
-export async function openSnapshotDisk(
-  folder: string,
-  log: Log,
-  sealing: Sealing = NOT_SEALED,
-): Promise<OpenedSnapshots> {
-  await removeUnfinished(folder)
-  let receptions = 0
+class SnapshotFolder implements SnapshotDisk {
+  readonly #folder: string
+  readonly #log: Log
+  readonly #sealing: Sealing
+  #receptions = 0
   /**
    * Temporary snapshot directories that could not be removed, for example for lack of file descriptors. The next
    * snapshot retries the removal.
    */
-  const leftovers = new Set<string>()
+  readonly #leftovers = new Set<string>()
   /** Incremented by `keepAlone`, which invalidates the snapshots in progress. */
-  let generation = 0
+  #generation = 0
   /** Serializes the operations that rename or remove snapshots. */
-  let lastFinalize: Promise<unknown> = Promise.resolve()
+  #lastFinalize: Promise<unknown> = Promise.resolve()
 
-  return {
-    async open() {
-      for (const name of await snapshotNames(folder)) {
-        const path = join(folder, name)
-        try {
-          const size = await verify(path)
-          return await read(path, size)
-        } catch (error) {
-          if (diskError('', error).kind === 'exhausted') throw diskError(`snapshot "${path}"`, error)
-          log.warn('skipping a snapshot that cannot be used', { path, error: messageOf(error) })
-        }
+  constructor(folder: string, log: Log, sealing: Sealing) {
+    this.#folder = folder
+    this.#log = log
+    this.#sealing = sealing
+  }
+
+  async open(): Promise<StoredSnapshot | null> {
+    for (const name of await snapshotNames(this.#folder)) {
+      const path = join(this.#folder, name)
+      try {
+        const size = await verify(path)
+        return await this.#read(path, size)
+      } catch (error) {
+        if (diskError('', error).kind === 'exhausted') throw diskError(`snapshot "${path}"`, error)
+        this.#log.warn('skipping a snapshot that cannot be used', { path, error: messageOf(error) })
       }
-      return null
-    },
+    }
+    return null
+  }
 
-    async save(name, meta, state, alone = false) {
-      const startGeneration = generation
-      const received = await receive(name, state).catch(async (error: unknown) => {
-        if (error instanceof DiskError && error.kind === 'full') await removeFallbacks(folder, log)
-        throw error
-      })
-      await serialize(async () => {
-        if (startGeneration !== generation) {
-          await received.discard()
-          throw new DiskError('closed', `snapshot "${join(folder, name)}": superseded by another snapshot`)
-        }
-        if (alone) await received.keepAlone(name, meta)
-        else await received.keep(name, meta)
-      })
-    },
-
-    receive: (state) => receive(`received-${++receptions}`, state),
-
-    removeFallback: (name) => serialize(() => removeFallbacks(folder, log, name)),
-
-    async refresh() {
-      let settled = true
-      for (const name of await snapshotNames(folder)) {
-        const path = join(folder, name)
-        try {
-          if (isSealed(await headOf(join(path, STATE))) === sealing.enabled) continue
-          const { meta, state } = await read(path, await verify(path))
-          await (await receive(name, state)).keep(name, meta)
-        } catch (error) {
-          settled = false
-          log.warn('failed to change the encryption of a snapshot, leaving it unchanged', {
-            path,
-            error: messageOf(error),
-          })
-        }
+  async save(name: string, meta: Uint8Array, state: AsyncIterable<Uint8Array>, alone = false): Promise<void> {
+    const startGeneration = this.#generation
+    const received = await this.#receive(name, state).catch(async (error: unknown) => {
+      if (error instanceof DiskError && error.kind === 'full') await removeFallbacks(this.#folder, this.#log)
+      throw error
+    })
+    await this.#serialize(async () => {
+      if (startGeneration !== this.#generation) {
+        await received.discard()
+        throw new DiskError('closed', `snapshot "${join(this.#folder, name)}": superseded by another snapshot`)
       }
-      return settled
-    },
+      if (alone) await received.keepAlone(name, meta)
+      else await received.keep(name, meta)
+    })
+  }
+
+  receive(state: AsyncIterable<Uint8Array>): Promise<ReceivedState> {
+    return this.#receive(`received-${++this.#receptions}`, state)
+  }
+
+  removeFallback(name: string): Promise<void> {
+    return this.#serialize(() => removeFallbacks(this.#folder, this.#log, name))
+  }
+
+  /**
+   * Rewrites the snapshots that do not match the encryption setting.
+   * @returns whether all match now
+   */
+  async refresh(): Promise<boolean> {
+    let settled = true
+    for (const name of await snapshotNames(this.#folder)) {
+      const path = join(this.#folder, name)
+      try {
+        if (isSealed(await headOf(join(path, STATE))) === this.#sealing.enabled) continue
+        const { meta, state } = await this.#read(path, await verify(path))
+        await (await this.#receive(name, state)).keep(name, meta)
+      } catch (error) {
+        settled = false
+        const fields = { path, error: messageOf(error) }
+        this.#log.warn('failed to change the encryption of a snapshot, leaving it unchanged', fields)
+      }
+    }
+    return settled
   }
 
   /** @param bytes size of the state file */
-  async function read(path: string, bytes: number): Promise<StoredSnapshot> {
+  async #read(path: string, bytes: number): Promise<StoredSnapshot> {
     const meta = new Uint8Array(await readFile(join(path, META)))
     const state = readChunks(join(path, STATE))
     if (!isSealed(meta)) return { meta, state, size: bytes }
-    const { cipher } = sealing
+    const { cipher } = this.#sealing
     if (cipher === undefined) throw new Error('it is encrypted, but proconsul.json has no data keys')
     const id = streamIdOf(await headOf(join(path, STATE)))
     return {
@@ -137,21 +142,21 @@ export async function openSnapshotDisk(
     }
   }
 
-  function serialize(run: () => Promise<void>): Promise<void> {
-    const operation = lastFinalize.then(run)
-    lastFinalize = operation.catch(() => {})
+  #serialize(run: () => Promise<void>): Promise<void> {
+    const operation = this.#lastFinalize.then(run)
+    this.#lastFinalize = operation.catch(() => {})
     return operation
   }
 
-  async function removeLeftover(path: string): Promise<void> {
-    leftovers.delete(path)
-    await rm(path, { recursive: true, force: true }).catch(() => leftovers.add(path))
+  async #removeLeftover(path: string): Promise<void> {
+    this.#leftovers.delete(path)
+    await rm(path, { recursive: true, force: true }).catch(() => this.#leftovers.add(path))
   }
 
-  async function receive(tempName: string, state: AsyncIterable<Uint8Array>): Promise<Received> {
-    const unfinished = join(folder, tempName) + UNFINISHED
-    const discard = () => removeLeftover(unfinished)
-    for (const path of [...leftovers]) await removeLeftover(path)
+  async #receive(tempName: string, state: AsyncIterable<Uint8Array>): Promise<Received> {
+    const unfinished = join(this.#folder, tempName) + UNFINISHED
+    const discard = () => this.#removeLeftover(unfinished)
+    for (const path of [...this.#leftovers]) await this.#removeLeftover(path)
     /** Removes the temporary directory on any failure. */
     const guarded = async <T>(path: string, run: () => Promise<T>): Promise<T> => {
       try {
@@ -161,16 +166,16 @@ export async function openSnapshotDisk(
         throw diskError(`snapshot "${path}"`, error)
       }
     }
-    const cipher = sealing.enabled ? sealing.cipher : undefined
+    const cipher = this.#sealing.enabled ? this.#sealing.cipher : undefined
     const id = newStreamId()
-    const stateSum = await guarded(join(folder, tempName), async () => {
+    const stateSum = await guarded(join(this.#folder, tempName), async () => {
       await rm(unfinished, { recursive: true, force: true })
       await mkdir(unfinished, { mode: FOLDER_MODE })
       return writeSummed(join(unfinished, STATE), cipher === undefined ? state : sealStream(cipher, id, state))
     })
     let finalPath: string | undefined
-    async function finalize(name: string, meta: Uint8Array): Promise<void> {
-      const path = join(folder, name)
+    const finalize = async (name: string, meta: Uint8Array): Promise<void> => {
+      const path = join(this.#folder, name)
       finalPath = path
       await guarded(path, async () => {
         const sealed = cipher && Buffer.concat([MAGIC, cipher.seal(meta, metaAad(id))])
@@ -182,23 +187,23 @@ export async function openSnapshotDisk(
       })
     }
     return {
-      async keep(name, meta) {
+      keep: async (name, meta) => {
         await finalize(name, meta)
         // The new snapshot is already durable, so a failure here is only logged.
-        await removeOld(folder).catch((error: unknown) => {
-          log.warn('failed to remove an old snapshot', { path: folder, error: messageOf(error) })
+        await removeOld(this.#folder).catch((error: unknown) => {
+          this.#log.warn('failed to remove an old snapshot', { path: this.#folder, error: messageOf(error) })
         })
       },
-      async keepAlone(name, meta) {
+      keepAlone: async (name, meta) => {
         await finalize(name, meta)
-        await guarded(join(folder, name), () => removeOthers(folder, name))
-        generation++
+        await guarded(join(this.#folder, name), () => removeOthers(this.#folder, name))
+        this.#generation++
       },
-      async discard() {
+      discard: async () => {
         await discard()
         if (finalPath === undefined) return
         await rm(finalPath, { recursive: true, force: true })
-        await syncFolder(folder)
+        await syncFolder(this.#folder)
       },
     }
   }

@@ -1,5 +1,5 @@
 /** Subscribers of every topic, which compare the sum of their events with a fresh read. */
-import { type Access, makePublisher } from '../../../src/agent/subscribe/publisher.ts'
+import { type Access, Publisher } from '../../../src/agent/subscribe/publisher.ts'
 import { makeSlices } from '../../../src/agent/subscribe/slices.ts'
 import { Subscriber } from '../../../src/agent/subscribe/subscriber.ts'
 import { makeTopicPublisher } from '../../../src/agent/subscribe/topic-publisher.ts'
@@ -70,12 +70,12 @@ export class Subscriptions {
   readonly #tasks: (() => void)[] = []
   readonly #host = { now: () => 0, wake: () => () => {}, soon: (run: () => void) => void this.#tasks.push(run) }
   readonly #begin = makeSlices(this.#host)
-  readonly #health: ReturnType<typeof makePublisher>
+  readonly #health: Publisher
   readonly #topics: ReturnType<typeof makeTopicPublisher>
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster
-    this.#health = makePublisher(this.#host, cluster.store, this.#begin)
+    this.#health = new Publisher(this.#host, cluster.store, this.#begin)
     this.#topics = makeTopicPublisher(cluster.store, this.#begin)
   }
 
