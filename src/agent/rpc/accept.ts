@@ -19,7 +19,7 @@ import type { Caller } from '../../model/rpc.ts'
 import { portMeters } from '../telemetry/meters.ts'
 import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
-import { makeMux } from './mux.ts'
+import { Mux } from './mux.ts'
 import { isGossip } from './protocols.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
@@ -270,7 +270,7 @@ class ProtocolSwitch {
         log.debug('multiplexed connection failed', { conn: `from=${from}`, error: error.message })
     }
     const timers = guardedTimers(host, this.#closing(conn, from))
-    return makeMux({ host: timers, conn, role: 'server', from, serve, reportLimit, responses, closed }).handler
+    return new Mux({ host: timers, conn, role: 'server', from, serve, reportLimit, responses, closed }).handler
   }
 
   #handlerFor(byte: number, conn: Conn, from: string, secured?: SecureConn): ConnHandler | undefined {

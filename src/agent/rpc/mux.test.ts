@@ -5,15 +5,15 @@ import { afterOn, makeTransfers } from '../../base/transfers.ts'
 import type { Conn } from '../../host/host.ts'
 import { Yamux } from '../../wire/rpc/yamux.ts'
 import type { Duplex } from './duplex.ts'
-import { makeMux } from './mux.ts'
+import { Mux, type MuxDeps } from './mux.ts'
 
 /** One side of a connection, whose event loop ticks the test ends. */
-function side(role: 'client' | 'server', serve?: Parameters<typeof makeMux>[0]['serve']) {
+function side(role: 'client' | 'server', serve?: MuxDeps['serve']) {
   const writes: Uint8Array[] = []
   const immediates: (() => void)[] = []
   const host = { now: () => 0, wake: () => () => {}, soon: (run: () => void) => void immediates.push(run) }
   const conn = { write: (bytes: Uint8Array) => writes.push(bytes) > 0 } as Conn
-  const mux = makeMux({ host, conn, role, from: 'peer', closed() {}, ...(serve && { serve }) })
+  const mux = new Mux({ host, conn, role, from: 'peer', closed() {}, ...(serve && { serve }) })
   return {
     mux,
     /** @returns the tick's only write */
@@ -71,7 +71,7 @@ test('a client that gives its streams no window loses them: over the budget soon
     served.push(duplex)
     return { data: () => duplex.write(new Uint8Array(2 << 20)), end() {}, close() {} }
   }
-  const mux = makeMux({ host, conn, role: 'server', from: 'a:1', serve, closed() {}, reportLimit, responses })
+  const mux = new Mux({ host, conn, role: 'server', from: 'a:1', serve, closed() {}, reportLimit, responses })
   function advance(ms: number): void {
     for (const end = now + ms; now < end; now += 100) {
       for (const chunk of client.take()) mux.handler.data(chunk.slice())

@@ -22,17 +22,6 @@ const RESPONSE_TIMEOUT: Limit = {
   message: 'aborted RPC: the client stopped reading its response; check the client and its network',
 }
 
-export interface Mux {
-  /** The handler for the connection's events. */
-  readonly handler: ConnHandler
-  /** Number of open streams. */
-  readonly streams: number
-  /** Opens a stream; undefined if the session accepts no new ones. */
-  open(owner: (duplex: Duplex) => DuplexHandler): Duplex | undefined
-  /** Closes the session and all its streams with `error`. */
-  destroy(error?: Error): void
-}
-
 export interface MuxDeps {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
   conn: Conn
@@ -46,194 +35,212 @@ export interface MuxDeps {
   responses?: ResponseBudget | undefined
 }
 
-export function makeMux({ host, conn, role, from, serve, closed, reportLimit, responses }: MuxDeps): Mux {
-  const session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
-  const owners = new Map<number, DuplexHandler>()
+export class Mux {
+  readonly #deps: MuxDeps
+  readonly #session: Yamux
+  readonly #owners = new Map<number, DuplexHandler>()
   /** Drain callbacks, by stream ID. */
-  const unsent = new Map<number, () => void>()
-  const backlog = responses && new MuxBacklog(responses, conn, session, { reset, heldBack: () => unsent.keys() })
-  let ended = false
-  let receiving = false
-  let scheduled = false
-  let blocked = false
-  let paused = false
-  let cancelTick: Cancel = () => {}
-
-  function flush(): void {
-    scheduled = false
-    if (ended) return
-    const chunks = session.take()
-    if (chunks.length > 0) write(chunks)
-    backlog?.update(chunks.reduce((sum, { length }) => sum + length, 0))
-    if (backlog !== undefined) notifySent()
+  readonly #unsent = new Map<number, () => void>()
+  readonly #backlog: MuxBacklog | undefined
+  #ended = false
+  #receiving = false
+  #scheduled = false
+  #blocked = false
+  #paused = false
+  #cancelTick: Cancel = () => {}
+  /** The handler for the connection's events. */
+  readonly handler: ConnHandler = {
+    data: (chunk) => this.#onData(chunk),
+    end: () => this.#deps.conn.end(),
+    drain: () => this.#onDrain(),
+    close: (error) => this.#onClose(error),
   }
 
-  function write(chunks: Uint8Array[]): void {
+  constructor(deps: MuxDeps) {
+    const { host, conn, role, serve, responses } = deps
+    this.#deps = deps
+    this.#session = new Yamux({ role, now: host.now(), ...(serve === undefined && { streamsMax: 0 }) })
+    const streams = { reset: (id: number) => this.#reset(id), heldBack: () => this.#unsent.keys() }
+    this.#backlog = responses && new MuxBacklog(responses, conn, this.#session, streams)
+    this.#arm()
+  }
+
+  /** Number of open streams. */
+  get streams(): number {
+    return this.#session.streams
+  }
+
+  /** Opens a stream; undefined if the session accepts no new ones. */
+  open(owner: (duplex: Duplex) => DuplexHandler): Duplex | undefined {
+    const id = this.#ended ? undefined : this.#session.open()
+    if (id === undefined) return undefined
+    const duplex = this.#duplexOf(id)
+    this.#owners.set(id, owner(duplex))
+    this.#schedule()
+    return duplex
+  }
+
+  /** Closes the session and all its streams with `error`. */
+  destroy(error?: Error): void {
+    this.#deps.conn.destroy(error)
+  }
+
+  #onData(chunk: Uint8Array): void {
+    if (this.#ended) return
+    this.#receiving = true
+    this.#guarded(() => {
+      for (const event of this.#session.receive(chunk)) this.#handle(event)
+      this.#notifySent()
+    })
+    this.#receiving = false
+    // A server responds at once, which also applies its backpressure before the next chunk. A client may make more
+    // requests in this tick.
+    if (this.#deps.role === 'server') this.#flush()
+    else if (this.#session.hasOutput) this.#schedule()
+  }
+
+  #onDrain(): void {
+    this.#blocked = false
+    this.#deps.conn.deadline(null)
+    if (this.#backlog !== undefined) this.#schedule()
+    if (!this.#paused) return
+    this.#paused = false
+    this.#deps.conn.resume()
+  }
+
+  #onClose(error: Error | undefined): void {
+    this.#ended = true
+    this.#cancelTick()
+    this.#backlog?.close()
+    const remaining = [...this.#owners.values()]
+    this.#owners.clear()
+    this.#unsent.clear()
+    for (const owner of remaining) owner.close(error ?? new Error('session shutdown'))
+    this.#deps.closed(error)
+  }
+
+  #flush(): void {
+    this.#scheduled = false
+    if (this.#ended) return
+    const chunks = this.#session.take()
+    if (chunks.length > 0) this.#write(chunks)
+    this.#backlog?.update(chunks.reduce((sum, { length }) => sum + length, 0))
+    if (this.#backlog !== undefined) this.#notifySent()
+  }
+
+  #write(chunks: Uint8Array[]): void {
+    const { conn, host, role } = this.#deps
     let writable = true
     if (chunks.length > 1) conn.cork()
     for (const chunk of chunks) writable = conn.write(chunk)
     if (chunks.length > 1) conn.uncork()
     if (writable || conn.unsent === 0) return
-    if (!blocked) {
-      blocked = true
+    if (!this.#blocked) {
+      this.#blocked = true
       conn.deadline(host.now() + WRITE_TIMEOUT_MS)
     }
-    if (role === 'server' && !paused && conn.unsent > UNSENT_BYTES_MAX) {
-      paused = true
+    if (role === 'server' && !this.#paused && conn.unsent > UNSENT_BYTES_MAX) {
+      this.#paused = true
       conn.pause()
     }
   }
 
-  function notifySent(): void {
-    for (const [id, run] of unsent) {
-      if (backlog?.isFull) return
-      if (session.queued(id) > 0) continue
-      unsent.delete(id)
+  #notifySent(): void {
+    for (const [id, run] of this.#unsent) {
+      if (this.#backlog?.isFull) return
+      if (this.#session.queued(id) > 0) continue
+      this.#unsent.delete(id)
       run()
     }
   }
 
-  function reset(id: number): void {
-    session.reset(id)
-    schedule()
-    closeStream(id, undefined)
+  #reset(id: number): void {
+    this.#session.reset(id)
+    this.#schedule()
+    this.#closeStream(id, undefined)
   }
 
-  function schedule(): void {
-    if (receiving || scheduled || ended) return
-    scheduled = true
-    host.soon(flush)
+  #schedule(): void {
+    if (this.#receiving || this.#scheduled || this.#ended) return
+    this.#scheduled = true
+    this.#deps.host.soon(() => this.#flush())
   }
 
-  function arm(): void {
-    cancelTick = host.wake(session.wakeAt(), () => {
-      if (!guarded(() => session.tick(host.now()))) return
-      if (backlog?.expire(host.now())) reportLimit?.(RESPONSE_TIMEOUT, { client: from })
-      flush()
-      arm()
+  #arm(): void {
+    const { host, reportLimit, from } = this.#deps
+    this.#cancelTick = host.wake(this.#session.wakeAt(), () => {
+      if (!this.#guarded(() => this.#session.tick(host.now()))) return
+      if (this.#backlog?.expire(host.now())) reportLimit?.(RESPONSE_TIMEOUT, { client: from })
+      this.#flush()
+      this.#arm()
     })
   }
 
   /** @returns false if the session has failed or closed */
-  function guarded(run: () => void): boolean {
+  #guarded(run: () => void): boolean {
     try {
       run()
-      return !ended
+      return !this.#ended
     } catch (error) {
       if (!(error instanceof YamuxError)) throw error
-      flush()
-      conn.destroy(error)
+      this.#flush()
+      this.#deps.conn.destroy(error)
       return false
     }
   }
 
-  function duplexOf(id: number): Duplex {
+  #duplexOf(id: number): Duplex {
+    // A full connection holds back the calls of all its streams.
+    const unsent = () => (this.#backlog?.isFull ? Number.POSITIVE_INFINITY : this.#session.queued(id))
     return {
-      from,
-      write(bytes) {
-        session.write(id, bytes)
-        backlog?.onWritten(id, bytes.length)
-        schedule()
+      from: this.#deps.from,
+      write: (bytes) => {
+        this.#session.write(id, bytes)
+        this.#backlog?.onWritten(id, bytes.length)
+        this.#schedule()
       },
       get unsent() {
-        // A full connection holds back the calls of all its streams.
-        return backlog?.isFull ? Number.POSITIVE_INFINITY : session.queued(id)
+        return unsent()
       },
-      whenSent: (run) => void unsent.set(id, run),
-      end() {
-        session.end(id)
-        schedule()
-        if (!session.has(id)) closeStream(id, undefined)
+      whenSent: (run) => void this.#unsent.set(id, run),
+      end: () => {
+        this.#session.end(id)
+        this.#schedule()
+        if (!this.#session.has(id)) this.#closeStream(id, undefined)
       },
-      destroy: () => reset(id),
-      consumed(bytes) {
-        session.consumed(id, bytes)
-        schedule()
+      destroy: () => this.#reset(id),
+      consumed: (bytes) => {
+        this.#session.consumed(id, bytes)
+        this.#schedule()
       },
     }
   }
 
-  function closeStream(id: number, error: Error | undefined): void {
-    const owner = owners.get(id)
+  #closeStream(id: number, error: Error | undefined): void {
+    const owner = this.#owners.get(id)
     if (owner === undefined) return
-    owners.delete(id)
-    unsent.delete(id)
+    this.#owners.delete(id)
+    this.#unsent.delete(id)
     owner.close(error)
   }
 
-  function handle(event: YamuxEvent): void {
+  #handle(event: YamuxEvent): void {
     switch (event.kind) {
       case 'opened':
-        if (serve !== undefined) owners.set(event.stream, serve(duplexOf(event.stream)))
+        if (this.#deps.serve) this.#owners.set(event.stream, this.#deps.serve(this.#duplexOf(event.stream)))
         return
       case 'data':
-        owners.get(event.stream)?.data(event.bytes)
-        return
+        return this.#owners.get(event.stream)?.data(event.bytes)
       case 'ended':
-        owners.get(event.stream)?.end()
-        if (!session.has(event.stream)) closeStream(event.stream, undefined)
+        this.#owners.get(event.stream)?.end()
+        if (!this.#session.has(event.stream)) this.#closeStream(event.stream, undefined)
         return
       case 'reset':
-        closeStream(event.stream, new Error('stream reset'))
-        return
+        return this.#closeStream(event.stream, new Error('stream reset'))
       case 'refused':
-        reportLimit?.(STREAMS, { client: from, max: event.max })
-        return
+        return this.#deps.reportLimit?.(STREAMS, { client: this.#deps.from, max: event.max })
       case 'go-away':
         return
     }
-  }
-
-  arm()
-  return {
-    handler: {
-      data(chunk) {
-        if (ended) return
-        receiving = true
-        guarded(() => {
-          for (const event of session.receive(chunk)) handle(event)
-          notifySent()
-        })
-        receiving = false
-        // A server responds at once, which also applies its backpressure before the next chunk. A client may make more
-        // requests in this tick.
-        if (role === 'server') flush()
-        else if (session.hasOutput) schedule()
-      },
-      end() {
-        conn.end()
-      },
-      drain() {
-        blocked = false
-        conn.deadline(null)
-        if (backlog !== undefined) schedule()
-        if (paused) {
-          paused = false
-          conn.resume()
-        }
-      },
-      close(error) {
-        ended = true
-        cancelTick()
-        backlog?.close()
-        const remaining = [...owners.values()]
-        owners.clear()
-        unsent.clear()
-        for (const owner of remaining) owner.close(error ?? new Error('session shutdown'))
-        closed(error)
-      },
-    },
-    get streams() {
-      return session.streams
-    },
-    open(owner) {
-      const id = ended ? undefined : session.open()
-      if (id === undefined) return undefined
-      const duplex = duplexOf(id)
-      owners.set(id, owner(duplex))
-      schedule()
-      return duplex
-    },
-    destroy: (error) => conn.destroy(error),
   }
 }

@@ -15,7 +15,7 @@ import { methodCodec } from '../../wire/rpc/methods.ts'
 import { encodeCall, type Received, type ResponseHeader, ResponseReader } from '../../wire/rpc/rpc.ts'
 import type { Codec } from '../../wire/schema.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
-import { type Mux, makeMux } from './mux.ts'
+import { Mux } from './mux.ts'
 import { dialServer, type ServerDialer } from './protocols.ts'
 import { tooLarge } from './too-large.ts'
 
@@ -73,20 +73,18 @@ export interface Pool {
   stop(): void
 }
 
-interface Stream {
-  /** Sends a call. A stream carries one call at a time. */
-  call(method: Method, args: unknown, condition: Condition | undefined, settle: Settle): void
-  abort(reason: Error): void
-}
-
-interface Settle {
+interface Call {
+  method: Method
+  condition: Condition | undefined
   resolve(reply: unknown): void
   reject(error: Error): void
 }
 
 interface Server {
+  address: string
   mux: Mux
-  idle: Stream[]
+  idle: CallStream[]
+  idleMax: number
   usedAt: number
 }
 
@@ -96,31 +94,6 @@ export function parseHostPort(address: string): Address {
   const port = Number(address.slice(colon + 1))
   if (colon < 1 || !Number.isInteger(port)) throw new ConnectionLost(`address ${address}: missing port`, false)
   return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port }
-}
-
-/** Parses an error response, replacing net/rpc's "can't find method" with a message that names the outdated server. */
-function responseError(address: string, method: Method, text: string): ConsulError {
-  if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
-  const reason = `the server at ${address} runs a version without ${method}: upgrade the servers`
-  return new UnknownMethod('refused', reason, { cause: errorFromText(text) })
-}
-
-function* decodeReply(
-  method: Method,
-  { header, body, joining }: Received<ResponseHeader>,
-  condition: Condition | undefined,
-): Slices<unknown> {
-  const unchanged = condition?.unchangedReply(header)
-  if (unchanged !== undefined) return unchanged
-  const codec = methodCodec(method)!.reply as Codec<unknown>
-  const bytes = body.remaining
-  if (joining !== undefined) yield* joining
-  const data = yield* decodeInSlices(body, (r) => codec.read(r))
-  return condition === undefined ? data : condition.replyOf(header, data as object, bytes)
-}
-
-function undecodable(error: Error): Error {
-  return error instanceof MsgpackError ? new ConnectionLost(error.message, true, { cause: error }) : error
 }
 
 export function makePool(
@@ -158,107 +131,34 @@ export function makePool(
       conn.destroy()
       throw new ConnectionLost('rpc error getting client: shutdown', false)
     }
-    const mux = makeMux({ host, conn, role: 'client', from: address, closed: () => drop(address, created) })
-    const created: Server = { mux, idle: [], usedAt: host.now() }
+    const mux = new Mux({ host, conn, role: 'client', from: address, closed: () => drop(created) })
+    const created: Server = { address, mux, idle: [], idleMax: idleStreamsMax, usedAt: host.now() }
     servers.set(address, created)
     conn.open(mux.handler)
     cancelReap ??= host.wake(host.now() + idleMs, reap)
     return created
   }
 
-  function drop(address: string, dropped: Server): void {
-    if (servers.get(address) === dropped) servers.delete(address)
+  function drop(dropped: Server): void {
+    if (servers.get(dropped.address) === dropped) servers.delete(dropped.address)
   }
 
   function reap(): void {
     cancelReap = undefined
     const before = host.now() - idleMs
-    for (const [address, each] of servers) {
+    for (const each of servers.values()) {
       if (each.mux.streams > each.idle.length || each.usedAt > before) continue
-      drop(address, each)
+      drop(each)
       each.mux.destroy()
     }
     if (servers.size > 0) cancelReap = host.wake(host.now() + idleMs / 2, reap)
   }
 
-  function openStream(session: Server, address: string): Stream {
-    const reader = new ResponseReader()
-    let current: { method: Method; condition: Condition | undefined; settle: Settle } | undefined
-    let duplex: Duplex | undefined
-    const lost = (error: Error | undefined): void => {
-      session.idle = session.idle.filter((each) => each !== stream)
-      const { settle } = current ?? {}
-      current = undefined
-      settle?.reject(new ConnectionLost(error?.message || 'EOF', true, { cause: error }))
-    }
-    const handler: DuplexHandler = {
-      data(bytes) {
-        duplex?.consumed(bytes.length)
-        try {
-          for (const response of reader.push(bytes)) {
-            const { header } = response
-            if (current === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
-            const { method, condition, settle } = current
-            session.usedAt = host.now()
-            if (header.Error === '') {
-              const slices = decodeReply(method, response, condition)
-              const first = slices.next()
-              current = undefined
-              release()
-              if (first.done === true) settle.resolve(first.value)
-              else runInSlices(host, slices).then(settle.resolve, (error: Error) => settle.reject(undecodable(error)))
-            } else {
-              current = undefined
-              // Some errors make the server close the stream, so do not reuse it.
-              duplex?.end()
-              settle.reject(responseError(address, method, header.Error))
-            }
-          }
-        } catch (error) {
-          if (!(error instanceof MsgpackError)) throw error
-          duplex?.destroy()
-          lost(error)
-        }
-      },
-      end() {
-        duplex?.end()
-        lost(undefined)
-      },
-      close: lost,
-    }
-    function release(): void {
-      if (session.idle.length < idleStreamsMax) session.idle.push(stream)
-      else duplex?.end()
-    }
-    const stream: Stream = {
-      call(method, args, condition, settle) {
-        const codec = methodCodec(method)!
-        let bytes: Uint8Array
-        try {
-          bytes = encodeCall(++seq, method, (w) => codec.args.write(w, args as never), condition?.validator)
-        } catch (error) {
-          release()
-          settle.reject(tooLarge(error))
-          return
-        }
-        current = { method, condition, settle }
-        duplex?.write(bytes)
-      },
-      abort(reason) {
-        const { settle } = current ?? {}
-        if (settle === undefined) return
-        current = undefined
-        // A late response is discarded. Closing our side makes the server abort the call.
-        duplex?.end()
-        settle.reject(reason)
-      },
-    }
-    duplex = session.mux.open(() => handler)
-    if (duplex === undefined) {
-      drop(address, session)
-      throw new ConnectionLost('session shutdown', false)
-    }
-    return stream
+  function openStream(session: Server): CallStream {
+    const stream = new CallStream(host, session)
+    if (stream.isOpen) return stream
+    drop(session)
+    throw new ConnectionLost('session shutdown', false)
   }
 
   return {
@@ -268,7 +168,7 @@ export function makePool(
       const session = existing instanceof Promise ? await existing : existing
       const { signal, timeoutMs, condition } = options
       if (signal?.aborted) throw new ConnectionLost('request canceled', false)
-      const stream = session.idle.pop() ?? openStream(session, address)
+      const stream = session.idle.pop() ?? openStream(session)
       return new Promise<Reply<M>>((resolve, reject) => {
         const abort = () => stream.abort(new ConnectionLost('request canceled', true))
         const cancel =
@@ -280,7 +180,9 @@ export function makePool(
           signal?.removeEventListener('abort', abort)
         }
         signal?.addEventListener('abort', abort)
-        stream.call(method, args, condition, {
+        stream.call(++seq, args, {
+          method,
+          condition,
           resolve(reply) {
             done()
             resolve(reply as Reply<M>)
@@ -295,7 +197,7 @@ export function makePool(
     drop(address) {
       const dropped = servers.get(address)
       if (dropped === undefined) return
-      drop(address, dropped)
+      drop(dropped)
       dropped.mux.destroy(new Error('the server has failed'))
     },
     stop() {
@@ -305,4 +207,113 @@ export function makePool(
       servers.clear()
     },
   }
+}
+
+/** A stream of a multiplexed connection. It carries one call at a time. */
+class CallStream implements DuplexHandler {
+  readonly #host: Pick<Host, 'now' | 'soon'>
+  readonly #server: Server
+  readonly #duplex: Duplex | undefined
+  readonly #reader = new ResponseReader()
+  #current: Call | undefined
+
+  constructor(host: Pick<Host, 'now' | 'soon'>, server: Server) {
+    this.#host = host
+    this.#server = server
+    this.#duplex = server.mux.open(() => this)
+  }
+
+  /** False if the session accepted no new stream. */
+  get isOpen(): boolean {
+    return this.#duplex !== undefined
+  }
+
+  call(seq: number, args: unknown, call: Call): void {
+    const codec = methodCodec(call.method)!
+    let bytes: Uint8Array
+    try {
+      bytes = encodeCall(seq, call.method, (w) => codec.args.write(w, args as never), call.condition?.validator)
+    } catch (error) {
+      this.#release()
+      return call.reject(tooLarge(error))
+    }
+    this.#current = call
+    this.#duplex?.write(bytes)
+  }
+
+  /** Fails the call and gives up the stream. That makes the server abort the call; a late response is discarded. */
+  abort(reason: Error): void {
+    const call = this.#current
+    if (call === undefined) return
+    this.#current = undefined
+    this.#duplex?.end()
+    call.reject(reason)
+  }
+
+  data(bytes: Uint8Array): void {
+    this.#duplex?.consumed(bytes.length)
+    try {
+      for (const response of this.#reader.push(bytes)) this.#onResponse(response)
+    } catch (error) {
+      if (!(error instanceof MsgpackError)) throw error
+      this.#duplex?.destroy()
+      this.close(error)
+    }
+  }
+
+  end(): void {
+    this.#duplex?.end()
+    this.close(undefined)
+  }
+
+  close(error: Error | undefined): void {
+    this.#server.idle = this.#server.idle.filter((each) => each !== this)
+    const call = this.#current
+    this.#current = undefined
+    call?.reject(new ConnectionLost(error?.message || 'EOF', true, { cause: error }))
+  }
+
+  #onResponse(response: Received<ResponseHeader>): void {
+    const { header } = response
+    const call = this.#current
+    if (call === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
+    this.#server.usedAt = this.#host.now()
+    // Some errors make the server close the stream, so do not reuse it.
+    if (header.Error !== '') return this.abort(responseError(this.#server.address, call.method, header.Error))
+    const slices = decodeReply(call, response)
+    const first = slices.next()
+    this.#current = undefined
+    this.#release()
+    if (first.done === true) call.resolve(first.value)
+    else runInSlices(this.#host, slices).then(call.resolve, (error: Error) => call.reject(undecodable(error)))
+  }
+
+  #release(): void {
+    if (this.#server.idle.length < this.#server.idleMax) this.#server.idle.push(this)
+    else this.#duplex?.end()
+  }
+}
+
+/** Parses an error response, replacing net/rpc's "can't find method" with a message that names the outdated server. */
+function responseError(address: string, method: Method, text: string): ConsulError {
+  if (!text.startsWith("rpc: can't find ")) return errorFromText(text)
+  const reason = `the server at ${address} runs a version without ${method}: upgrade the servers`
+  return new UnknownMethod('refused', reason, { cause: errorFromText(text) })
+}
+
+function* decodeReply(
+  { method, condition }: Call,
+  { header, body, joining }: Received<ResponseHeader>,
+): Slices<unknown> {
+  const unchanged = condition?.unchangedReply(header)
+  if (unchanged !== undefined) return unchanged
+  const codec = methodCodec(method)!.reply as Codec<unknown>
+  const bytes = body.remaining
+  if (joining !== undefined) yield* joining
+  const data = yield* decodeInSlices(body, (r) => codec.read(r))
+  return condition === undefined ? data : condition.replyOf(header, data as object, bytes)
+}
+
+function undecodable(error: Error): Error {
+  return error instanceof MsgpackError ? new ConnectionLost(error.message, true, { cause: error }) : error
 }
