@@ -2,6 +2,7 @@
  * Assembles a client agent: gossip, RPC to the servers of its datacenter, and the node's own services and checks. It
  * has no replicated state. Components stop in reverse start order.
  */
+
 import { stop } from '../base/disposables.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
 import { isServer } from '../core/gossip/pools.ts'
@@ -15,7 +16,7 @@ import { type FeatureGate, makeFeatureGate } from './dispatch/feature-gate.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
 import { runRouter } from './dispatch/router.ts'
 import { openPools } from './gossip/pools.ts'
-import { type NodeDeps, type RunningNode, runCommon } from './node.ts'
+import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
 import { withSharedReads } from './rpc/shared-reads.ts'
@@ -27,10 +28,11 @@ import { makeViews } from './views/views.ts'
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, reloads, introduction: bootstrap, disposables } = deps
   const { datacenter } = deps.config
-  const host = peersHost({ host: deps.host, tls, datacenter, members: () => [] })
+  const host = peersHost({ host: deps.host, tls, datacenter })
   const log = host.log.named('client')
   const pools = await openPools(deps)
-  const config = { ...deps.config, ports: { ...deps.config.ports, ...pools.ports } }
+  const agent = withPorts(deps, pools.ports)
+  const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
   const router = disposables.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
   const { onReload } = reloads
@@ -91,16 +93,13 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     stop,
   )
   const { caller, snapshot } = views
-  const { backend, cache, leafCerts, local, rejectRequests } = await runCommon({
-    ...deps,
-    config,
+  const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
     pools,
     caller,
     snapshot,
     resolveToken,
     features,
     roleInfo: () => ({ kind: 'client', servers: router.of(config.datacenter).length }),
-    leave,
   })
   onReset = cache.expire
   if (bootstrap?.certificate !== undefined) {
@@ -120,13 +119,6 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     const server = serverInfo(member)
     if (server !== undefined) streams?.onServerEvent(server, event !== 'join' && event !== 'update')
   })
-
-  async function leave(): Promise<void> {
-    log.info('client starting leave')
-    local.leaving()
-    await pools.leave()
-    await local.flush()
-  }
 
   return {
     backend,

@@ -12,7 +12,7 @@ import { GOOS } from '../host/process/platform/os.ts'
 import type { CertSigner } from '../host/x509/signer.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { Caller } from '../model/rpc.ts'
-import type { Backend } from '../serve/backend.ts'
+import type { Backend, Self } from '../serve/backend.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
 import type { AgentTokens } from './acl/tokens.ts'
 import type { Bootstrap } from './auto-config/bootstrap.ts'
@@ -79,7 +79,13 @@ export interface RunningNode {
   rejectRequests(): void
 }
 
-export interface CommonDeps extends NodeDeps {
+/** Records the ports that were bound, since 0 in the configuration picks a free one. */
+export function withPorts(agent: NodeDeps, ports: Partial<RuntimeConfig['ports']>): NodeDeps {
+  return { ...agent, config: { ...agent.config, ports: { ...agent.config.ports, ...ports } } }
+}
+
+/** What a server and a client agent each do in their own way. */
+export interface Role {
   pools: Pools
   /** Sends RPCs to the cluster. */
   caller: Caller
@@ -92,7 +98,8 @@ export interface CommonDeps extends NodeDeps {
   roleInfo(): RoleInfo
   /** Only on servers, which share the streams of agentless proxies. */
   clusterSize?: ClusterSize
-  leave(): Promise<void>
+  /** Only on servers, which have more to leave than gossip. */
+  leaveCluster?(leaveGossip: () => Promise<void>): Promise<void>
 }
 
 export interface Common {
@@ -100,45 +107,47 @@ export interface Common {
   cache: AgentCache
   leafCerts: LeafCerts
   local: RunningLocal
+  leave(): Promise<void>
   /** Ends blocking queries on the cache and on local state. */
   rejectRequests(): void
 }
 
-export async function runCommon(deps: CommonDeps): Promise<Common> {
-  const { config, nodeId, host, disk, tokens, pools, caller, resolveToken, signer, disposables } = deps
+export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
+  const { config, nodeId, host, disk, tokens, signer, registry, disposables } = agent
+  const { onReload } = agent.reloads
+  const { pools, caller, resolveToken, features, clusterSize } = role
+  const { datacenter } = config
   const members = () => pools.lanMembers().length
   const stopping = new AbortController()
   const local = await runLocal({
-    stopping: stopping.signal,
-    features: deps.features,
     config,
+    version: CONSUL_API_VERSION,
     nodeId,
+    host: checksHost(host, config.tls, agent.tls, onReload),
     disk,
     dispatch: caller,
     members,
     tokens,
     resolveToken,
+    features,
+    stopping: stopping.signal,
     disposables,
-    host: checksHost(host, config.tls, deps.tls, deps.reloads.onReload),
-    version: CONSUL_API_VERSION,
   })
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
-  deps.reloads.onReload((fresh) => local.reload(fresh))
+  onReload((fresh) => local.reload(fresh))
   const exec = disposables.adopt(makeRemoteExec({ config, host, caller, token: tokens.forAgent }), stop)
   const events = disposables.adopt(makeUserEvents({ config, host, caller, services: local.self.services, exec }), stop)
   pools.onUserEvent(events.receive)
   if (config.gossip.coordinates) {
-    const { datacenter, nodeName } = config
-    const { lanMembers: members, coordinate } = pools
     disposables.defer(
       sendCoordinates({
         host,
         datacenter,
-        nodeName,
-        members,
-        coordinate,
+        nodeName: config.nodeName,
+        members: pools.lanMembers,
+        coordinate: pools.coordinate,
         token: tokens.forAgent,
         accessor: (token) => accessorOf(resolveToken, token),
         call: caller.call,
@@ -146,46 +155,46 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
       }),
     )
   }
-
-  let reloadedConfig = config
-  deps.reloads.onReread((fresh) => {
-    reloadedConfig = { ...fresh, ports: config.ports }
-  })
-  const facts = (): AgentInfo => ({
-    config,
-    reloadedConfig,
-    nodeId,
-    role: deps.roleInfo(),
-    members: { lan: pools.members('lan'), wan: pools.members('wan') },
-    serf: { lan: pools.stats('lan'), wan: pools.stats('wan') },
-    coordinate: pools.coordinate(),
-    meta: local.meta(),
-    local: local.counts(),
-    runtime: { arch: goArch(arch()), os: GOOS, cpus: cpus().length, version: `node ${process.version}` },
-  })
-
   const cache = disposables.adopt(makeCache(host, caller, resolveToken), stop)
   cache.limit(config.cacheLimit)
-  deps.reloads.onReload((fresh) => cache.limit(fresh.cacheLimit))
-  const { datacenter } = config
-  const telemetry = { host, config: config.telemetry.certificate }
-  const leaves = disposables.adopt(trackLeafExpiry({ ...telemetry, registry: deps.registry, datacenter }), stop)
-  const leafCerts = disposables.adopt(
-    makeLeafCerts({ datacenter, host, caller, cache, signer, observer: leaves }),
-    stop,
-  )
-  const certificates = certificateReporter({
-    ...telemetry,
-    nodeName: config.nodeName,
-    leaves,
-    roots: async () => (await cache.get('ConnectCA.Roots', { Datacenter: datacenter })).reply,
-    own() {
-      const current = deps.expiry.current()
-      return current && { ...current, path: rpcCertFile(reloadedConfig.settings) }
-    },
+  onReload((fresh) => cache.limit(fresh.cacheLimit))
+  const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })
+  disposables.adopt(observer, stop)
+  const leafCerts = disposables.adopt(makeLeafCerts({ datacenter, host, caller, cache, signer, observer }), stop)
+
+  async function leave(): Promise<void> {
+    const kind = config.server ? 'server' : 'client'
+    host.log.named(kind).info(`${kind} starting leave`)
+    local.leaving()
+    const leaveGossip = () => pools.leave().then(local.flush)
+    await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
+  }
+
+  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
+  const backend = makeBackend(agent, role, { self, cache, leafCerts, stopping: stopping.signal })
+  let { xdsUpdatesPerSecond } = config
+  onReload((fresh) => {
+    xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
   })
+  const updatesPerSecond = () => xdsUpdatesPerSecond
+  // As in Consul, Envoy enforces the default policy even while ACLs are disabled.
+  const defaultAllow = config.acl.defaultPolicy === 'allow'
+  agent.grpc.add(xdsMethods({ host, backend, resolveToken, defaultAllow, updatesPerSecond, clusterSize }))
+  const rejectRequests = () => {
+    cache.stop()
+    stopping.abort()
+  }
+  return { backend, cache, leafCerts, local, leave, rejectRequests }
+}
+
+/** What the HTTP, DNS and xDS handlers see of the agent. */
+function makeBackend(
+  { host, registry, tokens }: NodeDeps,
+  { caller, snapshot, resolveToken }: Role,
+  { self, cache, leafCerts, stopping }: Pick<Common, 'cache' | 'leafCerts'> & Pick<Backend, 'self' | 'stopping'>,
+): Backend {
   const calls = host.metrics.counter('client.rpc')
-  const backend: Backend = {
+  return {
     cached: (method, args, context) => cache.get(method, args, context),
     leaf: (request, context) => leafCerts.get(request, context?.signal),
     call(method, args, context) {
@@ -198,60 +207,84 @@ export async function runCommon(deps: CommonDeps): Promise<Common> {
       if (found !== undefined) calls.add(1)
       return found
     },
-    snapshot: deps.snapshot,
-    self: {
-      nodeName: config.nodeName,
-      nodeId,
-      datacenter: config.datacenter,
-      advertiseAddress: config.advertiseAddr,
-      dev: config.dev,
-      domain: config.dns.domain,
-      altDomain: config.dns.altDomain,
-      describe: () => describeSelf(facts()),
-      stats: () => infoSections(facts()),
-      hostInfo: () => hostInfo(host.date()),
-      certificates,
-      members: (pool) => pools.members(pool),
-      inWan: pools.wan !== undefined,
-      noSegment: (name) =>
-        config.server ? 'Network segments are not supported in this version of Consul' : `segment "${name}" not found`,
-      ...pools.self,
-      ...local.self,
-      ...events.self,
-      reload: () => deps.reloads.reload(),
-      async leave() {
-        await deps.leave()
-        // Let the response go out before its listener closes.
-        host.soon(() => deps.stopAgent())
-      },
-    },
+    snapshot,
+    self,
     now: () => host.now(),
     date: () => host.date(),
-    stopping: stopping.signal,
+    stopping,
     soon: (run) => host.soon(run),
     random: host.random,
     log: host.log,
-    registry: deps.registry,
-    ...(host.profiler === undefined ? {} : { profiler: host.profiler }),
+    registry,
+    profiler: host.profiler,
     authorize: authorizeWith(resolveToken),
     resolveToken,
     tokens,
   }
-  let { xdsUpdatesPerSecond } = config
-  deps.reloads.onReload((fresh) => {
-    xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
+}
+
+interface Components extends Pick<Common, 'local' | 'cache' | 'leave'> {
+  events: ReturnType<typeof makeUserEvents>
+  leafExpiry: ReturnType<typeof trackLeafExpiry>
+}
+
+/** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
+function makeSelf(agent: NodeDeps, { pools, roleInfo }: Role, components: Components): Self {
+  const { config, nodeId, host, reloads, expiry } = agent
+  const { local, events, cache, leafExpiry, leave } = components
+  const { nodeName, datacenter } = config
+  let reloadedConfig = config
+  reloads.onReread((fresh) => {
+    reloadedConfig = { ...fresh, ports: config.ports }
   })
-  const updatesPerSecond = () => xdsUpdatesPerSecond
-  // As in Consul, Envoy enforces the default policy even while ACLs are disabled.
-  const defaultAllow = config.acl.defaultPolicy === 'allow'
-  deps.grpc.add(
-    xdsMethods({ host, backend, resolveToken, defaultAllow, updatesPerSecond, clusterSize: deps.clusterSize }),
-  )
-  const rejectRequests = () => {
-    cache.stop()
-    stopping.abort()
+  const info = (): AgentInfo => ({
+    config,
+    reloadedConfig,
+    nodeId,
+    role: roleInfo(),
+    members: { lan: pools.members('lan'), wan: pools.members('wan') },
+    serf: { lan: pools.stats('lan'), wan: pools.stats('wan') },
+    coordinate: pools.coordinate(),
+    meta: local.meta(),
+    local: local.counts(),
+    runtime: { arch: goArch(arch()), os: GOOS, cpus: cpus().length, version: `node ${process.version}` },
+  })
+  return {
+    nodeName,
+    nodeId,
+    datacenter,
+    advertiseAddress: config.advertiseAddr,
+    dev: config.dev,
+    domain: config.dns.domain,
+    altDomain: config.dns.altDomain,
+    describe: () => describeSelf(info()),
+    stats: () => infoSections(info()),
+    hostInfo: () => hostInfo(host.date()),
+    certificates: certificateReporter({
+      host,
+      config: config.telemetry.certificate,
+      nodeName,
+      leaves: leafExpiry,
+      roots: async () => (await cache.get('ConnectCA.Roots', { Datacenter: datacenter })).reply,
+      own() {
+        const current = expiry.current()
+        return current && { ...current, path: rpcCertFile(reloadedConfig.settings) }
+      },
+    }),
+    members: (pool) => pools.members(pool),
+    inWan: pools.wan !== undefined,
+    noSegment: (name) =>
+      config.server ? 'Network segments are not supported in this version of Consul' : `segment "${name}" not found`,
+    ...pools.self,
+    ...local.self,
+    ...events.self,
+    reload: () => reloads.reload(),
+    async leave() {
+      await leave()
+      // Let the response go out before its listener closes.
+      host.soon(() => agent.stopAgent())
+    },
   }
-  return { backend, cache, leafCerts, local, rejectRequests }
 }
 
 /** Go's architecture names, which tools expect in `consul info`. */

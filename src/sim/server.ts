@@ -5,8 +5,9 @@
  */
 
 import { authorizeWith, staticToken, UNRESTRICTED } from '../agent/acl/resolved-token.ts'
-import { type Dispatch, makeDispatch } from '../agent/dispatch/dispatch.ts'
+import { Dispatch } from '../agent/dispatch/dispatch.ts'
 import { makeKvRestores } from '../agent/dispatch/kv-restore.ts'
+import { writeQueue } from '../agent/dispatch/local-writes.ts'
 import type { Handlers } from '../agent/dispatch/routing.ts'
 import { userSnapshot } from '../agent/dispatch/snapshots.ts'
 import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
@@ -32,6 +33,7 @@ import type { ReadTxn } from '../core/store/engine/rows.ts'
 import { type Commit, makeStore, type Store } from '../core/store/store.ts'
 import type { Host } from '../host/host.ts'
 import { AUTOPILOT_DEFAULTS } from '../model/cluster/autopilot.ts'
+import { ConsulError } from '../model/errors.ts'
 import { encodeState, StateReader } from '../wire/archive/snapshot.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../wire/raft/log.ts'
 import { each, SimDisk } from './disk.ts'
@@ -230,7 +232,8 @@ export class SimServer {
         now: this.now(),
       }),
     )
-    const installs = { host, store, snapshots, retained, chunks, replica: () => replica }
+    const installs = { host, store, snapshots, retained, chunks }
+    const source = makeSource(installs)
     const wire = makeSimTransport({
       name: server.id,
       world,
@@ -241,7 +244,7 @@ export class SimServer {
         if (peer?.running === undefined) return undefined
         return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.supportsPreVote }
       },
-      source: makeSource(installs),
+      source,
       sink: (restore, size, drained) => {
         const sink = makeSink(installs, restore, size, drained)
         return {
@@ -271,6 +274,7 @@ export class SimServer {
       log: silentLog,
     })
     const replica: Replica = withStamps(unstamped, { host, store, dev: false })
+    source.start(replica)
     const { kvHistory } = settings
     kvHistory?.started(this, store)
     const resolveToken = (accessor: string) => (kvHistory ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED)
@@ -290,13 +294,13 @@ export class SimServer {
       call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
     }
     // A single datacenter, with no server-local RPC handlers.
-    const dispatch = makeDispatch({
+    const dispatch = new Dispatch({
       host,
       config: DISPATCH,
       methods,
-      handlers: { 'KVS.Restore': kvRestores.restore } as Handlers,
       kvRestores,
-      router: { of: () => [], failed: () => {} },
+      serialize: writeQueue(),
+      callRemote: () => Promise.reject(new ConsulError('no-path-to-datacenter')),
       store,
       replica,
       resolveToken,
@@ -304,6 +308,7 @@ export class SimServer {
       env,
       log: silentLog,
     })
+    dispatch.register({ 'KVS.Restore': kvRestores.restore } as Handlers)
     const save = (): Archive => {
       const { index } = replica.stateMeta()
       const pending = chunks.pending()

@@ -1,4 +1,5 @@
 /** What a leader writes to the Raft log about its backups. */
+
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -10,7 +11,8 @@ import { silentLog } from '../../base/log.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { nodeHost } from '../../host/node.ts'
 import type { Command } from '../../model/command.ts'
-import { type OpenBackupsDeps, openServerBackups } from './open.ts'
+import type { Replica } from '../raft/replica.ts'
+import { openServerBackups } from './open.ts'
 import { anArchive, chunksOf, settingsOf } from './take.testing.ts'
 
 /** Leads until the check passes. @returns the types of the proposed commands */
@@ -28,23 +30,26 @@ async function commandsBeside(t: TestContext, consulVersion: string): Promise<st
     status: 'alive',
     tags: { role: 'consul', port: '8300', vsn: '2', build: `${consulVersion}:` },
   }
-  const duty = await openServerBackups({
-    config: { datacenter: 'dc1', nodeName: 'leader', backup: settingsOf({ local_storage: { path } }) },
-    raft: {
-      store: cluster.store,
-      replica: { propose, verify: async () => {} } as unknown as OpenBackupsDeps['raft']['replica'],
+  const duty = await openServerBackups(
+    {
+      config: { datacenter: 'dc1', nodeName: 'leader', backup: settingsOf({ local_storage: { path } }) },
+      host: nodeHost(silentLog),
+      reloads: { onReload() {} },
+      disposables,
     },
-    host: nodeHost(silentLog),
-    disposables,
-    internalToken: '',
-    onReload: () => {},
-    members: () => [member as unknown as SerfMember],
-    snapshot: async () => ({
-      meta: { Index: 7, LastContact: 0, KnownLeader: true },
-      archive: chunksOf(await anArchive()),
-    }),
-    updateCheck: async (_id, status) => void (status === 'passing' && passing.resolve()),
-  })
+    {
+      raft: { store: cluster.store, replica: { propose, verify: async () => {} } as unknown as Replica },
+      pools: { lanMembers: () => [member as unknown as SerfMember] },
+      snapshots: {
+        call: async () => ({
+          meta: { Index: 7, LastContact: 0, KnownLeader: true },
+          archive: chunksOf(await anArchive()),
+        }),
+      },
+      local: { self: { updateCheck: async (_id, status) => void (status === 'passing' && passing.resolve()) } },
+      internalToken: '',
+    },
+  )
   duty.start()
   await passing.promise
   await disposables.disposeAsync()

@@ -24,18 +24,23 @@ import type { ServerBackupDeps, ServerBackups } from './server.ts'
 export interface OpenBackupsDeps {
   config: Pick<RuntimeConfig, 'backup' | 'datacenter' | 'nodeName'>
   host: Host
-  raft: Pick<RaftState, 'store' | 'replica'>
-  members(): readonly SerfMember[]
-  snapshot: SnapshotCaller
-  internalToken: string
-  updateCheck(id: string, status: string, output: string): Promise<void>
-  onReload: OnReload
+  reloads: { onReload: OnReload }
   disposables: Disposables
 }
 
+interface Components {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  pools: { lanMembers(): readonly SerfMember[] }
+  snapshots: { call: SnapshotCaller }
+  local: { self: { updateCheck(id: string, status: string, output: string): Promise<void> } }
+  internalToken: string
+}
+
 /** @returns the leader's duty */
-export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(): void; stop(): void }> {
-  const { config, host, raft, onReload, disposables } = deps
+export async function openServerBackups(
+  { config, host, reloads, disposables }: OpenBackupsDeps,
+  { raft, pools, snapshots, local, internalToken }: Components,
+): Promise<{ start(): void; stop(): void }> {
   const { store, replica } = raft
   const storedText = () => store.read((txn) => systemMetadata(txn, BACKUP_RECORD_KEY))
   let settings: RuntimeConfig['backup']
@@ -46,7 +51,7 @@ export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(
 
   async function write(Op: 'upsert' | 'delete', Value: string): Promise<void> {
     // An older Consul might crash on the command. The schedule then lives only in the leader's memory.
-    if (recentOlderServer(deps.members()) !== undefined) return
+    if (recentOlderServer(pools.lanMembers()) !== undefined) return
     const Entry = { Key: BACKUP_RECORD_KEY, Value, CreateIndex: 0, ModifyIndex: 0 }
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op, Entry } })
   }
@@ -58,12 +63,12 @@ export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(
     verifyArchive: readArchive,
     stored: () => parseBackupRecord(storedText()),
     save: (record) => write('upsert', JSON.stringify(record)),
-    updateCheck: (status, output) => deps.updateCheck(SERVER_CHECK_ID, status, output),
+    updateCheck: (status, output) => local.self.updateCheck(SERVER_CHECK_ID, status, output),
     async snapshot() {
       await replica.verify()
       // As a stale request it is never forwarded: the internal token must not leave this process.
-      const request = { Datacenter: config.datacenter, Token: deps.internalToken, AllowStale: true }
-      const { meta, archive } = await deps.snapshot({ ...request, Op: 'save' }, noArchive())
+      const request = { Datacenter: config.datacenter, Token: internalToken, AllowStale: true }
+      const { meta, archive } = await snapshots.call({ ...request, Op: 'save' }, noArchive())
       return { index: meta.Index, archive }
     },
   })
@@ -98,7 +103,7 @@ export async function openServerBackups(deps: OpenBackupsDeps): Promise<{ start(
     unsubscribe?.()
     return backups?.stop()
   })
-  onReload((fresh) => configure(fresh.backup))
+  reloads.onReload((fresh) => configure(fresh.backup))
   await configure(config.backup)
   const setLeading = (value: boolean) => () => {
     leading = value

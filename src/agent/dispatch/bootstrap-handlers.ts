@@ -3,6 +3,7 @@
  * token. Auto-config also returns the agent's configuration and is authorized by a JWT that the servers' configuration
  * trusts. Source: Consul's agent/consul/auto_encrypt_endpoint.go, auto_config_endpoint.go, auto_config_backend.go.
  */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -34,6 +35,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { Validators } from '../login/validators.ts'
 import type { Replica } from '../raft/replica.ts'
+import type { AgentTls } from '../tls/tls.ts'
 import type { LeaderCa } from './ca-handlers.ts'
 
 type BootstrapMethods = AutoEncryptMethods & AutoConfigMethods
@@ -49,14 +51,14 @@ export interface BootstrapHandlersDeps {
   validators: Validators
   env: Env
   authorize: Authorize
-  ca(): LeaderCa
-  /** The servers' TLS settings: the manually configured CA certificates and hostname verification. */
-  tlsSettings(): { caPems: readonly string[]; verifyServerHostname: boolean }
+  ca: LeaderCa
+  tls: Pick<AgentTls, 'clientSettings'>
 }
 
 /** The handlers that run on the leader. `bootstrapCaller` has the checks that any server makes first. */
 export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandlers {
-  const { config, store, replica, pools, validators, env, authorize, ca, tlsSettings } = deps
+  const { config, store, replica, pools, validators, env, authorize, ca } = deps
+  const tlsSettings = () => deps.tls.clientSettings()
   const { datacenter, primaryDatacenter, acl } = config
 
   function roots(): IndexedCaRoots {
@@ -113,7 +115,7 @@ export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandler
       const { caPems, verifyServerHostname: VerifyServerHostname } = tlsSettings()
       const authorizer = await authorize(Token)
       const ConnectCARoots = roots()
-      const IssuedCert = await ca().sign(CSR, authorizer)
+      const IssuedCert = await ca.sign(CSR, authorizer)
       return { IssuedCert, ConnectCARoots, ManualCARoots: [...caPems], GossipKey: '', VerifyServerHostname }
     },
 
@@ -125,7 +127,7 @@ export function bootstrapHandlers(deps: BootstrapHandlersDeps): BootstrapHandler
       if (Node === '') throw refused('Cannot generate auto config response without a node name')
       const names = { Datacenter: datacenter, PrimaryDatacenter: primaryDatacenter, NodeName: Node }
       const connectEnabled = config.connect.enabled
-      const Certificate = connectEnabled && CSR !== '' ? await ca().sign(CSR, onlyNode(Node)) : null
+      const Certificate = connectEnabled && CSR !== '' ? await ca.sign(CSR, onlyNode(Node)) : null
       return {
         Config: { ...names, SegmentName: Segment, Partition, Gossip: gossip(), TLS: tls(), ACL: await aclFor(Node) },
         CARoots: connectEnabled ? roots() : null,

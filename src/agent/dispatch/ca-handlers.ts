@@ -18,7 +18,7 @@ type CaHandlers = {
 export interface CaHandlersDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect'>
   authorize: Authorize
-  ca(): LeaderCa
+  ca: LeaderCa
 }
 
 export function caHandlers({ config, authorize, ca }: CaHandlersDeps): CaHandlers {
@@ -26,21 +26,21 @@ export function caHandlers({ config, authorize, ca }: CaHandlersDeps): CaHandler
   return {
     async 'ConnectCA.Sign'({ CSR, Token }) {
       if (!connect.enabled) throwConnectDisabled()
-      return ca().sign(CSR, await authorize(Token))
+      return ca.sign(CSR, await authorize(Token))
     },
 
     async 'ConnectCA.SignIntermediate'({ CSR, Token }) {
       if (!connect.enabled) throwConnectDisabled()
       if (datacenter !== primaryDatacenter) throw new ConsulError('refused', 'not the primary datacenter')
       requirePermission(await authorize(Token), 'operator', 'write', '')
-      return ca().signIntermediate(CSR)
+      return ca.signIntermediate(CSR)
     },
 
     async 'ConnectCA.ConfigurationSet'({ Config, Token }) {
       if (!connect.enabled) throwConnectDisabled()
       requirePermission(await authorize(Token), 'operator', 'write', '')
       if (Config === null) throw new ConsulError('refused', 'missing CA configuration')
-      await ca().configure(Config)
+      await ca.configure(Config)
       return null
     },
   }

@@ -1,7 +1,8 @@
 /**
- * RPC handlers that use the server's runtime state instead of only the state store: Raft status, datacenters,
- * coordinates, events, keyring and session renewal. Operator handlers are in operator.ts.
+ * The table of RPC handlers: the methods that use the server's runtime state instead of only the state store. Those for
+ * Raft status, datacenters, coordinates, events and session renewal are here.
  */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
 import { datacenterMaps, datacentersByDistance } from '../../core/gossip/servers.ts'
@@ -10,24 +11,27 @@ import { requirePermission } from '../../core/methods/errors.ts'
 import { renewal } from '../../core/methods/kv/session.ts'
 import type { Server } from '../../core/raft/messages.ts'
 import type { RaftStatus } from '../../core/raft/raft.ts'
-import type { Store } from '../../core/store/store.ts'
-import type { Host } from '../../host/host.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import type { AclReplicationStatus } from '../../model/acl/methods.ts'
 import type { NodeCoordinate } from '../../model/catalog/coordinate.ts'
+import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Session } from '../../model/kv/session.ts'
-import type { Caller } from '../../model/rpc.ts'
-import type { AclHandlers } from '../acl/handlers.ts'
-import type { Authorize } from '../acl/resolved-token.ts'
+import { aclHandlers } from '../acl/handlers.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../gossip/pools.ts'
 import { fireUserEvent } from '../gossip/user-events.ts'
-import type { LoginHandlers } from '../login/handlers.ts'
-import type { Replica } from '../raft/replica.ts'
-import type { BootstrapHandlers } from './bootstrap-handlers.ts'
+import { loginHandlers } from '../login/handlers.ts'
+import type { RaftState } from '../raft/open.ts'
+import type { AgentTls } from '../tls/tls.ts'
+import { bootstrapHandlers } from './bootstrap-handlers.ts'
 import { caHandlers, type LeaderCa } from './ca-handlers.ts'
+import type { Forwarding } from './forwarding.ts'
 import { keyringOperation } from './keyring-handlers.ts'
-import type { OperatorHandlers } from './operator.ts'
+import type { OpenDispatch } from './open.ts'
+import { operatorHandlers } from './operator.ts'
 import type { Handlers } from './routing.ts'
+import type { ServerAcls } from './server-acls.ts'
 
 /** The `LastContact` of `Status.RaftStats`. */
 export function contactText({ role, lastContact }: RaftStatus, now: Instant): string {
@@ -37,57 +41,53 @@ export function contactText({ role, lastContact }: RaftStatus, now: Instant): st
 
 export type PeeringHandlers = Pick<Handlers, 'Peering.GenerateToken' | 'Peering.Establish'>
 
-export interface HandlersDeps {
-  restoreKeys: Handlers['KVS.Restore']
+/** Services of the leader, called only while this server leads. */
+export interface Leader {
   /** Resets the session's TTL timer. */
   renewSession(session: Session): void
-  /** Queues a coordinate for the leader's next batch update. */
+  /** Queues a coordinate for the next batch update. */
   queueCoordinate(coordinate: NodeCoordinate): void
-  operator: OperatorHandlers
-  acl: AclHandlers
-  login: LoginHandlers
-  bootstrap: BootstrapHandlers
-  ca(): LeaderCa
-  peering(): PeeringHandlers
-  authorize: Authorize
-  config: RuntimeConfig
-  host: Host
-  replica: Replica
-  store: Store
-  pools: Pools
-  /** All datacenters with servers in the WAN pool. */
-  datacenters(): string[]
-  /** Calls this server or a server of another datacenter. */
-  call: Caller['call']
+  health(): Promise<OperatorHealthReply>
+  aclReplication(): AclReplicationStatus
+  ca: LeaderCa
 }
 
-export function serverHandlers(deps: HandlersDeps): Handlers {
-  const {
-    config,
-    host,
-    replica,
-    store,
-    renewSession,
-    queueCoordinate,
-    pools,
-    operator,
-    acl,
-    login,
-    bootstrap,
-    authorize,
-    datacenters,
-    call,
-  } = deps
+export interface HandlersDeps {
+  config: RuntimeConfig
+  host: Host
+  disk: Disk
+  tls: Pick<AgentTls, 'clientSettings'>
+}
+
+interface Components {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  pools: Pools
+  forwarding: Pick<Forwarding, 'router'>
+  acls: ServerAcls
+  rpc: OpenDispatch
+  leader: Leader
+  peering: { handlers: PeeringHandlers }
+}
+
+export function serverHandlers({ config, host, disk, tls }: HandlersDeps, components: Components): Handlers {
+  const { raft, pools, forwarding, acls, rpc, leader, peering } = components
+  const { datacenter, primaryDatacenter } = config
+  const { store, replica } = raft
+  const { resolveToken, authorize, feed } = acls
+  const { env, validators } = rpc
+  const { call } = rpc.dispatch
+  const { ca, health, aclReplication: replication } = leader
+  const log = host.log.named('server')
+  const members = pools.lanMembers
   const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
   return {
-    ...operator,
-    ...acl,
-    ...login,
-    ...bootstrap,
-    ...caHandlers(deps),
-    'Peering.GenerateToken': (args) => deps.peering()['Peering.GenerateToken'](args),
-    'Peering.Establish': (args) => deps.peering()['Peering.Establish'](args),
-    'KVS.Restore': deps.restoreKeys,
+    ...operatorHandlers({ datacenter, store, replica, authorize, members, health, log: log.named('operator') }),
+    ...aclHandlers({ config, host, disk, store, replica, resolveToken, feed, replication, log: log.named('acl') }),
+    ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
+    ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),
+    ...caHandlers({ config, authorize, ca }),
+    ...peering.handlers,
+    'KVS.Restore': rpc.kvRestores.restore,
     'Status.Ping': () => ({}),
     'Status.Leader': () => replica.role().leader?.address ?? '',
     'Status.Peers': () => replica.status().configuration.servers.map(({ address }: Server) => address),
@@ -110,21 +110,20 @@ export function serverHandlers(deps: HandlersDeps): Handlers {
       return { Index: 0, LastContact: 0, KnownLeader: replica.role().leader !== null }
     },
     async 'Internal.KeyringOperation'(args) {
-      const keyringDeps = { datacenter: config.datacenter, pools, datacenters, call }
+      const keyringDeps = { datacenter, pools, datacenters: () => forwarding.router.datacenters(), call }
       return keyringOperation(keyringDeps, args, await authorize(args.Token))
     },
     async 'Coordinate.Update'(args) {
       const authorizer = await authorize(args.Token)
-      queueCoordinate(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
+      leader.queueCoordinate(store.read((txn) => coordinateUpdate(txn, args, pools.coordinate(), authorizer)))
       return {}
     },
-    'Catalog.ListDatacenters': () => datacentersByDistance(config.datacenter, gossipPools),
-    'Coordinate.ListDatacenters': () =>
-      datacenterMaps({ wan: pools.wan?.serf }, `${config.nodeName}.${config.datacenter}`),
+    'Catalog.ListDatacenters': () => datacentersByDistance(datacenter, gossipPools),
+    'Coordinate.ListDatacenters': () => datacenterMaps({ wan: pools.wan?.serf }, `${config.nodeName}.${datacenter}`),
     async 'Session.Renew'(args) {
       const authorizer = await authorize(args.Token)
       const found = store.read((txn) => renewal(txn, args, authorizer))
-      for (const session of found.Sessions ?? []) renewSession(session)
+      for (const session of found.Sessions ?? []) leader.renewSession(session)
       // Consul leaves the leader metadata empty in this response.
       return { ...found, LastContact: 0, KnownLeader: false }
     },

@@ -102,6 +102,12 @@ export function datacenterOf({ TargetDatacenter, Datacenter }: ToDatacenter & { 
   return TargetDatacenter ?? Datacenter
 }
 
+/** The target datacenter of a request, or undefined if it is the local one. */
+export function remoteDatacenter(args: unknown, local: string): string | undefined {
+  const wanted = datacenterOf(args as ToDatacenter)
+  return wanted === '' || wanted === local ? undefined : wanted
+}
+
 export interface RoutingContext {
   /** Whether ACLs are enabled. */
   aclEnabled: boolean

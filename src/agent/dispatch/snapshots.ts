@@ -3,12 +3,14 @@
  * datacenter. A save reads an immutable view of the rows, so writes continue. A restore is read, validated and stored
  * on disk before it takes effect. Source: agent/consul/snapshot_endpoint.go.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { serverCrashingOnUnknown } from '../../core/gossip/older-server.ts'
 import { requirePermission } from '../../core/methods/errors.ts'
-import type { StateReplacement, Store } from '../../core/store/store.ts'
-import type { Host, ReceivedState, SnapshotDisk } from '../../host/host.ts'
+import type { StateReplacement } from '../../core/store/store.ts'
+import type { Host, ReceivedState } from '../../host/host.ts'
+import type { SnapshotRequest } from '../../model/cluster/snapshot.ts'
 import { noArchive, type SnapshotCaller, type SnapshotResponse } from '../../model/cluster/snapshot.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { readArchive, writeArchive } from '../../wire/archive/archive.ts'
@@ -17,41 +19,66 @@ import { encodeMeta, snapshotId } from '../../wire/archive/snapshot-meta.ts'
 import { describeUnknown, isField, type UnknownPart } from '../../wire/archive/unknown-parts.ts'
 import type { ChunkAssembler, PendingChunk } from '../../wire/raft/chunking.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
-import type { RuntimeConfig } from '../config/runtime.ts'
+import type { Pools } from '../gossip/pools.ts'
 import { makePipe, yieldingBetween } from '../raft/install.ts'
+import type { RaftState } from '../raft/open.ts'
 import type { RetainedSnapshots } from '../raft/open-state.ts'
-import type { Replica } from '../raft/replica.ts'
 import type { UserSnapshot } from '../raft/restores.ts'
 import { requestSnapshot } from '../rpc/snapshot-stream.ts'
+import type { Forwarding } from './forwarding.ts'
 import { stateAge, statusOf } from './freshness.ts'
-import type { LocalTokens } from './local-tokens.ts'
 import { releasing } from './releasing.ts'
 import { lastLostIndex } from './restore-index.ts'
-import type { Router } from './router.ts'
 
-export interface SnapshotsDeps {
-  config: Pick<RuntimeConfig, 'datacenter'>
-  host: Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'dial'>
-  store: Store
-  replica: Replica
-  snapshots: SnapshotDisk
-  retained: RetainedSnapshots
-  chunks: ChunkAssembler
-  router: Pick<Router, 'of' | 'failed'>
-  localTokens: Pick<LocalTokens, 'outgoingToken'>
-  authorize: Authorize
-  /** The name of a server that would crash on unknown record types or config entry kinds, if there is one. */
-  incompatibleServer(): string | undefined
-  /** Reruns the leader's initialization after a restore has replaced the state. */
-  reassert(): Promise<void>
-  log: Log
+type SnapshotsHost = Pick<Host, 'now' | 'date' | 'soon' | 'wake' | 'log'>
+
+interface Components {
+  raft: RaftState
+  pools: Pick<Pools, 'lanMembers'>
+  forwarding: Forwarding
+  acls: { authorize: Authorize }
 }
 
-export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
-  const { config, host, store, replica, snapshots, chunks, router, log } = deps
-  let restoring = false
+export class Snapshots {
+  readonly #datacenter: string
+  readonly #host: SnapshotsHost
+  readonly #log: Log
+  readonly #server: Components
+  #afterRestore = async () => {}
+  #restoring = false
 
-  async function save(stale: boolean): Promise<SnapshotResponse> {
+  constructor({ config, host }: { config: { datacenter: string }; host: SnapshotsHost }, server: Components) {
+    this.#datacenter = config.datacenter
+    this.#host = host
+    this.#log = host.log.named('server').named('snapshot')
+    this.#server = server
+  }
+
+  /** Sets the step that completes a restore on the leader, once the state is replaced. */
+  afterRestore(run: () => Promise<void>): void {
+    this.#afterRestore = run
+  }
+
+  readonly call: SnapshotCaller = async (request, archive) => {
+    const { raft, forwarding, acls } = this.#server
+    const { Datacenter, AllowStale, Op } = request
+    if (Datacenter !== this.#datacenter) return this.#forwardToDatacenter(request, archive)
+    const { leading, leader } = raft.replica.role()
+    if (!AllowStale && !leading) {
+      if (leader === null) throw new ConsulError('no-leader')
+      return requestSnapshot(forwarding.dialer, leader.address, request, archive)
+    }
+    // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
+    requirePermission(await acls.authorize(request.Token), 'acl', 'write', '')
+    if (Op === 'save') return this.#save(AllowStale)
+    if (AllowStale) throw new ConsulError('refused', 'stale not allowed for restore')
+    this.#log.info('restoring a snapshot')
+    return this.#restore(archive)
+  }
+
+  async #save(stale: boolean): Promise<SnapshotResponse> {
+    const host = this.#host
+    const { store, replica, chunks } = this.#server.raft
     if (!stale) await replica.verify()
     const { leader } = replica.role()
     const LastContact = stateAge(host, statusOf(replica))
@@ -75,18 +102,19 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
     return { meta: { Index: meta.index, LastContact, KnownLeader: leader !== null }, archive }
   }
 
-  async function restore(archive: AsyncIterable<Uint8Array>): Promise<SnapshotResponse> {
-    if (restoring) throw new ConsulError('refused', 'another snapshot is being restored')
-    restoring = true
+  async #restore(archive: AsyncIterable<Uint8Array>): Promise<SnapshotResponse> {
+    const { replica } = this.#server.raft
+    if (this.#restoring) throw new ConsulError('refused', 'another snapshot is being restored')
+    this.#restoring = true
     try {
-      const { index, snapshot, unknown } = await receive(archive)
+      const { index, snapshot, unknown } = await this.#receive(archive)
       if (unknown.length > 0) {
-        const problem = incompatibility(unknown)
+        const problem = this.#incompatibility(unknown)
         if (problem !== undefined) {
           await snapshot.discard()
           throw new ConsulError('refused', problem)
         }
-        log.warn('snapshot contains data that this version stores but does not use', {
+        this.#log.warn('snapshot contains data that this version stores but does not use', {
           what: unknown.map(describeUnknown).join(', '),
         })
       }
@@ -97,10 +125,10 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
         throw new ConsulError(error instanceof ConsulError ? error.code : 'refused', message, { cause: error })
       }
     } finally {
-      restoring = false
+      this.#restoring = false
     }
     await replica.barrier()
-    await deps.reassert()
+    await this.#afterRestore()
     return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive() }
   }
 
@@ -108,18 +136,20 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
    * Returns the reason to reject the restore if some server could not load the snapshot. Unknown fields alone are
    * harmless.
    */
-  function incompatibility(unknown: readonly UnknownPart[]): string | undefined {
+  #incompatibility(unknown: readonly UnknownPart[]): string | undefined {
     const unsupported = unknown.filter((part) => !isField(part))
-    const server = unsupported.length === 0 ? undefined : deps.incompatibleServer()
+    const server = unsupported.length === 0 ? undefined : serverCrashingOnUnknown(this.#server.pools.lanMembers())
     if (server === undefined) return undefined
     const what = unsupported.map(describeUnknown).join(', ')
     return `the snapshot is from a newer version, and server "${server}" would crash on its contents (${what}): upgrade or remove that server, then restore again. Nothing was changed`
   }
 
   /** Reads an archive into uncommitted rows and onto the disk. Cleans up both on failure. */
-  async function receive(
+  async #receive(
     archive: AsyncIterable<Uint8Array>,
   ): Promise<{ index: number; snapshot: UserSnapshot; unknown: UnknownPart[] }> {
+    const host = this.#host
+    const { store, replica, snapshots, retained, chunks } = this.#server.raft
     const replacement = store.replace()
     const reader = new StateReader(replacement.txn)
     let drained = () => {}
@@ -147,39 +177,22 @@ export function makeSnapshots(deps: SnapshotsDeps): SnapshotCaller {
       throw toClientError(error)
     }
     const { pending, unknown } = summary
-    const snapshot = userSnapshot(deps, { replacement, pending, stored, size: contents.size })
+    const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: contents.size })
     return { index: lastLostIndex(contents, replica.stateMeta(), host.date()), snapshot, unknown }
   }
 
   /** Forwards to the preferred server of another datacenter. After a failure, the next request uses another server. */
-  async function forwardToDatacenter(servers: readonly ServerInfo[], ...args: Parameters<SnapshotCaller>) {
-    const [server] = servers
+  async #forwardToDatacenter(request: SnapshotRequest, archive: AsyncIterable<Uint8Array>) {
+    const { dialer, router, localTokens } = this.#server.forwarding
+    const Token = await localTokens.outgoingToken(request.Token)
+    const [server] = router.of(request.Datacenter)
     if (server === undefined) throw new ConsulError('no-path-to-datacenter')
     try {
-      return await requestSnapshot(host, server.address, ...args)
+      return await requestSnapshot(dialer, server.address, { ...request, Token }, archive)
     } catch (error) {
       router.failed(server)
       throw error
     }
-  }
-
-  return async (request, archive) => {
-    const { Datacenter, AllowStale, Op } = request
-    if (Datacenter !== config.datacenter) {
-      const Token = await deps.localTokens.outgoingToken(request.Token)
-      return forwardToDatacenter(router.of(Datacenter), { ...request, Token }, archive)
-    }
-    const { leading, leader } = replica.role()
-    if (!AllowStale && !leading) {
-      if (leader === null) throw new ConsulError('no-leader')
-      return requestSnapshot(host, leader.address, request, archive)
-    }
-    // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
-    requirePermission(await deps.authorize(request.Token), 'acl', 'write', '')
-    if (Op === 'save') return save(AllowStale)
-    if (AllowStale) throw new ConsulError('refused', 'stale not allowed for restore')
-    log.info('restoring a snapshot')
-    return restore(archive)
   }
 }
 

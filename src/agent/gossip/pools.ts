@@ -65,16 +65,17 @@ export interface PoolsDeps {
   nodeId: string
   host: Host
   disk: Disk
-  /** Set if the WAN is federated through mesh gateways. */
-  wanTunnel?: GossipTunnel | undefined
   /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
   disposables: Disposables
 }
 
-/** @throws an error with Consul's message if a port cannot be bound */
-export async function openPools(deps: PoolsDeps): Promise<Pools> {
-  const { config, nodeId, host, disk, wanTunnel, stopAgent, disposables } = deps
+/**
+ * @param wanTunnel set if the WAN is federated through mesh gateways
+ * @throws an error with Consul's message if a port cannot be bound
+ */
+export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Promise<Pools> {
+  const { config, nodeId, host, disk, stopAgent, disposables } = deps
   const { gossip } = config
   const log = host.log.named(config.server ? 'server' : 'client')
   const identity = (serfWan: number) => ({

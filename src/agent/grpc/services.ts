@@ -6,7 +6,6 @@ import { dataplaneMethods } from './dataplane.ts'
 import { serverDiscoveryMethods } from './server-discovery.ts'
 import type { ServiceDeps } from './service-deps.ts'
 
-/** The methods that are also served on the server port, because Consul's servers forward them there. */
 export function forwardedMethods(deps: ServiceDeps): GrpcMethods {
   return { ...aclMethods(deps), ...connectCaMethods(deps) }
 }

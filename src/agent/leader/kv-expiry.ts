@@ -1,17 +1,15 @@
 /** Drives the expiry of keys (core/leader/kv-expiry.ts). It runs on every server, and proposes on the leader. */
+
 import { concernsExpiry, makeKeyExpiry } from '../../core/leader/kv-expiry.ts'
 import type { Env } from '../../core/methods/table.ts'
-import type { Store } from '../../core/store/store.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
-import type { Replica } from '../raft/replica.ts'
+import type { RaftState } from '../raft/open.ts'
 import type { Duty } from './leadership.ts'
 
 export interface KeyExpiryDeps {
   config: { datacenter: string }
   host: Pick<Host, 'now' | 'date' | 'wake' | 'soon' | 'metrics'>
-  store: Store
-  propose: Replica['propose']
 }
 
 export interface KeyExpiryDuty extends Duty {
@@ -21,11 +19,14 @@ export interface KeyExpiryDuty extends Duty {
   end(): void
 }
 
-export function keyExpiryDuty({ config, host, store, propose }: KeyExpiryDeps): KeyExpiryDuty {
+export function keyExpiryDuty(
+  { config, host }: KeyExpiryDeps,
+  { store, replica }: Pick<RaftState, 'store' | 'replica'>,
+): KeyExpiryDuty {
   const core = makeKeyExpiry(store, config.datacenter)
   host.metrics.gauge('kvs.expiring', core.size)
   const driven = drive(core, host, ({ id, command }) => {
-    propose(command).then(
+    replica.propose(command).then(
       ({ result }) => {
         const isApplied = result.kind === 'txn' && result.response.Errors === null
         driven.send({ kind: 'outcome', id, outcome: isApplied ? 'applied' : 'conflict' })

@@ -1,10 +1,10 @@
 /** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
+
 import { type Disposables, stop } from '../../base/disposables.ts'
-import type { Log } from '../../base/log.ts'
 import { lacksFeature } from '../../core/gossip/feature-support.ts'
 import {
+  olderServer as findOlderServer,
   hasNewerServer,
-  olderServer,
   recentOlderServer,
   supportsIntentionEntries,
 } from '../../core/gossip/older-server.ts'
@@ -12,12 +12,14 @@ import { isServer } from '../../core/gossip/pools.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
 import type { Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import { makeCaManager } from '../ca/manager.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Dispatch } from '../dispatch/dispatch.ts'
-import type { Leader } from '../dispatch/open.ts'
+import type { Leader } from '../dispatch/handlers.ts'
+import type { Serialize } from '../dispatch/local-writes.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { Pool } from '../rpc/pool.ts'
@@ -28,127 +30,76 @@ import { type Autopilot, makeAutopilot, makeExpectBootstrap } from './autopilot.
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
-import { keyExpiryDuty } from './kv-expiry.ts'
 import { kvHistoryDuty } from './kv-history.ts'
+import type { Leadership } from './leadership.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { reconcileDuty } from './reconcile.ts'
+import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 export interface LeaderDeps {
   config: RuntimeConfig
   host: Host
-  raft: Pick<RaftState, 'id' | 'store' | 'replica'>
-  pools: Pools
-  /** The agent's tokens. */
   tokens: AgentTokens
   signer: CertSigner
-  dispatch: Dispatch
-  /** The secret of the agent's internal management token. */
-  internalToken: string
-  /** The RPC connection pool to other servers. */
-  pool: Pool
-  onReload: OnReload
-  /** The streams to peers. */
-  streams: Duty
-  backups: Duty
-  /** Called whenever this server becomes leader. */
-  onLead(): void
-  log: Log
+  reloads: { onReload: OnReload }
   disposables: Disposables
 }
 
-export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilot['summary'] } {
-  const {
-    config,
-    host,
-    raft,
-    pools,
-    tokens,
-    signer,
-    dispatch,
-    internalToken,
-    pool,
-    onReload,
-    onLead,
-    log,
-    disposables,
-  } = deps
-  const { id, store, replica } = raft
-  const members = () => pools.lanMembers()
-  const common = { config, host, store, log, olderServer: () => olderServer(members()) }
-  const timers = disposables.adopt(leaderDuties(config, host, store, replica), stop)
-  const expiry = disposables.adopt(keyExpiryDuty({ ...common, propose: replica.propose }), (duty) => duty.end())
-  const catalog = disposables.adopt(
-    reconcileDuty({ ...common, members, isRejoining: pools.isRejoiningLan, propose: replica.propose }),
-    stop,
-  )
-  const fromPrimary = { ...common, caller: dispatch, propose: replica.propose, token: () => tokens.get('replication') }
-  const replication = disposables.adopt(
-    replicationDuty({ ...fromPrimary, onAllInEntries: () => upgrade.recheck(), log: log.named('replication') }),
-    stop,
-  )
-  const federation = disposables.adopt(
-    federationDuty({ ...fromPrimary, internalToken, log: log.named('replication') }),
-    stop,
-  )
-  tokens.onChange((kind) => {
-    if (kind !== 'replication') return
-    replication.restart()
-    federation.restart()
-  })
-  const acl = { ...common, caller: dispatch, replica, tokens, log: log.named('acl') }
-  const aclReplication = disposables.adopt(aclReplicationDuty(acl), stop)
-  const aclInit = aclInitDuty({ ...acl, newerServer: () => hasNewerServer(members()) })
-  const isPrimary = config.datacenter === config.primaryDatacenter
-  const wanMembers = () => pools.wan?.serf.members() ?? []
-  const upgrade = disposables.adopt(
-    makeUpgrade({
-      ...common,
-      propose: replica.propose,
-      serialize: dispatch.serialize,
-      log: log.named('connect'),
-      blockingServer() {
-        // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
-        // intentions to be in config entries as soon as the gossip tags announce support.
-        const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
-        return isAlone ? recentOlderServer(members()) : olderServer(members())
-      },
-      primaryMigrated: () =>
-        replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
-    }),
-    stop,
-  )
-  const expired = disposables.adopt(
-    expiredTokensDuty({ ...acl, mayDelete: ({ Local }) => isPrimary || Local }),
-    (duty) => {
+interface Components {
+  raft: Pick<RaftState, 'id' | 'store' | 'replica'>
+  pools: Pools
+  forwarding: { pool: Pool }
+  dispatch: Dispatch
+  serialize: Serialize
+  internalToken: string
+  /** The duties of other components. */
+  duties: Duty[]
+}
+
+export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
+  healthSummary: Autopilot['summary']
+}
+
+export function openLeader(agent: LeaderDeps, components: Components): RunningLeader {
+  const { config, host, tokens, signer, reloads, disposables } = agent
+  const { raft, pools, forwarding, dispatch: caller } = components
+  const { id: nodeId, store, replica } = raft
+  const { pool } = forwarding
+  const { propose } = replica
+  const { lanMembers: members, isRejoiningLan: isRejoining } = pools
+  const log = host.log.named('server')
+  const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
+    disposables.adopt(duty, () => {
       duty.stop()
-      duty.end()
-    },
-  )
-  const peerings = disposables.adopt(endedPeeringsDuty({ ...common, replica, log: log.named('peering') }), (duty) => {
-    duty.stop()
-    duty.end()
-  })
-  const ca = disposables.adopt(
-    makeCaManager({ ...common, caller: dispatch, tokens, propose: replica.propose, log: log.named('connect'), signer }),
-    stop,
-  )
-  const apiGateways = disposables.adopt(
-    apiGatewayDuty({ ...common, propose: replica.propose, log: log.named('api_gateway_controller') }),
-    stop,
-  )
+      duty.end?.()
+    })
+  const olderServer = () => findOlderServer(members())
+  const newerServer = () => hasNewerServer(members())
+  const mayDelete = ({ Local }: AclToken) => Local || config.datacenter === config.primaryDatacenter
+  const forceLeave = (name: string) => pools.self.forceLeave(name, false)
   const hasHistoryPeer = () =>
     members().some((each) => {
       const isPeer = each.name !== config.nodeName && each.status === 'alive' && isServer(each.tags)
       return isPeer && !lacksFeature(each, 'kv-history')
     })
-  const kvHistory = disposables.adopt(kvHistoryDuty({ ...common, replica, hasHistoryPeer }), stop)
-  const servers = { ...common, nodeId: id, replica, pool, members }
-  const forceLeave = (name: string) => pools.self.forceLeave(name, false)
-  const autopilot = disposables.adopt(makeAutopilot({ ...servers, forceLeave }), stop)
-  const expectBootstrap = disposables.adopt(makeExpectBootstrap(servers), stop)
+
+  const timers = adopt(leaderDuties(config, host, store, replica))
+  const catalog = adopt(reconcileDuty({ config, host, store, members, isRejoining, propose, log }))
+  const { replication, federation, aclReplication } = openReplication(agent, components)
+  const aclInit = aclInitDuty({ config, host, store, replica, olderServer, newerServer, log: log.named('acl') })
+  const upgrade = adopt(openUpgrade(agent, components, replication))
+  const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
+  const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
+  const ca = adopt(makeCaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
+  const apiGateways = adopt(
+    apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
+  )
+  const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
+  const autopilot = adopt(makeAutopilot({ config, nodeId, host, store, replica, pool, members, forceLeave, log }))
+  const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
     autopilot.onMember(event, member)
@@ -159,33 +110,75 @@ export function openLeader(deps: LeaderDeps): Leader & { healthSummary: Autopilo
     if (isServer(member.tags)) kvHistory.serverChanged()
   })
   expectBootstrap.recheck()
-  const { reassert, setBootstrapEntries } = takeLeadership({
-    ...common,
+
+  const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
+  duties.push(peerings, ca, upgrade, apiGateways, kvHistory)
+  const leadership = takeLeadership({
+    config,
+    host,
+    store,
     replica,
-    dispatch,
-    reconcile: catalog.all,
+    dispatch: caller,
     prepare: [aclInit.prepare, upgrade.prepare],
-    duties: [
-      ...[timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired, peerings, ca, upgrade],
-      apiGateways,
-      kvHistory,
-      disposables.adopt(deps.streams, stop),
-      expiry,
-      deps.backups,
-      { start: onLead, stop: () => {} },
-      { start: pools.announceLeader, stop: () => {} },
-    ],
+    duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
+    reconcile: catalog.all,
+    olderServer,
     nameOf: (leader) => members().find((member) => serverOf(member, config.datacenter)?.id === leader)?.name ?? leader,
+    log,
   })
-  onReload((fresh) => setBootstrapEntries(fresh.bootstrapEntries))
+  reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
-    aclReplication: aclReplication.status,
+    aclReplication: () => aclReplication.status(),
     renewSession: timers.renew,
     queueCoordinate: timers.queueCoordinate,
-    health: autopilot.health,
-    healthSummary: autopilot.summary,
+    health: () => autopilot.health(),
+    healthSummary: () => autopilot.summary(),
     ca,
-    expiry: expiry.env,
-    reassert,
+    reassert: () => leadership.reassert(),
   }
+}
+
+/** The duties that copy data from the primary datacenter. */
+function openReplication({ config, host, tokens, disposables }: LeaderDeps, components: Components) {
+  const { raft, pools, dispatch: caller, internalToken } = components
+  const { store, replica } = raft
+  const { propose } = replica
+  const log = host.log.named('server').named('replication')
+  const token = () => tokens.get('replication')
+  const olderServer = () => findOlderServer(pools.lanMembers())
+  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, log })
+  const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
+  const aclLog = host.log.named('server').named('acl')
+  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, log: aclLog })
+  for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
+  tokens.onChange((kind) => {
+    if (kind !== 'replication') return
+    replication.restart()
+    federation.restart()
+  })
+  return { replication, federation, aclReplication }
+}
+
+/** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
+function openUpgrade({ config, host }: LeaderDeps, components: Components, replication: ConfigReplicationDuty) {
+  const { raft, pools, serialize } = components
+  const wanMembers = () => pools.wan?.serf.members() ?? []
+  const upgrade = makeUpgrade({
+    config,
+    host,
+    store: raft.store,
+    propose: raft.replica.propose,
+    serialize,
+    blockingServer() {
+      // A lone datacenter also waits for older servers that left recently. A federated one cannot: secondaries expect
+      // intentions to be in config entries as soon as the gossip tags announce support.
+      const isAlone = wanMembers().every(({ tags }) => tags.dc === config.datacenter)
+      return isAlone ? recentOlderServer(pools.lanMembers()) : findOlderServer(pools.lanMembers())
+    },
+    primaryMigrated: () =>
+      replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
+    log: host.log.named('server').named('connect'),
+  })
+  replication.onAllInEntries(upgrade.recheck)
+  return upgrade
 }

@@ -37,7 +37,6 @@ function setup() {
     propose,
     token: () => state.token,
     olderServer: () => undefined,
-    onAllInEntries() {},
     log: makeLog(
       'agent',
       (record) => records.push(record),

@@ -34,8 +34,6 @@ export interface ReplicationDeps {
    * core/methods/table.ts.
    */
   olderServer(): string | undefined
-  /** Called when all of the primary's intentions are in config entries and those have been replicated. */
-  onAllInEntries(): void
   log: Log
 }
 
@@ -56,6 +54,8 @@ export interface ReplicationDuty extends Duty {
 export interface ConfigReplicationDuty extends ReplicationDuty {
   /** Whether the primary had no legacy intention rows when last read. */
   allInEntries(): boolean
+  /** Called when all of the primary's intentions are in config entries and those have been replicated. */
+  onAllInEntries(listener: () => void): void
 }
 
 /** Does nothing in the primary datacenter. */
@@ -69,6 +69,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   /** The primary's entries as of `since`. */
   let replicated = new Set<string>()
   let allInEntries = false
+  let onAllInEntries = () => {}
   /** Both watches write entries. One at a time, or one would restore an entry that the other has moved out of its way. */
   let lastWrite = Promise.resolve()
   if (Datacenter !== datacenter) {
@@ -181,7 +182,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
               intentionReplication(intentions(txn, true).Intentions, Intentions ?? [], datacenter),
             )
             allInEntries = (Intentions ?? []).length === 0 && ResultsFilteredByACLs !== true
-            if (allInEntries) deps.onAllInEntries()
+            if (allInEntries) onAllInEntries()
           },
           onError: failed('intentions'),
         }),
@@ -194,6 +195,9 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
       allInEntries = false
     },
     allInEntries: () => allInEntries,
+    onAllInEntries(listener) {
+      onAllInEntries = listener
+    },
     restart() {
       if (watches.length === 0) return
       duty.stop()

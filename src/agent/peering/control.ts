@@ -3,22 +3,21 @@
  * identity with which it accepts peers. This file only connects them; their code is loaded on first use. A server gets
  * its certificate when the cluster has a peering that it accepts, or when a client asks for the name.
  */
+
 import type { Disposables } from '../../base/disposables.ts'
-import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { refused, requirePermission } from '../../core/methods/errors.ts'
 import { dials } from '../../core/store/peering/peering.ts'
-import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
 import { PEERING_DISABLED } from '../../model/peering/peering.ts'
-import type { Caller } from '../../model/rpc.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
-import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { PeeringHandlers } from '../dispatch/handlers.ts'
-import type { Replica } from '../raft/replica.ts'
+import type { OpenDispatch } from '../dispatch/open.ts'
+import type { ServerAcls } from '../dispatch/server-acls.ts'
+import type { RaftState } from '../raft/open.ts'
 import type { PeerCredentials } from '../tls/tls.ts'
 import type { CertificateKeeper } from './certificate.ts'
 import type { PeeringStreams } from './streams.ts'
@@ -27,33 +26,28 @@ export interface PeeringControlDeps {
   config: RuntimeConfig
   /** The plain host, which adds no TLS to connections. */
   host: Host
-  store: Store
-  replica: Pick<Replica, 'propose' | 'role'>
-  withoutStream: PeeringStreams['withoutStream']
-  dispatch: Caller
-  /** `dispatch` behind the request limits. */
-  limited: Caller
-  resolveToken: ResolveToken
-  /** This server's internal token, which other servers do not know. */
-  serverSecret: string
   signer: CertSigner
-  log: Log
+  grpc: {
+    add(methods: GrpcMethods | (() => Promise<GrpcMethods>)): void
+    acceptPeers(credentialsFor: (serverName: string) => Promise<PeerCredentials | undefined>): void
+  }
   disposables: Disposables
 }
 
-export interface PeeringControl {
-  handlers: PeeringHandlers
-  /** Loads `ExchangeSecret` for the public gRPC ports. */
-  methods(): Promise<GrpcMethods>
-  /**
-   * @param serverName the SNI of a connection to the gRPC TLS port
-   * @returns undefined unless it is this cluster's peering name. Rejects if there is no certificate.
-   */
-  credentialsFor(serverName: string): Promise<PeerCredentials | undefined>
+interface Components {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  acls: ServerAcls
+  rpc: Pick<OpenDispatch, 'dispatch' | 'limited'>
+  streams: PeeringStreams
 }
 
-export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
-  const { config, host, store, replica, withoutStream, log, disposables } = deps
+/** Also adds the peering services, and the certificate for peers, to the public gRPC ports. */
+export function openPeeringControl(
+  { config, host, signer, grpc, disposables }: PeeringControlDeps,
+  { raft: { store, replica }, acls, rpc, streams }: Components,
+): { handlers: PeeringHandlers } {
+  const { withoutStream } = streams
+  const log = host.log.named('peering')
   const { datacenter, peering } = config
   const stopped = new AbortController()
   const controlDeps = { config, host, store, replica, withoutStream, log, stopped: stopped.signal }
@@ -64,7 +58,7 @@ export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
 
   async function run<T>({ PeerName, Token = '' }: { PeerName: string; Token?: string }, task: () => Promise<T>) {
     if (!peering.enabled) throw refused(PEERING_DISABLED)
-    requirePermission((await deps.resolveToken(Token)).authorizer, 'peering', 'write', '')
+    requirePermission(await acls.authorize(Token), 'peering', 'write', '')
     const result = Promise.resolve(queues.get(PeerName)).then(task)
     const tail: Promise<unknown> = result
       .catch(() => {})
@@ -76,8 +70,8 @@ export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
   const loadKeeper = lazyModule(async () => {
     const { keepCertificate } = await import('./certificate.ts')
     if (stopped.signal.aborted) return undefined
-    const fallbackToken = () => (!config.acl.enabled ? '' : replica.role().leading ? deps.serverSecret : undefined)
-    keeper = keepCertificate({ ...deps, datacenter, caller: deps.dispatch, fallbackToken })
+    const fallbackToken = () => (!config.acl.enabled ? '' : replica.role().leading ? acls.internalToken : undefined)
+    keeper = keepCertificate({ datacenter, host, store, caller: rpc.dispatch, signer, fallbackToken, log })
     return keeper
   })
 
@@ -100,6 +94,21 @@ export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
     prepareCertificate()
   }
 
+  grpc.add(async () => {
+    const { exchangeMethods } = await import('./exchange-service.ts')
+    return exchangeMethods({ enabled: peering.enabled, store, caller: rpc.limited, log })
+  })
+  grpc.add(streams.methods)
+  grpc.acceptPeers(async (serverName) => {
+    if (!accepts || !serverName.includes('.peering.')) return undefined
+    const { peeringIdentity } = await import('../../core/peering/identity.ts')
+    if (store.read((txn) => peeringIdentity(txn, datacenter))?.serverName !== serverName) return undefined
+    const certificate = await (await loadKeeper())?.current()
+    // The keeper logs why.
+    if (certificate === undefined) throw new Error('this server has no certificate for peers yet')
+    return certificate
+  })
+
   return {
     handlers: {
       'Peering.GenerateToken': (request) =>
@@ -109,21 +118,6 @@ export function openPeeringControl(deps: PeeringControlDeps): PeeringControl {
           await (await import('./establish.ts')).establish(controlDeps, request)
           return {}
         }),
-    },
-
-    async methods() {
-      const { exchangeMethods } = await import('./exchange-service.ts')
-      return exchangeMethods({ enabled: peering.enabled, store, caller: deps.limited, log })
-    },
-
-    async credentialsFor(serverName) {
-      if (!accepts || !serverName.includes('.peering.')) return undefined
-      const { peeringIdentity } = await import('../../core/peering/identity.ts')
-      if (store.read((txn) => peeringIdentity(txn, datacenter))?.serverName !== serverName) return undefined
-      const certificate = await (await loadKeeper())?.current()
-      // The keeper logs why.
-      if (certificate === undefined) throw new Error('this server has no certificate for peers yet')
-      return certificate
     },
   }
 }

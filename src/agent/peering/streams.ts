@@ -1,13 +1,18 @@
 /** The peering streams as a leader's duty and as a gRPC method. Their code is loaded with the first peering or call. */
+
 import { messageOf } from '../../base/message-of.ts'
+import type { SerfMember } from '../../core/gossip/roster.ts'
+import { serverOf } from '../../core/leader/autopilot.ts'
 import type { StreamLookup } from '../../core/methods/peering/peering.ts'
 import { PEERING_INDEX_KEY } from '../../core/store/peering/peering.ts'
-import type { Cancel } from '../../host/host.ts'
+import type { Cancel, Host } from '../../host/host.ts'
 import { lazyModule } from '../../host/process/descriptors.ts'
 import { PEERING_DISABLED } from '../../model/peering/peering.ts'
 import type { GrpcMethods } from '../../serve/grpc/call.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { STREAM_RESOURCES_PATH } from '../../wire/rpc/grpc-methods.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { FeatureGate } from '../dispatch/feature-gate.ts'
 import type { Links, LinksDeps } from './links.ts'
 
 /** The size limit of a call's messages until it is authenticated. */
@@ -21,8 +26,22 @@ export interface PeeringStreams {
   methods: GrpcMethods
 }
 
-export function peeringStreams(deps: LinksDeps): PeeringStreams {
-  const { config, store, log } = deps
+interface Components extends Pick<LinksDeps, 'serialize'> {
+  raft: Pick<LinksDeps, 'store' | 'replica'>
+  pools: { lanMembers(): readonly SerfMember[] }
+  features: FeatureGate
+}
+
+export function openPeeringStreams(
+  { config, host }: { config: RuntimeConfig; host: Host },
+  { raft: { store, replica }, pools, features, serialize }: Components,
+): PeeringStreams {
+  const log = host.log.named('peering')
+  const keepsPorts = () => features.refusal({ feature: 'service-ports' }) === undefined
+  const isMixed = () => !features.onlyProconsul('cluster-peering')
+  const nameOf = (address: string) =>
+    pools.lanMembers().find((each) => serverOf(each, config.datacenter)?.address === address)?.name ?? ''
+  const deps = { config, host, store, replica, serialize, keepsPorts, isMixed, nameOf, log }
   let links: Links | undefined
   let isLeading = false
   let unwatch: Cancel | undefined

@@ -41,12 +41,17 @@ export interface InstallDeps {
   chunks: ChunkAssembler
   /** Records how long it takes to restore a leader's snapshot. */
   restored?: Instrument
-  /** A function because the replica is created later. */
-  replica(): { snapshotMeta(): SnapshotMeta; snapshotTaken(meta: SnapshotMeta): void }
 }
 
-export function makeSource(deps: InstallDeps): SnapshotSource {
-  const { host, store, snapshots, chunks, replica } = deps
+interface SnapshotOwner {
+  snapshotMeta(): SnapshotMeta
+  snapshotTaken(meta: SnapshotMeta): void
+}
+
+/** The replica is built on the transport, and so on this source. Pass it to `start` before it runs. */
+export function makeSource(deps: InstallDeps): SnapshotSource & { start(replica: SnapshotOwner): void } {
+  const { host, store, snapshots, chunks } = deps
+  let replica: SnapshotOwner
   let view: { index: Index; snapshot: OutgoingSnapshot; cancel: Cancel } | undefined
   let taking: Promise<void> | undefined
   let stopped = false
@@ -65,7 +70,7 @@ export function makeSource(deps: InstallDeps): SnapshotSource {
 
   /** Snapshots the current state in memory, for when no usable snapshot is on disk. */
   async function takeView(): Promise<void> {
-    const meta = replica().snapshotMeta()
+    const meta = replica.snapshotMeta()
     const pending = chunks.pending()
     const { rows } = store.snapshot()
     const encoded = () => yieldingBetween(encodeState(rows, meta.index, pending), host)
@@ -77,7 +82,7 @@ export function makeSource(deps: InstallDeps): SnapshotSource {
     }
     const cancel = host.wake(host.now() + VIEW_TTL_MS, drop)
     view = { index: meta.index, cancel, snapshot: { size, chunks: encoded, release: () => rows.release() } }
-    replica().snapshotTaken(meta)
+    replica.snapshotTaken(meta)
   }
 
   async function open(lastIndex: Index): Promise<OutgoingSnapshot | null> {
@@ -106,6 +111,9 @@ export function makeSource(deps: InstallDeps): SnapshotSource {
 
   return {
     open,
+    start(owner) {
+      replica = owner
+    },
     stop() {
       stopped = true
       drop()

@@ -1,15 +1,14 @@
 /**
  * Assembles a server's Raft subsystem: the state loaded from disk, the Raft core, the transport and the snapshotter.
  */
+
 import { close, type Disposables, stop } from '../../base/disposables.ts'
 import { loadRegexpEngine } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { limitReporter } from '../../base/limits.ts'
-import type { Log } from '../../base/log.ts'
 import type { ServerId } from '../../base/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { serverOf } from '../../core/leader/autopilot.ts'
-import type { LogSize } from '../../core/raft/log.ts'
 import type { ConfigurationCodec, RaftTiming, Server } from '../../core/raft/messages.ts'
 import { makeRaft } from '../../core/raft/raft.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
@@ -25,6 +24,8 @@ import { limitGrowth } from './growth.ts'
 import { makeSink, makeSource } from './install.ts'
 import { checkRejoinAge, startRecordingLastSeen } from './last-seen.ts'
 import { type OpenedState, openState } from './open-state.ts'
+import type { PendingWrites } from './pending-writes.ts'
+import { trackPendingWrites } from './pending-writes.ts'
 import { isRecovery, recover } from './recovery.ts'
 import { makeReplica, type Replica } from './replica.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
@@ -59,12 +60,9 @@ export interface RaftDeps {
   /** With the server port resolved to the one that is bound. */
   config: RuntimeConfig
   nodeId: string
-  /** The initial servers of a new cluster, identical on each. Defaults to this server alone if it may bootstrap. */
-  cluster?: Server[] | undefined
   host: Host
   disk: Disk
   reloads: Pick<Reloads, 'onReload'>
-  log: Log
   disposables: Disposables
 }
 
@@ -72,25 +70,30 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   /** This server's Raft ID. */
   id: string
   replica: Replica
+  /** Absent with ACLs disabled. */
+  pendingWrites: Pick<PendingWrites, 'conflict'> | undefined
   /** Updates a server's address from its gossip member. */
   updateAddress(member: SerfMember): void
   /** Takes over an inbound Raft connection. */
   accept: Transport['accept']
 }
 
-export async function openRaft(deps: RaftDeps): Promise<RaftState> {
-  const { config, nodeId, cluster, host, disk, reloads, log, disposables } = deps
+/**
+ * @param dialer connects to the other servers
+ * @param cluster the initial servers of a new cluster. Defaults to this server alone if it may bootstrap.
+ */
+export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]): Promise<RaftState> {
+  const { config, nodeId, host, disk, reloads, disposables } = agent
+  const log = host.log.named('server')
   const { raftProtocol } = config
   const address = joinHostPort(config.advertiseAddr, config.ports.server)
-  const self = { id: raftProtocol < 3 ? address : nodeId, address }
+  const self = { id: raftProtocol < 3 ? address : nodeId, address, suffrage: 'voter' as const }
   // Load the regexp engine now: applying a prepared query template compiles a regexp, and applying a log entry must not
   // fail on a file read.
   if (!config.dev) loadRegexpEngine()
   const rows = memoryRows()
   const store = disposables.adopt(makeStore(rows), close)
-  let logSize: (() => LogSize) | undefined
-  const raftLog = () => logSize?.()
-  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, raftLog, log }), stop)
+  const memory = disposables.adopt(watchMemory({ host, config, onReload: reloads.onReload, rows, log }), stop)
   const restored = restoreMeter(host.metrics)
   const opened = await openState(store, disk, log, {
     meter: { now: host.now, restored },
@@ -101,7 +104,8 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
   await removeOldRows(disk)
   const saved = config.dev ? opened.saved : await recover({ disk, host, opened, raftProtocol, log })
   const raft = makeRaft({
-    ...self,
+    id: self.id,
+    address,
     timing: timingOf(config),
     random: host.random,
     preVote: true,
@@ -111,49 +115,48 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
     saved,
     now: host.now(),
   })
-  logSize = raft.logSize
+  memory.watchRaftLog(raft.logSize)
   const { logDisk, snapshots, retained, chunks } = opened
-  const state = { host, store, snapshots, retained, chunks }
-  const installs = { ...state, restored, replica: () => replica }
+  const installs = { host, store, snapshots, retained, chunks, restored }
+  const source = makeSource(installs)
   /** Server addresses learned from gossip, by Raft ID. */
   const addresses = new Map<ServerId, string>()
   const transport = makeTransport({
-    host,
-    source: makeSource(installs),
+    host: dialer,
+    source,
     sink: (restore, size, drained) => makeSink(installs, restore, size, drained),
     addressOf: (id) => addresses.get(id),
     log: log.named('raft'),
   })
-  const replica: Replica = disposables.adopt(
-    makeReplica({
-      ...state,
-      raft,
-      disk: logDisk,
-      transport,
-      restored: saved.snapshot,
-      log: log.named('raft'),
-      unreadable: findUnreadableEntry(saved.entries),
-    }),
-    stop,
-  )
-  const lastSeen = {
+  const replica = makeReplica({
     host,
-    disk,
-    dataDir: config.dataDir,
-    ageMaxMs: config.serverRejoinAgeMax,
-    log,
-    servers: replica.status().configuration.servers.length,
-  }
+    raft,
+    disk: logDisk,
+    store,
+    chunks,
+    transport,
+    restored: saved.snapshot,
+    unreadable: findUnreadableEntry(saved.entries),
+    log: log.named('raft'),
+  })
+  disposables.adopt(replica, stop)
+  source.start(replica)
+  const servers = replica.status().configuration.servers.length
+  const lastSeen = { host, disk, dataDir: config.dataDir, ageMaxMs: config.serverRejoinAgeMax, servers, log }
   if (!config.dev) await checkRejoinAge(lastSeen)
   const isNew = saved.snapshot === null && saved.entries.length === 0
-  const initialServers = cluster ?? (bootstrapsAlone(config) ? [{ ...self, suffrage: 'voter' as const }] : undefined)
+  const initialServers = cluster ?? (bootstrapsAlone(config) ? [self] : undefined)
   replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)
   if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
   disposables.defer(
     startSnapshotter({
-      ...state,
+      host,
+      store,
+      snapshots,
+      retained,
+      chunks,
       logDisk,
       logMemory: { size: raft.logSize, bytesMax: memory.logBytesMax },
       config: snapshotSettings,
@@ -161,14 +164,17 @@ export async function openRaft(deps: RaftDeps): Promise<RaftState> {
       log: log.named('snapshot'),
     }),
   )
+  const limited = limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host))
+  const pendingWrites = config.acl.enabled ? trackPendingWrites(store, limited) : undefined
   return {
     id: self.id,
     store,
     snapshots,
     retained,
     chunks,
+    replica: pendingWrites === undefined ? limited : { ...limited, propose: pendingWrites.propose },
+    pendingWrites,
     accept: transport.accept,
-    replica: limitGrowth(withStamps(replica, { host, store, dev: config.dev }), store, memory, limitReporter(host)),
     updateAddress(member) {
       const server = serverOf(member, config.datacenter)
       if (server !== undefined) addresses.set(server.id, server.address)

@@ -38,7 +38,6 @@ function setUp() {
     config: { memoryLimitMb: 100 },
     onReload() {},
     caches,
-    raftLog: () => raftLog,
     rows: { freeBytes: () => state.free * MB, reclaim: () => false },
     log: makeLog(
       'agent',
@@ -56,6 +55,7 @@ function setUp() {
     advance(50)
     return watch.pressure()
   }
+  watch.watchRaftLog(() => raftLog)
   return { state, raftLog, timers, records, watch, caches, advance, liveAt }
 }
 

@@ -52,7 +52,8 @@ const SWEEP_MS: Millis = 50
 const WARN_INTERVAL_MS: Millis = 300_000
 const RECLAIM_SLICE_MS: Millis = 2
 const MB = 1 << 20
-const NO_LOG = { bytes: 0, droppedBytes: 0 }
+
+type RaftLogSize = Pick<LogSize, 'bytes' | 'droppedBytes'>
 
 export interface MemoryWatchDeps {
   host: Pick<Host, 'now' | 'wake' | 'metrics' | 'memory'>
@@ -60,8 +61,6 @@ export interface MemoryWatchDeps {
   onReload: OnReload
   /** The state store, on servers. */
   rows?: Pick<Rows, 'freeBytes' | 'reclaim'>
-  /** The Raft log, on servers, once it is loaded. */
-  raftLog?(): Pick<LogSize, 'bytes' | 'droppedBytes'> | undefined
   caches?: CacheBudget
   log: Log
 }
@@ -70,13 +69,16 @@ export interface MemoryWatch {
   pressure(): Pressure
   /** The room for the Raft log: what remains until the pressure would be high. */
   logBytesMax(): number
+  /** Call on a server once its log is loaded. */
+  watchRaftLog(size: () => RaftLogSize): void
   stop(): void
 }
 
 export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
-  const { host, config, onReload, rows, raftLog, caches = CACHES, log } = deps
+  const { host, config, onReload, rows, caches = CACHES, log } = deps
   const { memory, metrics } = host
-  if (memory === undefined) return { pressure: () => 'normal', logBytesMax: () => Number.POSITIVE_INFINITY, stop() {} }
+  if (memory === undefined)
+    return { pressure: () => 'normal', logBytesMax: () => Number.POSITIVE_INFINITY, watchRaftLog() {}, stop() {} }
   const heapLimit = memory.heapLimitBytes()
   const limitOf = (mb: number) => (mb > 0 ? mb * MB : Math.floor(memory.totalBytes() * MEMORY_SHARE))
   let limit = limitOf(config.memoryLimitMb)
@@ -93,9 +95,10 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
 
   /** Entries that were dropped since the last collection can survive the next one, if it had already begun. */
   let collectedLogBytes = 0
+  let raftLog = (): RaftLogSize => ({ bytes: 0, droppedBytes: 0 })
   const measure = (): MemoryUsage => {
     const { heapBytes, bufferBytes } = memory.usage()
-    const { bytes, droppedBytes } = raftLog?.() ?? NO_LOG
+    const { bytes, droppedBytes } = raftLog()
     const logBytes = Math.min(bytes + droppedBytes - collectedLogBytes, limit * UNCOUNTED_LOG_SHARE)
     return { heapBytes, bufferBytes: Math.max(0, bufferBytes - logBytes - (rows?.freeBytes() ?? 0)) }
   }
@@ -154,7 +157,7 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
   let cancelSweep = () => {}
   const unsubscribe = memory.onCollected(() => {
     const collected = measure()
-    collectedLogBytes = (raftLog?.() ?? NO_LOG).droppedBytes
+    collectedLogBytes = raftLog().droppedBytes
     cancelSweep()
     if (isAtLeast(pressure, pressureOf(collected))) update(collected)
     else cancelSweep = host.wake(host.now() + SWEEP_MS, () => update(lowerOf(collected, measure())))
@@ -172,6 +175,9 @@ export function watchMemory(deps: MemoryWatchDeps): MemoryWatch {
 
   return {
     pressure: () => pressure,
+    watchRaftLog(size) {
+      raftLog = size
+    },
     logBytesMax: () => Math.max(limit * LOG_SHARE_MIN, limit * THRESHOLDS.high - live.heapBytes - live.bufferBytes),
     stop() {
       cancelPoll()

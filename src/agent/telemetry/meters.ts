@@ -76,7 +76,6 @@ export interface DispatchMeters {
   consistentRead: Instrument
   /** The timer of an RPC method other than a read, if it has one. */
   writeTimer(method: Method): Instrument | undefined
-  crossDatacenter(datacenter: string): void
   /** The timer of a read method, if it has one. */
   readTimer(method: Method): Instrument | undefined
   /** The function that counts this method's lookups, if it looks up service instances. */
@@ -115,7 +114,6 @@ export function dispatchMeters(metrics: Metrics): DispatchMeters {
     readTimer: (method) => reads.get(method),
     lookup: (method) => lookups.get(method),
     verified: metrics.counter('raft.verify_leader'),
-    crossDatacenter: (datacenter) => metrics.counter('rpc.cross-dc', { datacenter }).add(1),
     startBlocking() {
       blocking += 1
       return () => {

@@ -15,15 +15,15 @@ export interface PeersHostDeps {
   host: Host
   tls: Pick<AgentTls, 'secure'>
   datacenter: string
-  /** The known members of all datacenters. */
-  members(): readonly SerfMember[]
+  /** The known members of all datacenters. Omit it to dial only this datacenter's servers. */
+  members?(): readonly SerfMember[]
 }
 
 /** @returns a host whose `dial` is only for connections to servers */
 export function peersHost({ host, tls, datacenter, members }: PeersHostDeps): Host {
   function datacenterAt(address: string): string {
     const hasAddress = (server: ServerInfo | undefined) => server?.address === address
-    const target = members().find((member) => hasAddress(serverInfo(member)))
+    const target = members?.().find((member) => hasAddress(serverInfo(member)))
     return target?.tags.dc ?? datacenter
   }
 

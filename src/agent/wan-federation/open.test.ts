@@ -25,17 +25,19 @@ function setUp(status: SerfMember['status'], MeshGateways: object[]) {
     now: () => 0,
     wake: () => () => {},
     soon() {},
+    log: silentLog,
     random: seededRandom(1),
     dial: async () => ({ deadline() {} }),
   }
-  const gateways = openFederation({
-    config: { datacenter: 'dc2', primaryDatacenter: 'dc1', connect: {}, dns: { domain: 'consul.' } },
-    host,
-    log: silentLog,
-    disposables: { adopt: (part: unknown) => part },
-    tls: { secureNative: (_: unknown, name: string, protocol: string) => handshakes.push(`${name} ${protocol}`) },
-    store: { read: () => ({ State: { MeshGateways } }) },
-  } as unknown as FederationDeps)
+  const gateways = openFederation(
+    {
+      config: { datacenter: 'dc2', primaryDatacenter: 'dc1', connect: {}, dns: { domain: 'consul.' } },
+      host,
+      disposables: { adopt: (part: unknown) => part },
+      tls: { secureNative: (_: unknown, name: string, protocol: string) => handshakes.push(`${name} ${protocol}`) },
+    } as unknown as FederationDeps,
+    { read: () => ({ State: { MeshGateways } }) as never },
+  )
   const pools = { wan: { serf: { members: () => members } }, onMember() {} }
   const router = runRouter({ host, pools, area: 'wan', gateways, log: silentLog } as unknown as RouterDeps)
   return { gateways, handshakes, serverOf: (dc: string) => router.of(dc)[0]! }

@@ -3,7 +3,6 @@
  * address: the networks need not be routable, and may overlap. Source: Consul's agent/consul/wanfed.
  */
 import { type Disposables, stop } from '../../base/disposables.ts'
-import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { gatewayRoutes, hasHealthyGateway } from '../../core/mesh/gateway-routes.ts'
@@ -25,10 +24,8 @@ import { makePrimaryGateways } from './primary-gateways.ts'
 
 export interface FederationDeps {
   config: Pick<RuntimeConfig, 'datacenter' | 'primaryDatacenter' | 'connect' | 'dns'>
-  host: DiscoverDeps['host'] & Pick<Host, 'dial'>
+  host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'log'>
   tls: Pick<AgentTls, 'secureNative'>
-  store: Pick<Store, 'read'>
-  log: Log
   disposables: Disposables
 }
 
@@ -46,10 +43,10 @@ export interface Federation {
 /** Marks an RPC address whose host is a WAN member's name. It cannot occur in an IP address or host name. */
 const BY_NAME = '@'
 
-export function openFederation(deps: FederationDeps): Federation {
-  const { config, host, tls, store, disposables } = deps
+export function openFederation(agent: FederationDeps, store: Pick<Store, 'read'>): Federation {
+  const { config, host, tls, disposables } = agent
   const { datacenter, primaryDatacenter } = config
-  const log = deps.log.named('gateway_locator')
+  const log = host.log.named('server').named('gateway_locator')
   const published = (name: string) => store.read((txn) => federationState(txn, name)).State?.MeshGateways ?? []
   let registered: readonly CheckServiceNode[] | undefined
   const { gatewayFederation = { primaryGateways: [], retryIntervalMs: 0 } } = config.connect

@@ -3,9 +3,8 @@
  * Until then it costs a counter per request, and without requests not even a timer.
  */
 import { messageOf } from '../../base/message-of.ts'
-import type { Registry } from '../../base/metrics.ts'
 import type { Instant, Millis } from '../../base/units.ts'
-import type { Cancel, Host, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
+import type { Cancel, HttpHandler, HttpLimits, Threads, UdpPort } from '../../host/host.ts'
 import type { Memory } from '../../host/process/memory.ts'
 import type { DnsOptions } from '../../serve/dns.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
@@ -25,14 +24,13 @@ const WORKERS_MAX = 8
 /** How long a request for the metrics waits for those of the workers. */
 const COLLECT_MS: Millis = 500
 
-export interface ReadWorkersDeps
-  extends Pick<PoolDeps, 'config' | 'nodeId' | 'raft' | 'backend' | 'isReady' | 'restoredAt'> {
-  host: Host
-  registry: Registry
+export interface ReadWorkersDeps extends Pick<PoolDeps, 'config' | 'nodeId' | 'host' | 'registry'> {
   tokens: AgentTokens
   tls: Pick<AgentTls, 'httpsSettings'>
-  onReload: OnReload
+  reloads: { onReload: OnReload }
 }
+
+type Components = Pick<PoolDeps, 'raft' | 'backend' | 'restoredAt'> & { dispatch: { isReady(): boolean } }
 
 /** What the listeners need to share their work. */
 export interface ReadWorkers {
@@ -49,7 +47,7 @@ export interface ReadWorkers {
 }
 
 /** @returns undefined if this server cannot use workers */
-export function openReadWorkers(deps: ReadWorkersDeps): ReadWorkers | undefined {
+export function openReadWorkers(deps: ReadWorkersDeps, server: Components): ReadWorkers | undefined {
   const { host, config } = deps
   const { threads, memory } = host
   const obstacle = obstacleIn(config)
@@ -58,14 +56,15 @@ export function openReadWorkers(deps: ReadWorkersDeps): ReadWorkers | undefined 
     if (config.readWorkers.min > 0) host.log.warn('read workers are disabled', { reason })
     return undefined
   }
-  return runReadWorkers(deps, threads, memory)
+  return runReadWorkers(deps, server, threads, memory)
 }
 
-function runReadWorkers(deps: ReadWorkersDeps, threads: Threads, memory: Memory): ReadWorkers {
-  const { host, config, tokens, tls, raft } = deps
+function runReadWorkers(deps: ReadWorkersDeps, server: Components, threads: Threads, memory: Memory): ReadWorkers {
+  const { host, config, nodeId, registry, tokens, tls } = deps
+  const { raft, backend, dispatch, restoredAt } = server
   let current = reloadableOf(config)
   let pool: Pool | undefined
-  deps.onReload((reloaded) => {
+  deps.reloads.onReload((reloaded) => {
     current = reloadableOf(reloaded)
     pool?.publishSettings()
     if (current.readWorkers.min > 0) schedule()
@@ -76,7 +75,7 @@ function runReadWorkers(deps: ReadWorkersDeps, threads: Threads, memory: Memory)
 
   const meter = new ReadMeter(host.now)
   const scaling = new Scaling()
-  const role = { isReady: deps.isReady, isCaughtUp: raft.replica.isCaughtUp }
+  const role = { isReady: () => dispatch.isReady(), isCaughtUp: raft.replica.isCaughtUp }
   const listeners: Pick<PoolDeps, 'http' | 'udp' | 'recurse'> = {
     http: () => ({ status: 500, headers: [] }),
     udp: [],
@@ -166,7 +165,21 @@ function runReadWorkers(deps: ReadWorkersDeps, threads: Threads, memory: Memory)
     isLoading = true
     import('./pool.ts').then(
       ({ makePool }) => {
-        pool = makePool({ ...deps, ...listeners, settings })
+        const { http, udp, recurse } = listeners
+        pool = makePool({
+          host,
+          config,
+          nodeId,
+          registry,
+          raft,
+          backend,
+          isReady: role.isReady,
+          restoredAt,
+          http,
+          udp,
+          recurse,
+          settings,
+        })
       },
       (error: unknown) => host.log.error('failed to load the read workers', { error: messageOf(error) }),
     )

@@ -1,7 +1,7 @@
 /**
  * Computes which stored rows a command's authorization depends on, and which of them get a new owner (the name that ACL
  * rules are matched against). The leader uses both to keep a write from being authorized against a row that an earlier,
- * unapplied command is about to replace (agent/dispatch/pending-writes.ts). Updates that keep the owner, such as a
+ * unapplied command is about to replace (agent/raft/pending-writes.ts). Updates that keep the owner, such as a
  * check's status, do not count as changes.
  *
  * Writes of one ACL object wait for each other too. An update would otherwise recreate an object whose deletion is

@@ -7,7 +7,7 @@
 import { writeScope } from '../../core/methods/write-scope.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Command } from '../../model/command.ts'
-import type { Replica } from '../raft/replica.ts'
+import type { Replica } from './replica.ts'
 
 export interface PendingWrites {
   /** Wraps the replica's `propose`. Every proposer must use it, including the leader's background tasks. */

@@ -1,0 +1,33 @@
+/** Starts the parts of a server that only observe it, for gauges and warnings. */
+
+import type { Caller } from '../model/rpc.ts'
+import type { UsageDeps } from './dispatch/usage-metrics.ts'
+import { measureUsage } from './dispatch/usage-metrics.ts'
+import type { Pools } from './gossip/pools.ts'
+import { watchLaterVersions } from './later-versions.ts'
+import type { NodeDeps } from './node.ts'
+import { watchOlderServers } from './older-servers.ts'
+import type { RaftState } from './raft/open.ts'
+import { watchCaExpiry } from './telemetry/ca-expiry.ts'
+import { CONSUL_API_VERSION } from './version.ts'
+
+interface Observed {
+  raft: RaftState
+  pools: Pools
+  dispatch: Caller
+  leader: { healthSummary: UsageDeps['health'] }
+  internalToken: string
+}
+
+export function startMonitors({ config, host, disposables }: NodeDeps, observed: Observed): void {
+  const { raft, pools, dispatch: caller, leader, internalToken: token } = observed
+  const { store, replica } = raft
+  const { datacenter } = config
+  const log = host.log.named('server')
+  const activeRoot = () => store.read((txn) => Array.from(txn.prefix('ca-roots', '')).find(({ Active }) => Active))
+  const [version, members, health] = [CONSUL_API_VERSION, pools.lanMembers, leader.healthSummary]
+  disposables.defer(watchCaExpiry(host, activeRoot, config.telemetry.certificate))
+  disposables.defer(measureUsage({ host, datacenter, version, store, caller, members, health, token }))
+  disposables.defer(watchLaterVersions({ host, pools, replica, log }))
+  disposables.defer(watchOlderServers({ datacenter, pools, host, store, onLeader: (run) => replica.onRole(run), log }))
+}

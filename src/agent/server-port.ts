@@ -1,0 +1,97 @@
+/** Binds a server's RPC port, and later connects each of its protocols to the component that serves it. */
+
+import { close, stop } from '../base/disposables.ts'
+import { storedNesting } from '../core/store/catalog/stored-nesting.ts'
+import { withListenError } from '../host/net/listen-error.ts'
+import { servingOlderAgents } from './acl/older-agents.ts'
+import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
+import type { FeatureGate } from './dispatch/feature-gate.ts'
+import type { Forwarding } from './dispatch/forwarding.ts'
+import type { OpenDispatch } from './dispatch/open.ts'
+import type { ServerAcls } from './dispatch/server-acls.ts'
+import type { Snapshots } from './dispatch/snapshots.ts'
+import type { Pools } from './gossip/pools.ts'
+import type { GrpcServices } from './grpc/open.ts'
+import type { NodeDeps } from './node.ts'
+import type { RaftState } from './raft/open.ts'
+import type { ServerPort } from './rpc/accept.ts'
+import { bindServerPort } from './rpc/accept.ts'
+import { serverPeers } from './server-peers.ts'
+import type { Subscriptions } from './subscribe/serve.ts'
+import { serveSubscriptions } from './subscribe/serve.ts'
+import { trustMesh } from './tls/mesh-roots.ts'
+
+/** Connections wait until `servePort`. */
+export async function bindPort({ config, host, tls, reloads, disposables }: NodeDeps): Promise<ServerPort> {
+  const bind = { host: config.bindAddr, port: config.ports.server }
+  const limits = { connsPerClientMax: config.rpcMaxConnsPerClient, handshakeMs: config.rpcHandshakeTimeout }
+  reloads.onReload((fresh) => {
+    limits.connsPerClientMax = fresh.rpcMaxConnsPerClient
+  })
+  const binding = bindServerPort({ host, bind, limits, tls: tls.port, log: host.log.named('server').named('rpc') })
+  const port = await withListenError('tcp', bind, binding).catch((error: Error) => {
+    throw new Error(`Failed to start Consul server: Failed to start RPC layer: ${error.message}`, { cause: error })
+  })
+  return disposables.adopt(port, close)
+}
+
+interface Served {
+  port: ServerPort
+  raft: RaftState
+  pools: Pools
+  forwarding: Forwarding
+  acls: ServerAcls
+  features: FeatureGate
+  rpc: OpenDispatch
+  snapshots: Snapshots
+  services: GrpcServices
+}
+
+export function servePort({ config, host, tls, disposables }: NodeDeps, served: Served): Subscriptions {
+  const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
+  const { store, replica } = raft
+  const log = host.log.named('server')
+  const subscriptions = serveSubscriptions({
+    config,
+    host: forwarding.dialer,
+    store,
+    replica,
+    pool: forwarding.pool,
+    router: forwarding.router,
+    localTokens: forwarding.localTokens,
+    resolveToken: acls.resolveToken,
+    limited: rpc.limited,
+    forwardedMethods: services.forwardedMethods,
+    log,
+  })
+  if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
+    disposables.adopt(trustMesh({ store, replica, tls, log }), stop)
+  }
+  const { call, peek } = servingOlderAgents(rpc.limited, () => features.onlyProconsul('templated-policies'))
+  port.open({
+    caller: {
+      call,
+      peek,
+      largeWrites: {
+        authorize: async (token) => acls.authorize(token),
+        nextTick: () => new Promise<void>(host.soon),
+        storedNesting: (request) => store.read((txn) => storedNesting(txn, request)),
+      },
+      valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
+    },
+    bootstrap: bootstrapCaller(rpc.limited, config),
+    // Accepted without federation through gateways too, so that it can be enabled one server at a time.
+    gossip: (conn) =>
+      void import('./wan-federation/inbound.ts').then(
+        ({ acceptGossip }) => acceptGossip({ host, tls, pool: pools.wan, log: log.named('rpc') }, conn),
+        (error: Error) => conn.destroy(error),
+      ),
+    raft: raft.accept,
+    snapshot: snapshots.call,
+    grpc: subscriptions.accept,
+    isServer: serverPeers(config, tls, () => (pools.wan?.serf.members() ?? []).concat(pools.lanMembers())),
+  })
+  // Closed here as well as where it was bound, before the components above stop.
+  disposables.adopt(port, close)
+  return disposables.adopt(subscriptions, stop)
+}
