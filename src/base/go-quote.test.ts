@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from '../../test/support/fast-check.ts'
+import fc, { codePoint } from '../../test/support/fast-check.ts'
 import { quoteGo, unquoteGo } from './go-quote.ts'
 
 test('quotes text like Go', () => {
@@ -10,7 +10,7 @@ test('quotes text like Go', () => {
 })
 
 test('unquoting reverses quoting', () => {
-  fc.assert(fc.property(fc.string({ unit: 'binary' }), (text) => assert.equal(unquoteGo(quoteGo(text)), text)))
+  fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => assert.equal(unquoteGo(quoteGo(text)), text)))
 })
 
 test('rejects the literals that Go rejects', () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from '../../../test/support/fast-check.ts'
+import fc, { codePoint } from '../../../test/support/fast-check.ts'
 import { HclError, parseHcl } from './hcl.ts'
 
 /** Parses into plain objects and numbers for easy comparison. */
@@ -163,7 +163,7 @@ suite('HCL', () => {
       '/*',
     )
     const text = fc.oneof(
-      fc.string({ unit: 'binary' }),
+      fc.string({ unit: codePoint }),
       fc.array(token).map((tokens) => tokens.join(' ')),
     )
     fc.assert(

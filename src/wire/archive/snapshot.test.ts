@@ -166,10 +166,14 @@ suite('an encoded state', () => {
 
   test('is rejected if truncated inside a record', () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
-    const edges = new Set(boundaries(state))
-    for (let end = 0; end < state.length; end++) {
-      if (edges.has(end)) load([state.subarray(0, end)])
-      else assert.throws(() => load([state.subarray(0, end)]), SnapshotError, `at ${end}`)
+    const edges = boundaries(state)
+    for (const [n, end] of edges.entries()) {
+      load([state.subarray(0, end)])
+      // The records between the header and this one are left out, since loading them for each byte takes quadratic time.
+      const [header, start] = n === 0 ? [[], 0] : [[state.subarray(0, edges[0])], edges[n - 1]!]
+      for (let cut = n === 0 ? 0 : start + 1; cut < end; cut++) {
+        assert.throws(() => load([...header, state.subarray(start, cut)]), SnapshotError, `at ${cut}`)
+      }
     }
   })
 

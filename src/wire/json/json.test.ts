@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import fc from '../../../test/support/fast-check.ts'
+import fc, { codePoint } from '../../../test/support/fast-check.ts'
 import { textFromBytes } from '../../base/text.ts'
 import {
   fragments,
@@ -49,7 +49,7 @@ suite('strings', () => {
 
   test('any string parses back to its well-formed version', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary' }), (input) => {
+      fc.property(fc.string({ unit: codePoint }), (input) => {
         assert.equal(JSON.parse(jsonText(input)), input.toWellFormed())
       }),
     )

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import fc from '../../../test/support/fast-check.ts'
+import fc, { codePoint } from '../../../test/support/fast-check.ts'
 import { untyped } from '../schema.ts'
 import { matchesVector, vectorFile, vectors } from '../testdata/vectors.ts'
 import { DEPTH_MAX, encodeWith, MsgpackError, Reader, Writer } from './msgpack.ts'
@@ -221,7 +221,7 @@ suite('strings and bytes', () => {
       }),
     )
     fc.assert(
-      fc.property(fc.string({ unit: 'binary', maxLength: 60 }), (text) => {
+      fc.property(fc.string({ unit: codePoint, maxLength: 60 }), (text) => {
         assert.equal(
           read(
             write((w) => w.text(text)),
@@ -261,7 +261,7 @@ suite('strings and bytes', () => {
   test('interned reads equal plain reads, whatever is cached', () => {
     const known = fc.constantFrom('', 'node-1', 'node-2', 'nöde', '\ufffd', '\0', 'a'.repeat(31), 'b'.repeat(32))
     fc.assert(
-      fc.property(fc.array(fc.oneof(known, fc.string({ unit: 'binary', maxLength: 40 }))), (texts) => {
+      fc.property(fc.array(fc.oneof(known, fc.string({ unit: codePoint, maxLength: 40 }))), (texts) => {
         const bytes = encodeWith((w) => {
           for (const text of texts) w.text(text)
         })

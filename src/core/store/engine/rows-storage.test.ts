@@ -1,7 +1,7 @@
 /** Tests that rows with arbitrary bytes are read back unchanged by key, range and index. */
 import assert from 'node:assert/strict'
 import { suite } from 'node:test'
-import fc from '../../../../test/support/fast-check.ts'
+import fc, { codePoint } from '../../../../test/support/fast-check.ts'
 import { byteKey } from '../../../base/text.ts'
 import { sampleMeshRows } from '../testing/mesh-samples.ts'
 import { samplePeeringRows } from '../testing/peering-samples.ts'
@@ -299,7 +299,7 @@ suite('storing rows', () => {
 
   withRows('arbitrary strings and bytes round-trip', (rows) => {
     const text = fc.oneof(
-      fc.string({ unit: 'binary', maxLength: 30 }),
+      fc.string({ unit: codePoint, maxLength: 30 }),
       fc
         .array(fc.constantFrom('\udc80', '\udcff', 'a', 'é', '\0', '\u{10ffff}'), { maxLength: 12 })
         .map((parts) => parts.join('')),
