@@ -1,9 +1,11 @@
 /**
- * The test runner behind `npm test`, `npm run test:interop`, `npm run test:system` and `npm run coverage`.
+ * The test runner behind `npm test`, the scripts of the other tiers and `npm run coverage`.
  *
- *     node scripts/test/run.ts [--tier=NAME] [--name=REGEXP] [--concurrency=N] [--coverage] [TIER | FILE | FOLDER]...
+ *     node scripts/test/run.ts [--tier=NAME] [--name=REGEXP] [--concurrency=N] [--coverage] [--verbose]
+ *                              [TIER | FILE | FOLDER]...
  *
- * Arguments take the place of `--tier`. PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts.
+ * Arguments take the place of `--tier`. `--verbose` prints each test and its output, and is the default for a single
+ * file. PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts.
  */
 import { createWriteStream, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -13,11 +15,18 @@ import { pipeline } from 'node:stream/promises'
 import { run } from 'node:test'
 import { lcov, spec, type TestEvent } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
+import { fillCompileCache } from './compile-cache.ts'
+import { Progress } from './progress.ts'
 import { noResults, record, summary } from './results.ts'
 import { batches, isTier, ROOT, select, tierOf } from './tiers.ts'
 
 const TEST_TIMEOUT_MS = 600_000
 const SLOWEST_SHOWN = 5
+const EXEC_ARGV = ['--conditions=proconsul-source']
+/** Progress is also printed at this interval, so that a log shows which file hangs. */
+const PROGRESS_MS = 60_000
+/** With fewer files, filling the compile cache in advance costs more than it saves. */
+const PRECOMPILED_FILES_MIN = 20
 const LCOV = join(ROOT, '.cache/coverage/lcov.info')
 const COVERAGE = {
   coverage: true,
@@ -31,6 +40,7 @@ const { values, positionals } = parseArgs({
     name: { type: 'string' },
     concurrency: { type: 'string' },
     coverage: { type: 'boolean', default: false },
+    verbose: { type: 'boolean', default: false },
   },
   allowPositionals: true,
 })
@@ -44,7 +54,11 @@ const coverage: TestEvent[] = []
 const home = mkdtempSync(join(tmpdir(), 'proconsul-home-'))
 process.once('exit', () => rmSync(home, { recursive: true, force: true }))
 
-for (const batch of batches(files)) await pipeline(runBatch(batch), new spec(), process.stdout, { end: false })
+const precompiles = files.length >= PRECOMPILED_FILES_MIN && !values.coverage
+await Promise.all([
+  precompiles && fillCompileCache(files, EXEC_ARGV, environment()),
+  values.verbose || files.length === 1 ? runVerbosely() : runWithProgress(),
+])
 if (values.coverage) {
   mkdirSync(dirname(LCOV), { recursive: true })
   await pipeline(Readable.from(coverage), lcov(), createWriteStream(LCOV))
@@ -57,12 +71,24 @@ console.log(summary(results))
 if (process.env.PROCONSUL_TEST_RESULTS) writeFileSync(process.env.PROCONSUL_TEST_RESULTS, JSON.stringify(results))
 process.exitCode = results.failures.length > 0 ? 1 : 0
 
+async function runVerbosely(): Promise<void> {
+  for (const batch of batches(files)) await pipeline(runBatch(batch), new spec(), process.stdout, { end: false })
+}
+
+async function runWithProgress(): Promise<void> {
+  const progress = new Progress(files, console.log)
+  using _timer = setInterval(() => progress.report(), PROGRESS_MS)
+  for (const batch of batches(files)) for await (const event of runBatch(batch)) progress.record(event)
+  // Prints the table of coverage, if there is one.
+  await pipeline(Readable.from(coverage), new spec(), process.stdout, { end: false })
+}
+
 async function* runBatch(batch: string[]): AsyncGenerator<TestEvent> {
   const events: AsyncIterable<TestEvent> = run({
     files: batch,
     cwd: ROOT,
     env: environment(),
-    execArgv: ['--conditions=proconsul-source'],
+    execArgv: EXEC_ARGV,
     concurrency: Number(values.concurrency ?? defaultConcurrency(batch)),
     timeout: TEST_TIMEOUT_MS,
     testNamePatterns: values.name,
@@ -78,9 +104,9 @@ async function* runBatch(batch: string[]): AsyncGenerator<TestEvent> {
   }
 }
 
-/** Tests of agents mostly wait, so more files run than there are cores. Outside the default tier each starts more processes. */
+/** Tests of agents mostly wait, so more files run than there are cores. In the other tiers each starts more processes. */
 function defaultConcurrency(batch: string[]): number {
-  const perCore = batch.every((file) => tierOf(file) === 'default') ? 2 : 1.5
+  const perCore = batch.every((file) => ['default', 'long'].includes(tierOf(file))) ? 2 : 1.5
   return Math.ceil(Math.min(availableParallelism(), 8) * perCore)
 }
 

@@ -1,11 +1,14 @@
-/** The test runner: tiers, the counting of results, the list of allowed skips, and CI's verdict. */
+/** The test runner: tiers, progress, the counting of results, the list of allowed skips, and CI's verdict. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { basename, join } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { after, run, suite, test } from 'node:test'
 import { ALLOWED_SKIPS, readAllowedSkips } from './allowed-skips.ts'
+import { fillCompileCache } from './compile-cache.ts'
+import { LONG_FILES } from './long-files.ts'
+import { Progress } from './progress.ts'
 import { noResults, type Results, record } from './results.ts'
 import { allTestFiles, batches, ROOT, SOURCE_FOLDERS, select, TIERS, type Tier } from './tiers.ts'
 
@@ -45,12 +48,21 @@ suite('tiers', () => {
     assert.throws(() => select(['test/inter'], files), /no test file matches test\/inter/)
   })
 
+  test('the long files exist, and each of their folders keeps a file in the default tier', () => {
+    assert.deepEqual(select(['long']), LONG_FILES)
+    const covered = new Set(select(['default']).map(dirname))
+    assert.deepEqual(
+      LONG_FILES.filter((file) => !covered.has(dirname(file))),
+      [],
+    )
+  })
+
   test('the soak test runs alone, after the rest', () => {
     assert.deepEqual(batches(select(['system'])).slice(1), [['test/system/soak/run.ts']])
   })
 })
 
-test('results count failures once, and record the reason of each skip', async (t) => {
+test('results and progress show each failure once, and results record the reason of each skip', async (t) => {
   const files = Object.entries({
     'mixed.mjs': `import { before, suite, test } from 'node:test'
       suite('parent', () => {
@@ -62,7 +74,7 @@ test('results count failures once, and record the reason of each skip', async (t
       test('skips itself', (t) => t.skip('at run time'))
       test('silent', { skip: true }, () => {})
       test('later', { todo: 'not yet' }, () => { throw new Error() })`,
-    'crashes.mjs': 'throw new Error()',
+    'crashes.mjs': `console.log('last words'); throw new Error('at load')`,
   }).map(([name, text]) => {
     writeFileSync(join(folder, name), text)
     return join(folder, name)
@@ -74,7 +86,18 @@ test('results count failures once, and record the reason of each skip', async (t
     if (context !== undefined) process.env.NODE_TEST_CONTEXT = context
   })
   const results = noResults()
-  for await (const event of run({ files, execArgv: [] })) record(results, event)
+  const printed: string[] = []
+  const progress = new Progress(files, (text) => printed.push(text))
+  for await (const event of run({ files, execArgv: [] })) {
+    record(results, event)
+    progress.record(event)
+  }
+  progress.report()
+  assert.equal(printed.length, 4, printed.join('\n'))
+  assert.match(printed[0]!, /mixed\.mjs:4: fails\n {2}Error: two\n {3}lines\n +at /)
+  assert.match(printed[1]!, /mixed\.mjs:6: setup\n/)
+  assert.match(printed[2]!, /last words.*Error: at load/s)
+  assert.match(printed[3]!, /^2 of 2 files, \d+ s$/)
   assert.equal(results.passed, 1)
   assert.deepEqual(
     results.failures.map((failure) => basename(failure)),
@@ -84,6 +107,19 @@ test('results count failures once, and record the reason of each skip', async (t
     results.skips.map(({ file, reason }) => `${basename(file)}: ${reason}`),
     ['for a suite', 'at run time', 'no reason given', 'not yet'].map((reason) => `mixed.mjs: ${reason}`),
   )
+})
+
+test('the compile cache is filled without running a test, and spares its process the type stripper', async () => {
+  const [file, ran] = [join(folder, 'cached.mts'), join(folder, 'ran')]
+  const loaded = "process.moduleLoadList.some((name: string) => name.includes('amaro'))"
+  writeFileSync(file, `import fs from 'node:fs'; fs.writeFileSync(${JSON.stringify(ran)}, String(${loaded}))`)
+  const loadsStripper = (cache: string) => {
+    spawnSync(process.execPath, [file], { env: { NODE_COMPILE_CACHE: join(folder, cache) } })
+    return readFileSync(ran, 'utf8')
+  }
+  await fillCompileCache([relative(ROOT, file)], [], { NODE_COMPILE_CACHE: join(folder, 'filled') })
+  assert.equal(existsSync(ran), false)
+  assert.deepEqual([loadsStripper('filled'), loadsStripper('empty')], ['false', 'true'])
 })
 
 test(`${ALLOWED_SKIPS} names files that exist, and reasons that tests give`, () => {
@@ -105,6 +141,7 @@ suite('the verdict of CI', () => {
     const results = mkdtempSync(join(folder, 'results-'))
     const write = (tier: Tier, each: Results) => writeFileSync(join(results, `${tier}.json`), JSON.stringify(each))
     write('default', clean)
+    write('long', clean)
     write('interop', clean)
     if (system !== undefined) write('system', { ...clean, ...system })
     const args = [join(import.meta.dirname, 'verdict.ts'), results, ...failedSteps]
@@ -113,7 +150,7 @@ suite('the verdict of CI', () => {
   }
 
   test('accepts a listed skip', () => {
-    assert.deepEqual(verdict({ skips: [listed] }), [0, '6 passed, 0 failed, 1 skipped'])
+    assert.deepEqual(verdict({ skips: [listed] }), [0, '8 passed, 0 failed, 1 skipped'])
   })
 
   test('fails on a skip in another file, or for another reason', () => {
@@ -121,11 +158,11 @@ suite('the verdict of CI', () => {
       { ...listed, file: 'other.test.ts' },
       { ...listed, reason: 'other' },
     ]
-    assert.deepEqual(verdict({ skips }), [1, '6 passed, 2 failed'])
+    assert.deepEqual(verdict({ skips }), [1, '8 passed, 2 failed'])
   })
 
   test('fails on a failed test, a failed step, and a tier without results', () => {
-    assert.deepEqual(verdict({ failures: ['a test'] }, 'lint'), [1, '6 passed, 2 failed'])
-    assert.deepEqual(verdict(undefined), [1, '4 passed, 1 failed'])
+    assert.deepEqual(verdict({ failures: ['a test'] }, 'lint'), [1, '8 passed, 2 failed'])
+    assert.deepEqual(verdict(undefined), [1, '6 passed, 1 failed'])
   })
 })

@@ -1,10 +1,11 @@
-/** Assigns each test file to a tier, by its folder. docs/internals/testing.md says what each tier may need. */
+/** Assigns each test file to a tier, by its folder and long-files.ts. docs/internals/testing.md describes the tiers. */
 import { globSync } from 'node:fs'
 import { resolve, sep } from 'node:path'
+import { LONG_FILES } from './long-files.ts'
 
 export const ROOT = resolve(import.meta.dirname, '../..')
 
-export const TIERS = ['default', 'interop', 'system'] as const
+export const TIERS = ['default', 'long', 'interop', 'system'] as const
 export type Tier = (typeof TIERS)[number]
 
 export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
@@ -13,6 +14,7 @@ export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
 const EXCLUSIVE = ['test/interop/clients/go-api.test.ts', 'test/system/soak/run.ts']
 
 export function tierOf(file: string): Tier {
+  if (LONG_FILES.includes(file)) return 'long'
   return TIERS.find((tier) => file.startsWith(`test/${tier}/`)) ?? 'default'
 }
 
@@ -20,10 +22,11 @@ export function isTier(name: string): name is Tier {
   return TIERS.some((tier) => tier === name)
 }
 
-/** @returns paths from the root, with `test/` first: its files take longest, and unit tests fill the gaps at the end */
+/** @returns paths from the root, with the long files and `test/` first, so that unit tests fill the gaps at the end */
 export function allTestFiles(): string[] {
   const found = SOURCE_FOLDERS.flatMap((folder) => globSync(`${folder}/**/*.test.ts`, { cwd: ROOT }).sort())
-  return [...new Set([...found.map((file) => file.replaceAll(sep, '/')), ...EXCLUSIVE])]
+  const paths = found.map((file) => file.replaceAll(sep, '/'))
+  return [...new Set([...LONG_FILES.filter((file) => paths.includes(file)), ...paths, ...EXCLUSIVE])]
 }
 
 /** @param selectors names of tiers, and paths of files or folders from the root */
