@@ -23,7 +23,7 @@ export interface BundleSources {
 }
 
 function inExecutable(name: BundleName): Bundle {
-  const asset = (path: string) => Buffer.from(getRawAsset(path))
+  const asset = (path: string) => Buffer.from(getRawAsset(path) as ArrayBuffer)
   let code: Uint8Array | undefined
   try {
     code = asset(codeCacheFile(name))

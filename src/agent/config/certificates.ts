@@ -131,12 +131,10 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     return { chain, key: pem }
   }
 
-  function warnIfNotValidNow(path: string, { validFromDate, validToDate }: X509Certificate, what: string): void {
-    const now = Date.now()
-    if (now > validToDate.getTime()) warn(path, `${what} expired on ${day(validToDate)}: peers will reject it`)
-    else if (now < validFromDate.getTime()) {
-      warn(path, `${what} is not valid before ${day(validFromDate)}: peers will reject it until then`)
-    }
+  function warnIfNotValidNow(path: string, { validFrom, validTo }: X509Certificate, what: string): void {
+    const [now, from, to] = [new Date(), new Date(validFrom), new Date(validTo)]
+    if (now > to) warn(path, `${what} expired on ${day(to)}: peers will reject it`)
+    else if (now < from) warn(path, `${what} is not valid before ${day(from)}: peers will reject it until then`)
   }
 
   function warn(path: string, text: string): void {
@@ -185,8 +183,8 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
 
 /** Why agents with the same CAs would reject the chain. The expiry of the leaf has a separate warning. */
 function chainError(chain: X509Certificate[], ca: X509Certificate[]): string | undefined {
-  const { validFromDate, validToDate } = chain[0]!
-  if (Date.now() < validFromDate.getTime() || Date.now() > validToDate.getTime()) return undefined
+  const { validFrom, validTo } = chain[0]!
+  if (Date.now() < Date.parse(validFrom) || Date.now() > Date.parse(validTo)) return undefined
   try {
     makeTrustStore(ca.map(String)).verify(
       chain.map(({ raw }) => raw),

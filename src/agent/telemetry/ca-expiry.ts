@@ -45,7 +45,7 @@ export function watchCaExpiry(
     return active && caCertificates(active)
   }
   const secondsLeft = (which: keyof CaCertificates) => () =>
-    ((current()?.[which].validToDate.getTime() ?? Number.NaN) - host.date()) / 1000
+    (Date.parse(current()?.[which].validTo ?? '') - host.date()) / 1000
   host.metrics.gauge('mesh.active-root-ca.expiry', secondsLeft('root'))
   host.metrics.gauge('mesh.active-signing-ca.expiry', secondsLeft('signing'))
 

@@ -67,7 +67,7 @@ export function certificateReporter(deps: CertificateReportDeps): () => Promise<
 }
 
 function fromCertificate(identity: Identity, certificate: X509Certificate, isRenewed: boolean): Found {
-  return { identity, certificate, notAfter: certificate.validToDate.getTime(), isRenewed }
+  return { identity, certificate, notAfter: Date.parse(certificate.validTo), isRenewed }
 }
 
 function authorities(active: CaRoot | undefined): Found[] {

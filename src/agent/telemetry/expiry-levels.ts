@@ -22,12 +22,12 @@ export function logExpiry(
   date: WallMs,
   config: CertificateTelemetry,
 ): void {
-  const { validFromDate, validToDate } = certificate
-  const remainingMs = validToDate.getTime() - date
-  if (remainingMs >= (validToDate.getTime() - validFromDate.getTime()) * LOGGED_FRACTION) return
+  const notAfter = Date.parse(certificate.validTo)
+  const remainingMs = notAfter - date
+  if (remainingMs >= (notAfter - Date.parse(certificate.validFrom)) * LOGGED_FRACTION) return
   const severity = severityOf(remainingMs, config)
   if (severity === 'INFO' && remainingMs >= config.infoDays * DAY_MS) return
   const level = ({ CRITICAL: 'error', WARNING: 'warn', INFO: 'info' } as const)[severity]
   const state = remainingMs < 0 ? 'has expired' : 'will expire soon'
-  log[level](`${name} ${state}: ${advice}`, { expiration: validToDate.toISOString(), severity })
+  log[level](`${name} ${state}: ${advice}`, { expiration: new Date(notAfter).toISOString(), severity })
 }

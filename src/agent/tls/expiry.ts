@@ -26,7 +26,7 @@ export function watchExpiry(
   let certificate: X509Certificate | undefined
   let isRenewed = false
   let cancel: Cancel = () => {}
-  const remainingMs = () => (certificate?.validToDate.getTime() ?? Number.NaN) - host.date()
+  const remainingMs = () => Date.parse(certificate?.validTo ?? '') - host.date()
   host.metrics.gauge('agent.tls.cert.expiry', () => Math.floor(remainingMs() / 1000))
 
   function check(): void {

@@ -164,7 +164,7 @@ async function run(io: Io, argv: string[]): Promise<number> {
     cancelStart: () => starting.abort(),
     onRunning() {
       host.log.info('Consul agent running!')
-      setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache(), CACHE_FLUSH_MS).unref()
+      setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache?.(), CACHE_FLUSH_MS).unref()
     },
     onSignal: (handler) => void onSignals(['SIGINT', 'SIGTERM', 'SIGHUP'], handler),
     after: (ms, callback) => host.wake(host.now() + ms, callback),

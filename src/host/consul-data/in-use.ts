@@ -23,7 +23,7 @@ export async function userOf(folder: string, locked: readonly string[]): Promise
 }
 
 /** Works only on Linux, and only for processes that this user may inspect. */
-function findProcessWithOpenFile(prefix: string): string | undefined {
+export function findProcessWithOpenFile(prefix: string): string | undefined {
   const pids = orDefault([], () => readdirSync('/proc')).filter((name) => /^\d+$/.test(name))
   for (const pid of pids) {
     if (Number(pid) === process.pid) continue

@@ -43,9 +43,7 @@ const bytes = (value: string) => new Uint8Array(Buffer.from(value))
 
 suite('a data directory', () => {
   test('on a file system without locks is not reported as in use', async () => {
-    const without = () => {
-      throw Object.assign(new Error('database is locked'), { errcode: 5 })
-    }
+    const without = () => undefined
     await assert.rejects(lockDirectory(folder, without), { kind: 'io', message: /does not support locks/ })
     const lock = await lockDirectory(folder)
     await assert.rejects(lockDirectory(folder), { kind: 'in-use' })

@@ -2,90 +2,121 @@
  * Exclusive lock on a data directory. It is a kernel file lock, so it is released however the process exits, and it
  * works across containers that share a volume but not a PID namespace. Node has no file locking API, so we start an
  * exclusive SQLite transaction on an empty file, which takes such a lock. Nothing else in this process may open that
- * file, because closing any descriptor of it releases the lock (fcntl(2), POSIX).
+ * file, because closing any descriptor of it releases the lock (fcntl(2), POSIX). Node.js before 22.13 has no SQLite,
+ * and uses flock(2) instead.
  */
-import { readFile, rm, writeFile } from 'node:fs/promises'
+import { spawnSync } from 'node:child_process'
+import { closeSync, constants, openSync } from 'node:fs'
+import { readFile, realpath, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { DiskError, diskError } from './error.ts'
+import { findProcessWithOpenFile, isLocked } from '../consul-data/in-use.ts'
+import { isMac } from '../process/platform/os.ts'
+import { DiskError, diskError, hasCode } from './error.ts'
 import { UNFINISHED } from './files.ts'
 
 const LOCK_FILE = 'proconsul.lock'
+const FLOCK_FILE = 'proconsul.flock'
 /** Holds the PID of the lock's owner, for messages only. */
 const HOLDER_FILE = 'proconsul.pid'
 const SQLITE_BUSY = 5
+/** A flag of open(2) on macOS. */
+const O_EXLOCK = 0x20
 
 export interface DirectoryLock {
   release(): void
 }
 
-/** Opens and locks a file until it is closed. Throws SQLite's errors. */
-export type Locker = (path: string) => { close(): void }
+type Held = { close(): void }
+/** Opens and locks a file until it is closed. @returns undefined if it is locked already */
+export type Locker = (path: string) => Held | undefined
+
+const sqlite = () => process.getBuiltinModule('node:sqlite') as typeof import('node:sqlite') | undefined
 
 /**
- * @param lock replaces SQLite's locker, to simulate other file systems in tests
+ * @param lock replaces the locker, to simulate other file systems in tests
  * @throws DiskError `in-use` if another agent holds the directory
  */
 export async function lockDirectory(folder: string, lock?: Locker): Promise<DirectoryLock> {
   const what = `data directory "${folder}"`
-  const acquire = lock ?? (await sqliteLocker(what))
+  const acquire = lock ?? (sqlite() === undefined ? lockWithFlock : lockWithSqlite)
+  const name = acquire === lockWithFlock && !isMac ? FLOCK_FILE : LOCK_FILE
   const holder = join(folder, HOLDER_FILE)
-  let held: ReturnType<Locker>
+  let held: Held | undefined
   try {
-    held = acquire(join(folder, LOCK_FILE))
+    held = acquire(join(folder, name))
   } catch (error) {
-    if (!isBusy(error)) throw diskError(what, await diagnose(folder, error))
-    if (await lacksLockSupport(folder, acquire)) {
-      const why =
-        'its file system does not support locks, so two agents could corrupt it: mount it with locking enabled, or use a local disk'
-      throw new DiskError('io', `${what}: ${why}`, { cause: error })
-    }
+    throw diskError(what, await diagnose(folder, error))
+  }
+  if (held === undefined && (await lacksLockSupport(folder, acquire))) {
+    const why =
+      'its file system does not support locks, so two agents could corrupt it: mount it with locking enabled, or use a local disk'
+    throw new DiskError('io', `${what}: ${why}`)
+  }
+  if (held === undefined || (await hasOtherKindOfLock(folder, name))) {
+    held?.close()
     const pid = await readFile(holder, 'utf8').catch(() => '')
     const who = /^\d+$/.test(pid.trim()) ? ` by process ${pid.trim()}` : ''
-    throw new DiskError('in-use', `${what} is in use${who}`, { cause: error })
+    throw new DiskError('in-use', `${what} is in use${who}`)
   }
   await writeFile(holder, `${process.pid}\n`, { mode: 0o644 }).catch(() => {})
   return { release: () => held.close() }
 }
 
-const isBusy = (error: unknown) => (error as { errcode?: unknown }).errcode === SQLITE_BUSY
+/** On Linux the two kinds of lock do not exclude each other. Each holder looks for the other kind after taking its own. */
+async function hasOtherKindOfLock(folder: string, own: string): Promise<boolean> {
+  if (own === LOCK_FILE) return isLocked(join(folder, FLOCK_FILE))
+  return findProcessWithOpenFile(join(await realpath(folder), LOCK_FILE)) !== undefined
+}
 
-/**
- * SQLite also reports "busy" on a file system without locks. Detect that by locking a file that no other process uses.
- */
+/** A file system without locks also reports "busy". Detect that by locking a file that no other process uses. */
 async function lacksLockSupport(folder: string, acquire: Locker): Promise<boolean> {
   const probe = join(folder, `proconsul.probe-${process.pid}${UNFINISHED}`)
   try {
-    acquire(probe).close()
+    const held = acquire(probe)
+    held?.close()
+    return held === undefined
+  } catch {
     return false
-  } catch (error) {
-    return isBusy(error)
   } finally {
     await rm(probe, { force: true }).catch(() => {})
   }
 }
 
-async function sqliteLocker(what: string): Promise<Locker> {
-  const { DatabaseSync } = await sqlite(what)
-  return (path) => {
-    const file = new DatabaseSync(path)
-    try {
-      file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
-      return file
-    } catch (error) {
-      file.close()
-      throw error
-    }
+function lockWithSqlite(path: string): Held | undefined {
+  const file = new (sqlite()!.DatabaseSync)(path)
+  try {
+    file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
+    return file
+  } catch (error) {
+    file.close()
+    if ((error as { errcode?: unknown }).errcode === SQLITE_BUSY) return undefined
+    throw error
   }
 }
 
-/** A program that embeds an agent may run on an older Node.js without SQLite. */
-async function sqlite(what: string): Promise<typeof import('node:sqlite')> {
+/** The lock of flock(2) belongs to the open file, so it outlasts the command that takes it. macOS takes it in open(2). */
+function lockWithFlock(path: string): Held | undefined {
+  const { O_RDWR, O_CREAT, O_NONBLOCK } = constants
+  let fd: number
   try {
-    return await import('node:sqlite')
+    fd = openSync(path, O_RDWR | O_CREAT | (isMac ? O_EXLOCK | O_NONBLOCK : 0), 0o644)
   } catch (error) {
-    const message = `${what}: state on disk needs Node.js 22.13 or newer, and this is ${process.version}`
-    throw new DiskError('io', message, { cause: error })
+    if (hasCode(error, 'EAGAIN')) return undefined
+    throw error
   }
+  const status = isMac ? 0 : spawnSync('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'ignore', fd] }).status
+  if (status === 0) {
+    let isOpen = true
+    return {
+      close() {
+        if (isOpen) closeSync(fd)
+        isOpen = false
+      },
+    }
+  }
+  closeSync(fd)
+  if (status !== null) return undefined
+  throw new Error('locking it needs the flock command on the PATH, or Node.js 22.13 or newer')
 }
 
 /** SQLite's open error does not include the system error, so try to create a file to obtain it. */
