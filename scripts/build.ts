@@ -1,20 +1,24 @@
 /**
  * Builds the published `dist/`: a bundle for each entry point of the package, the CLI (command.ts), and the type
- * declarations.
+ * declarations. The bundles contain the libraries that they use, so the package has no dependencies.
  *
  * A checkout does not need this, because Node.js runs its TypeScript directly. Loading an agent from a few bundles
  * instead of hundreds of files takes half the CPU time and less memory.
  */
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { join, resolve } from 'node:path'
+import { globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isBuiltin } from 'node:module'
+import { dirname, join, resolve } from 'node:path'
 import { build, type Plugin } from 'esbuild'
 import { buildUi } from './build-ui.ts'
-import { buildCommand } from './command.ts'
+import { buildCommand, ES_MODULES, FOR_OLDEST_NODE } from './command.ts'
 import { manualPages } from './man.ts'
+import { licences } from './package/licences.ts'
+import { MANIFEST } from './package/platforms.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const OUT = join(ROOT, 'dist')
+const ENTRY_POINTS = ['index', 'testing', 'api/index', 'client/index', 'mesh/index']
 
 /**
  * Importing a Node builtin evaluates all its exports, some of which are expensive: `node:http` loads fetch, and
@@ -24,7 +28,14 @@ const OUT = join(ROOT, 'dist')
 const builtins: Plugin = {
   name: 'builtins',
   setup(context) {
-    context.onResolve({ filter: /^node:/ }, ({ path }) => ({ path, namespace: 'builtin', sideEffects: false }))
+    context.onResolve({ filter: /^[a-z]/ }, ({ path, kind }) => {
+      if (!isBuiltin(path)) return undefined
+      return { path, namespace: kind === 'require-call' ? 'required-builtin' : 'builtin', sideEffects: false }
+    })
+    // For libraries in CommonJS: an ES module has no `require`.
+    context.onLoad({ filter: /.*/, namespace: 'required-builtin' }, ({ path }) => ({
+      contents: `module.exports = process.getBuiltinModule('${path}')`,
+    }))
     context.onLoad({ filter: /.*/, namespace: 'builtin' }, ({ path }) => {
       const names = Object.keys(process.getBuiltinModule(path) ?? {}).filter((name) => /^[\w$]+$/.test(name))
       const picks = names
@@ -41,31 +52,58 @@ const builtins: Plugin = {
   },
 }
 
+/** The regular expression engine is loaded on demand but synchronously, so it cannot be an ordinary chunk. */
+const regexpEngine: Plugin = {
+  name: 'regexp-engine',
+  setup(context) {
+    context.onLoad({ filter: /base.go-regexp\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace("(import.meta.url)('re2js')", "(import.meta.url)('./re2js.cjs')"),
+      loader: 'ts',
+    }))
+  },
+}
+
+/** Emits the declarations that the entry points refer to. Others may name libraries that a user does not have. */
+function buildTypes(): void {
+  execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-p', join(ROOT, 'tsconfig.build.json')], { stdio: 'inherit' })
+  const used = new Set(ENTRY_POINTS.map((name) => join(OUT, `${name}.d.ts`)))
+  for (const path of used) {
+    const text = readFileSync(path, 'utf8')
+    for (const [, name] of text.matchAll(/(?:from |import\(?\s?)["'](\.[^"']+)\.ts["']/g))
+      used.add(join(dirname(path), `${name}.d.ts`))
+  }
+  for (const name of globSync('**/*.d.ts', { cwd: OUT })) if (!used.has(join(OUT, name))) rmSync(join(OUT, name))
+}
+
+async function buildLibrary(): Promise<void> {
+  const common = { ...FOR_OLDEST_NODE, absWorkingDir: ROOT, bundle: true, logLevel: 'warning' } as const
+  await build({
+    ...common,
+    ...ES_MODULES,
+    entryPoints: ENTRY_POINTS.map((name) => `src/${name}.ts`),
+    outdir: OUT,
+    outbase: 'src',
+    // Dynamically imported modules, such as commands and the storage engine, become separate chunks.
+    splitting: true,
+    chunkNames: 'chunks/[name]-[hash]',
+    format: 'esm',
+    external: ['@opentelemetry/*'],
+    plugins: [builtins, regexpEngine],
+  })
+  await build({ ...common, entryPoints: ['re2js'], format: 'cjs', outfile: join(OUT, 'chunks/re2js.cjs') })
+}
+
+/** On a global install, npm links those in `man` of package.json to where `man` finds them. */
+async function buildManual(): Promise<void> {
+  mkdirSync(join(OUT, 'man'))
+  for (const [name, text] of Object.entries(await manualPages(MANIFEST.version)))
+    writeFileSync(join(OUT, 'man', name), text)
+}
+
 rmSync(OUT, { recursive: true, force: true })
-execFileSync(join(ROOT, 'node_modules/.bin/tsc'), ['-p', join(ROOT, 'tsconfig.build.json')], { stdio: 'inherit' })
-await build({
-  entryPoints: ['index', 'testing', 'api/index', 'client/index', 'mesh/index'].map((name) =>
-    join(ROOT, 'src', `${name}.ts`),
-  ),
-  outdir: OUT,
-  outbase: join(ROOT, 'src'),
-  bundle: true,
-  // Dynamically imported modules, such as commands and the storage engine, become separate chunks.
-  splitting: true,
-  chunkNames: 'chunks/[name]-[hash]',
-  format: 'esm',
-  platform: 'node',
-  target: 'node22',
-  packages: 'external',
-  plugins: [builtins],
-  logLevel: 'warning',
-})
-
-await buildCommand(join(OUT, 'cli'))
+buildTypes()
+await buildLibrary()
+await buildCommand(join(OUT, 'cli'), { codeCaches: false })
 await buildUi(join(OUT, 'ui'))
-
-// On a global install, npm links these where `man` finds them (`directories.man` in package.json).
-const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string }
-const manual = join(OUT, 'man')
-mkdirSync(manual)
-for (const [name, text] of Object.entries(await manualPages(version))) writeFileSync(join(manual, name), text)
+await buildManual()
+writeFileSync(join(OUT, 'LICENCES.txt'), await licences({ withNode: false }))

@@ -43,7 +43,14 @@ const COMMANDS_BYTES_MAX = 450_000
 const AWS_BYTES_MAX = 120_000
 
 /** Selects the AWS SDK's ES modules, from which unused code can be dropped. */
-const ES_MODULES = { mainFields: ['module', 'main'], conditions: ['module'] } satisfies BuildOptions
+export const ES_MODULES = { mainFields: ['module', 'main'], conditions: ['module'] } satisfies BuildOptions
+
+/** Makes a bundle run on the oldest Node.js in `engines`. */
+export const FOR_OLDEST_NODE = {
+  platform: 'node',
+  target: 'node20.19',
+  inject: [join(ROOT, 'scripts/oldest-node/fallbacks.ts')],
+} satisfies BuildOptions
 
 const COMPILING_MS_MAX = 120_000
 
@@ -107,10 +114,9 @@ const libraries: Plugin = {
 }
 
 const SCRIPT = {
+  ...FOR_OLDEST_NODE,
   bundle: true,
   format: 'cjs',
-  platform: 'node',
-  target: 'node22',
   // Identifiers are not minified, so that profiles and stack traces stay readable.
   minifyWhitespace: true,
   minifySyntax: true,
@@ -138,6 +144,8 @@ export interface CommandBuildOptions {
   inCheckout?: boolean
   /** The build is a single executable, so optional libraries are bundled into it. */
   standalone?: boolean
+  /** A code cache serves only the version of Node.js that wrote it. */
+  codeCaches?: boolean
 }
 
 /** Builds the entry bundle, which loads the others. */
@@ -152,7 +160,7 @@ export async function buildStart(folder: string, inCheckout: boolean): Promise<v
 
 export async function buildCommand(
   folder: string,
-  { inCheckout = false, standalone = false }: CommandBuildOptions = {},
+  { inCheckout = false, standalone = false, codeCaches = true }: CommandBuildOptions = {},
 ): Promise<void> {
   await buildStart(folder, inCheckout)
   for (const [name, entry] of Object.entries(ENTRIES)) {
@@ -180,6 +188,10 @@ export async function buildCommand(
     }
     if (inCheckout) writeFileSync(join(folder, `${name}.json`), JSON.stringify(sourcesOf(entry, metafile, folder)))
   }
+  if (codeCaches) writeCodeCaches(folder)
+}
+
+function writeCodeCaches(folder: string): void {
   const compiler = join(import.meta.dirname, 'compile.ts')
   try {
     execFileSync(process.execPath, [...NODE_FLAGS, compiler, folder], {

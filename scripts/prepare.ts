@@ -2,7 +2,7 @@
  * npm's `prepare` script. In a checkout it builds the web UI, and the CLI bundles for faster startup. When the package
  * is installed as a git dependency, npm packs the checkout afterwards, so it runs the full build.
  */
-import { existsSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { buildUi } from './build-ui.ts'
 import { buildCommand } from './command.ts'
@@ -12,8 +12,16 @@ const ROOT = resolve(import.meta.dirname, '..')
 /** npm sets this variable while it prepares a git dependency. */
 const isDependency = process.env._PACOTE_NO_PREPARE_ !== undefined
 
-if (isDependency) await import('./build.ts')
-else {
+/** Left in the clone of a git dependency, because npm runs this script again when it packs the clone. */
+const BUILT_MARKER = join(ROOT, '.built')
+
+/** `prepack` has built the package. */
+const isPacking = ['pack', 'publish'].includes(process.env.npm_command ?? '')
+
+if (isDependency) {
+  await import('./build.ts')
+  writeFileSync(BUILT_MARKER, '')
+} else if (!isPacking && !existsSync(BUILT_MARKER)) {
   await buildUi(join(ROOT, 'dist/ui'))
   // Build in a new folder and swap it in, because commands may be running.
   const [built, fresh, former] = ['', '-new', '-old'].map((end) => join(ROOT, `.cache/command${end}`)) as [

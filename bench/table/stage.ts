@@ -1,11 +1,18 @@
 /** Builds the command as it is published, and caches the result by the content of its sources. */
 import { createHash } from 'node:crypto'
-import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { CACHE } from '../load.ts'
 
 export const ROOT = resolve(import.meta.dirname, '../..')
-const SOURCES = ['bin/*', 'src/**/*.ts', 'scripts/*.ts', 'package.json', 'package-lock.json']
+const SOURCES = [
+  'bin/*',
+  'src/**/*.ts',
+  'scripts/*.ts',
+  'scripts/oldest-node/*.ts',
+  'package.json',
+  'package-lock.json',
+]
 
 /**
  * Builds the command's bundles from this checkout, without the web UI and the libraries.
@@ -20,6 +27,8 @@ export async function stageCheckout(): Promise<string> {
     rmSync(parent, { recursive: true, force: true })
     mkdirSync(building, { recursive: true })
     for (const name of ['bin', 'package.json']) cpSync(join(ROOT, name), join(building, name), { recursive: true })
+    // For the pinned Node.js.
+    symlinkSync(join(ROOT, 'node_modules'), join(building, 'node_modules'))
     const { buildCommand } = await import('../../scripts/command.ts')
     await buildCommand(join(building, 'dist/cli'))
     renameSync(building, folder)

@@ -1,4 +1,4 @@
-/** Collects the licence notices to ship with the executable: those of Node.js and the bundled libraries. */
+/** Collects the licence notices of the bundled libraries, and for the executable those of Node.js. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
@@ -7,7 +7,7 @@ import { installedNode, MANIFEST, ROOT } from './platforms.ts'
 
 const UI = { entryPoints: [join(ROOT, 'ui/main.tsx')], tsconfig: join(ROOT, 'ui/tsconfig.json'), bundle: true }
 
-export async function licences(): Promise<string> {
+export async function licences({ withNode = true } = {}): Promise<string> {
   const libraries = new Set<string>()
   for (const settings of [SCRIPTS, UI]) {
     const { metafile } = await build({ ...settings, absWorkingDir: ROOT, outdir: ROOT, write: false, metafile: true })
@@ -30,7 +30,7 @@ export async function licences(): Promise<string> {
       'Apache-2.0',
       join(ROOT, 'node_modules/@grpc/grpc-js'),
     ),
-    licenceOf('Node.js and the libraries in it', 'MIT and others', installedNode()),
+    ...(withNode ? [licenceOf('Node.js and the libraries in it', 'MIT and others', installedNode())] : []),
   ].join('\n')
 }
 

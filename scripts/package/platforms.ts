@@ -25,9 +25,13 @@ interface Manifest {
   version: string
   description: string
   license: string
-  optionalDependencies: Record<string, string>
 }
 export const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
+
+/** The pinned version of each Node.js package. */
+export const NODE_VERSIONS: Record<string, string> = JSON.parse(
+  readFileSync(join(ROOT, 'scripts/runtime/package.json'), 'utf8'),
+).optionalDependencies
 
 const installed = ({ node }: Platform) => join(ROOT, 'node_modules', node)
 export const isInstalled = (platform: Platform) => existsSync(installed(platform))
@@ -39,7 +43,7 @@ export const installedNode = () => installed(PLATFORMS.find(isInstalled)!)
 export function nodeOf(platform: Platform, work: string): string {
   const program = join('bin', platform.program === 'consul' ? 'node' : 'node.exe')
   if (isInstalled(platform)) return join(installed(platform), program)
-  const version = MANIFEST.optionalDependencies[platform.node]
+  const version = NODE_VERSIONS[platform.node]
   const folder = join(work, platform.node)
   mkdirSync(folder)
   const options = { cwd: folder, encoding: 'utf8' } as const

@@ -28,5 +28,5 @@ test('names the libraries that a minimal system lacks', { skip: NO_CHROOT }, asy
     command: 'chroot',
   })
   assert.deepEqual([code, stdout], [1, ''])
-  assert.match(stderr, /^consul: .* glibc 2\.28 .* libatomic.*\n$/)
+  assert.match(stderr, /^consul: .* glibc 2\.28 .* libatomic.*\nconsul: no usable Node\.js/)
 })

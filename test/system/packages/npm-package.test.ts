@@ -1,13 +1,10 @@
 /**
- * The published package: what `npm pack` includes, and that a project with only this package can run the command,
- * import its entry points from JavaScript, and compile against their types.
- *
- * The project's other packages are symlinks to ours, so that the test needs no registry.
+ * The npm package, installed from its tarball and from a git URL, locally and globally: what it contains, and that its
+ * command, entry points and types work on the oldest supported Node.js.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
 import {
-  cpSync,
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -21,66 +18,111 @@ import {
 } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join, posix, relative } from 'node:path'
+import { dirname, join, posix, relative } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { startAutoJoinMock } from '../../support/aws.ts'
-import { type AgentProcess, freePorts, ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
+import { freePorts, ROOT, runCommand, startAgentProcess } from '../../support/process.ts'
+import { needs, installed as programPath } from '../../support/programs.ts'
+import { secured } from '../../support/secured.ts'
+import {
+  type Installation,
+  installGlobally,
+  installLocally,
+  makeRepository,
+  NO_NPM_CACHE,
+  NO_OLDEST_NODE,
+  OLDEST_NODE,
+  PATH,
+  pack,
+  shell,
+} from './npm-installs.ts'
 
 interface Manifest {
   version: string
-  dependencies: Record<string, string>
-  /** The Node.js binary for each platform. */
-  optionalDependencies: Record<string, string>
-  devDependencies: Record<string, string>
+  engines: { node: string }
+  man: string[]
   peerDependencies: Record<string, string>
 }
 
 const MANIFEST: Manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))
-const NOT_COPIED = ['.git', '.cache', 'node_modules', 'dist', 'packages', 'coverage']
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc')
+const NODES = [OLDEST_NODE, process.execPath]
+const LINTERS = programPath('package-linters', 'node_modules/.bin')
 
 /** Resolves symlinks, since a program sees its real path. */
-const project = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-package-')))
-const modules = join(project, 'node_modules')
-const installed = join(modules, 'proconsul')
-const command = join(modules, '.bin', 'consul')
+const work = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-package-')))
+const repository = join(work, 'repository')
+const project = join(work, 'project')
+const installed = join(project, 'node_modules/proconsul')
+const command = join(project, 'node_modules/.bin/consul')
+let tarball: string
+let local: Installation
 
-before(() => {
-  // The build replaces dist/, which other tests read meanwhile, so it runs in a copy.
-  const copy = mkdtempSync(join(tmpdir(), 'proconsul-checkout-'))
-  const filter = (path: string) => !NOT_COPIED.includes(relative(ROOT, path))
-  cpSync(ROOT, copy, { recursive: true, filter })
-  symlinkSync(join(ROOT, 'node_modules'), join(copy, 'node_modules'))
-  const npm = (...args: string[]) => execFileSync('npm', args, { cwd: copy, encoding: 'utf8', stdio: 'pipe' })
-  npm('run', 'build')
-  const [{ filename }] = JSON.parse(npm('pack', '--json', '--ignore-scripts', `--pack-destination=${project}`))
-  rmSync(copy, { recursive: true })
-  mkdirSync(join(modules, '.bin'), { recursive: true })
-  execFileSync('tar', ['-xzf', join(project, filename), '-C', modules])
-  execFileSync('mv', [join(modules, 'package'), installed])
-  const platforms = Object.keys(MANIFEST.optionalDependencies).filter((name) =>
-    existsSync(join(ROOT, 'node_modules', name)),
-  )
-  for (const name of [...Object.keys(MANIFEST.dependencies), ...platforms, '@types']) {
-    mkdirSync(dirname(join(modules, name)), { recursive: true })
-    symlinkSync(join(ROOT, 'node_modules', name), join(modules, name))
-  }
-  symlinkSync('../proconsul/bin/consul', command)
-  writeFileSync(join(project, 'package.json'), JSON.stringify({ name: 'user', private: true, type: 'module' }))
+before(async () => {
+  if (NO_OLDEST_NODE) return
+  await makeRepository(repository)
+  tarball = await pack(repository)
+  local = await installLocally(project, tarball)
+  // For the type checker, which also searches the parent folder.
+  mkdirSync(join(work, 'node_modules'))
+  symlinkSync(join(ROOT, 'node_modules/@types'), join(work, 'node_modules/@types'))
 })
-after(() => rmSync(project, { recursive: true, force: true }))
+after(() => rmSync(work, { recursive: true, force: true }))
 
 function files(folder: string): string[] {
   return readdirSync(folder, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
-    .map((entry) => join(entry.parentPath, entry.name).slice(installed.length + 1))
+    .map((entry) => relative(folder, join(entry.parentPath, entry.name)))
+    .sort()
 }
 
-describe('the published package', () => {
+/** Checks that nothing else was installed, and that the command runs. */
+async function checkInstallation({ root, command }: Installation): Promise<void> {
+  assert.deepEqual(
+    readdirSync(dirname(root)).filter((name) => !['.bin', '.package-lock.json'].includes(name)),
+    ['proconsul'],
+  )
+  assert.deepEqual(readdirSync(dirname(command)).sort(), ['consul', 'proconsul'])
+  // The names of chunks have hashes, which depend on the path of node_modules.
+  const unhashed = (folder: string) => files(folder).filter((path) => !/^dist.(chunks|ui)/.test(path))
+  assert.deepEqual(unhashed(root), unhashed(installed))
+  assert.ok(existsSync(join(root, 'dist/ui/index.html')))
+  const version = await shell(tmpdir(), command, 'version')
+  assert.ok(version.includes(`\nProconsul v${MANIFEST.version}\n`), version)
+}
+
+describe('installing', { skip: NO_OLDEST_NODE, concurrency: 2 }, () => {
+  const url = `git+file://${repository}`
+  for (const [source, skip] of [
+    ['git URL', NO_NPM_CACHE],
+    ['tarball', false],
+  ] as const) {
+    test(`the ${source} in a project leaves it on its own Node.js`, { skip }, async () => {
+      const installation = source === 'tarball' ? local : await installLocally(join(work, 'git-project'), url)
+      await checkInstallation(installation)
+      assert.equal(await shell(installation.folder, 'npm', 'start', '--silent'), `${realpathSync(OLDEST_NODE)}\n`)
+      const script = "import { startTestAgent } from 'proconsul/testing'; await (await startTestAgent()).stop()"
+      await shell(installation.folder, 'node', '--input-type=module', '--eval', script)
+    })
+
+    test(`the ${source} globally provides the command and the manual pages`, { skip }, async () => {
+      const installation = await installGlobally(
+        join(work, `prefix of ${source}`),
+        source === 'tarball' ? tarball : url,
+      )
+      await checkInstallation(installation)
+      const manual = join(installation.folder, 'share/man/man1')
+      assert.deepEqual(readdirSync(manual).sort(), files(join(installed, 'dist/man')))
+      assert.match(readFileSync(join(manual, 'consul-kv.1'), 'utf8'), /^\.TH CONSUL-KV 1/)
+    })
+  }
+})
+
+describe('the published package', { skip: NO_OLDEST_NODE }, () => {
   test('contains the command, the compiled code with its types, and the docs, but no tests', () => {
     const all = files(installed)
     const known =
-      /^(package\.json|README\.md|LICENSE|CHANGELOG\.md|bin\/consul|docs\/.*|dist\/.*\.(js|d\.ts)|dist\/cli\/[\w.-]+\.(cjs|code)|dist\/man\/consul.*\.1|dist\/ui\/.*)$/
+      /^(package\.json|README\.md|LICENSE|CHANGELOG\.md|bin\/consul|docs\/.*|dist\/.*\.(js|d\.ts)|dist\/(cli|chunks)\/\w+\.cjs|dist\/LICENCES\.txt|dist\/man\/consul.*\.1|dist\/ui\/.*)$/
     assert.deepEqual(
       all.filter((path) => !known.test(path)),
       [],
@@ -102,17 +144,24 @@ describe('the published package', () => {
     }
     for (const entryPoint of ['index', 'testing', 'api/index'])
       assert.ok(all.includes(`dist/${entryPoint}.d.ts`), entryPoint)
+    assert.deepEqual(
+      all.filter((path) => path.startsWith('dist/man/')),
+      MANIFEST.man.toSorted(),
+      '`man` in package.json',
+    )
     assert.ok((statSync(join(installed, 'bin/consul')).mode & 0o111) === 0o111, 'the command may be run')
   })
 
-  test('imports only its own files, its dependencies and Node.js modules', () => {
+  test('imports only its own files, its optional peers and Node.js modules', () => {
     const all = new Set(files(installed))
-    const allowed = new Set(Object.keys(MANIFEST.dependencies))
+    const allowed = new Set(Object.keys(MANIFEST.peerDependencies))
     const unresolved: string[] = []
     for (const path of all) {
-      if (!/^dist\/.*\.(js|d\.ts)$/.test(path)) continue
+      if (!/^dist\/(?!ui).*\.(js|d\.ts)$/.test(path)) continue
       const text = readFileSync(join(installed, path), 'utf8').replace(/\/\*[\s\S]*?\*\//g, '')
-      for (const [, from, dynamic] of text.matchAll(/\bfrom '([^']+)'|\bimport\('([^']+)'\)/g)) {
+      for (const [, from, dynamic] of text.matchAll(
+        /^(?:import|export|\}).* from ["']([^"']+)["'];$|\bimport\(["']([^"']+)["']\)/gm,
+      )) {
         const name = from ?? dynamic!
         const target = posix.join(dirname(path), name)
         const found = name.startsWith('.')
@@ -124,9 +173,9 @@ describe('the published package', () => {
     assert.deepEqual(unresolved, [])
   })
 
-  test('bundles everything that the command imports, with a code cache for this platform', () => {
+  test('bundles everything that the command imports', () => {
     const all = new Set(files(installed))
-    const scripts = [...all].filter((path) => path.endsWith('.cjs'))
+    const scripts = [...all].filter((path) => path.startsWith('dist/cli/'))
     assert.ok(scripts.length > 1)
     for (const path of scripts) {
       // A message of the AWS SDK quotes `[require("...");]`.
@@ -138,35 +187,76 @@ describe('the published package', () => {
         [],
         path,
       )
-      const code = path.replace(/cjs$/, `${process.platform}-${process.arch}-${pinnedVersion()}.code`)
-      assert.ok(all.has(code) || path.endsWith('/consul.cjs'), code)
     }
   })
 
-  test('provides the command, which runs on the pinned Node.js from any directory', async () => {
-    const path = { PATH: '/usr/bin:/bin' }
-    const { code, stdout } = await runCommand(['version'], { command, cwd: tmpdir(), env: path })
-    assert.equal(code, 0)
-    assert.match(
-      stdout,
-      new RegExp(`^Consul v1\\.16\\.4\\n(?:[^\\n]*\\n){2}Proconsul v${MANIFEST.version.replaceAll('.', '\\.')}\\n`),
-    )
-    const agent: AgentProcess = await startAgentProcess(['-dev', '-node=packed'], { command })
-    try {
-      const nodes = JSON.parse((await agent.http('GET', '/v1/catalog/nodes')).body)
-      assert.equal(nodes[0].Node, 'packed')
-      const { Stats } = JSON.parse((await agent.http('GET', '/v1/agent/self')).body)
-      assert.equal(Stats.runtime.version, `node ${pinnedVersion()}`)
-      const env = { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` }
-      assert.match((await runCommand(['members'], { command, env })).stdout, /^packed {2}127\.0\.0\.1:\d+ {2}alive/m)
-      const roots = () => agent.http('GET', '/v1/connect/ca/roots')
-      while ((await roots()).status !== 200) await new Promise((done) => setTimeout(done, 50))
-      // The new root is cross-signed by the package's signing process.
-      const rotation = JSON.stringify({ Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } })
-      assert.equal((await agent.http('PUT', '/v1/connect/ca/configuration', rotation)).status, 200)
-    } finally {
-      assert.equal(await agent.kill('SIGINT'), 1)
+  test('passes publint and the check of @arethetypeswrong/cli', {
+    skip: !LINTERS && needs('package-linters'),
+  }, async () => {
+    for (const [name, ...args] of [
+      ['publint', '--strict'],
+      ['attw', '--profile=esm-only'],
+    ]) {
+      const { code, stdout, stderr } = await runCommand([tarball, ...args], { command: join(LINTERS!, name!) })
+      assert.equal(code, 0, stdout + stderr)
     }
+  })
+
+  test('runs a durable secured server and a client agent on the oldest Node.js in `engines`', async (t) => {
+    const cluster = secured()
+    t.after(() => cluster.stop())
+    await shell(cluster.folder, command, 'tls', 'ca', 'create')
+    await shell(cluster.folder, command, 'tls', 'cert', 'create', '-server')
+    const [ca_file, cert_file, key_file] = ['consul-agent-ca', 'dc1-server-consul-0', 'dc1-server-consul-0-key'].map(
+      (name) => join(cluster.folder, `${name}.pem`),
+    )
+    const tls = { defaults: { ca_file, cert_file, key_file, verify_incoming: true, verify_outgoing: true } }
+    const settings = { tls, encrypt: (await shell(work, command, 'keygen')).trim(), ports: { grpc_tls: -1 } }
+    const options = { kind: 'ours', command, env: { PATH }, settings } as const
+    const server = await cluster.start({ ...options, name: 'server', server: true })
+    const client = await cluster.start({ ...options, name: 'client', lan: [server] })
+    await cluster.until('a write', () => client.must('PUT', '/v1/kv/color', 'green'))
+    assert.equal((await client.request('PUT', '/v1/kv/color', 'red', '')).status, 403)
+    const { Stats } = await server.must<{ Stats: { runtime: { version: string } } }>('GET', '/v1/agent/self')
+    assert.equal(Stats.runtime.version, `node v${/[\d.]+/.exec(MANIFEST.engines.node)}`)
+    await cluster.until('a root', async () => (await server.request('GET', '/v1/connect/ca/roots')).status === 200)
+    // The new root is cross-signed by the package's signing process.
+    const rotation = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
+    await server.must('PUT', '/v1/connect/ca/configuration', rotation)
+
+    await server.agent.kill('SIGKILL')
+    await cluster.start({ ...options, name: 'server', server: true, after: server, lan: [client] })
+    await cluster.until('the key', async () => (await client.request('GET', '/v1/kv/color?raw')).body === 'green')
+  })
+
+  test('locks a data directory against agents on the same and on another Node.js', async (t) => {
+    for (const [index, holder] of NODES.entries()) {
+      const args = ['-bind=127.0.0.1', `-data-dir=${join(work, `locked-${index}`)}`]
+      const start = (node: string) => startAgentProcess(args, { command, wait: false, env: { PROCONSUL_NODE: node } })
+      const first = await start(holder)
+      t.after(() => first.kill('SIGKILL'))
+      await first.printed(/agent running/)
+      for (const node of NODES) {
+        const second = await start(node)
+        t.after(() => second.kill('SIGKILL'))
+        await second.printed(new RegExp(`is in use by process ${first.child.pid}`))
+        assert.equal(await second.exited, 1)
+      }
+    }
+  })
+
+  test('embeds durable secured agents on the oldest Node.js, and changes no globals', async () => {
+    await shell(project, command, 'tls', 'ca', 'create')
+    await shell(project, command, 'tls', 'cert', 'create', '-server')
+    copyFileSync(join(import.meta.dirname, 'secured-program.js'), join(project, 'secured.js'))
+    const { server, serfLan, http } = await freePorts()
+    const args = ['secured.js', ...[server, serfLan, http].map(String)]
+    const lines = ['anonymous: 403', 'filtered: server', 'twin: in-use', 'restarted: green']
+    assert.deepEqual(await runCommand(args, { command: OLDEST_NODE, cwd: project, timeoutMs: 120_000 }), {
+      code: 0,
+      stdout: `${lines.join('\n')}\nglobals: undefined undefined undefined\n`,
+      stderr: '',
+    })
   })
 
   test('provides its entry points to JavaScript', async () => {
@@ -189,8 +279,7 @@ describe('the published package', () => {
       await Promise.all(agents.map((agent) => agent.stop()))
       `,
     )
-    // The pinned Node.js and any other on this machine, since a program that embeds an agent uses its own.
-    for (const command of new Set([process.execPath, ...otherNodes()])) {
+    for (const command of NODES) {
       const result = await runCommand([program], { command })
       assert.deepEqual(result, { code: 0, stdout: 'hello\nhello\n', stderr: '' }, command)
     }
@@ -201,7 +290,7 @@ describe('the published package', () => {
     const address = `127.0.0.1:${ports.serfLan}`
     const { source, env, close } = await startAutoJoinMock(address)
     t.after(close)
-    const agent = await startAgentProcess(['-dev', `-retry-join=${source}`], { ports, command, env })
+    const agent = await startAgentProcess(['-dev', `-retry-join=${source}`], { ports, command, env: { ...env, PATH } })
     t.after(() => agent.kill())
     await agent.printed(/Discovered servers: .*127\.0\.0\.1/)
     const program = join(project, 'auto-join.js')
@@ -218,7 +307,7 @@ describe('the published package', () => {
       await agent.stop()
       `,
     )
-    for (const command of new Set([process.execPath, ...otherNodes()])) {
+    for (const command of NODES) {
       const result = await runCommand([program], { command, env })
       assert.deepEqual(result, { code: 0, stdout: `${address}\n`, stderr: '' }, command)
     }
@@ -291,18 +380,3 @@ describe('the published package', () => {
     )
   })
 })
-
-/** Every supported Node.js (20 and later) in PATH, outside node_modules. */
-function otherNodes(): string[] {
-  const folders = (process.env.PATH ?? '').split(delimiter).filter((folder) => !folder.includes('node_modules'))
-  const found = folders.map((folder) => join(folder, 'node')).filter((path) => existsSync(path))
-  const version = (path: string) => execFileSync(path, ['--version'], { encoding: 'utf8' })
-  return [...new Set(found.map((path) => realpathSync(path)))].filter(
-    (path) => Number.parseInt(version(path).slice(1), 10) >= 20,
-  )
-}
-
-function pinnedVersion(): string {
-  const node = join(ROOT, 'node_modules/.bin/node')
-  return execFileSync(node, ['--version'], { encoding: 'utf8' }).trim()
-}
