@@ -13,7 +13,7 @@ import { userSnapshot } from '../agent/dispatch/snapshots.ts'
 import { kvHistoryDuty } from '../agent/leader/kv-history.ts'
 import { takeLeadership } from '../agent/leader/leadership.ts'
 import { type CommandDecoder, DEFAULT_DECODER, findUnreadableEntry } from '../agent/raft/apply.ts'
-import { makeSink, makeSource } from '../agent/raft/install.ts'
+import { makeSink, makeSource, type SnapshotSource } from '../agent/raft/install.ts'
 import { openState } from '../agent/raft/open-state.ts'
 import { makeReplica, type Replica } from '../agent/raft/replica.ts'
 import { startSnapshotter } from '../agent/raft/snapshotter.ts'
@@ -131,6 +131,8 @@ export interface Running {
   restore(archive: Archive): Promise<void>
 }
 
+type Installs = Parameters<typeof makeSink>[0] & { host: Host }
+
 export class SimServer {
   readonly server: Server
   readonly disk: SimDisk
@@ -208,7 +210,7 @@ export class SimServer {
 
   /** @param first the initial servers of a new cluster; ignored if the disk has any state */
   async start(first: Server[]): Promise<void> {
-    const { server, random, checkers, settings, world } = this.deps
+    const { server, random, checkers, settings } = this.deps
     this.incarnation++
     const { incarnation } = this
     const host = this.host(incarnation)
@@ -234,33 +236,7 @@ export class SimServer {
     )
     const installs = { host, store, snapshots, retained, chunks }
     const source = makeSource(installs)
-    const wire = makeSimTransport({
-      name: server.id,
-      world,
-      network: this.deps.network,
-      live: (run) => this.live(run, incarnation),
-      peer: (id) => {
-        const peer = this.deps.find(id)
-        if (peer?.running === undefined) return undefined
-        return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.supportsPreVote }
-      },
-      source,
-      sink: (restore, size, drained) => {
-        const sink = makeSink(installs, restore, size, drained)
-        return {
-          ...sink,
-          finish: async () => {
-            const commit = await sink.finish()
-            return () => {
-              commit()
-              this.stateReplacements++
-              checkers.restored(this, restore.meta)
-            }
-          },
-        }
-      },
-      breaksOff: () => random.float() < 0.1,
-    })
+    const wire = this.transport(installs, source)
     const unstamped = makeReplica({
       host,
       raft,
@@ -277,68 +253,15 @@ export class SimServer {
     source.start(replica)
     const { kvHistory } = settings
     kvHistory?.started(this, store)
-    const resolveToken = (accessor: string) => (kvHistory ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED)
-    const kvRestores = makeKvRestores({ host, store, replica, authorize: authorizeWith(resolveToken) })
     const lockDelays = makeLockDelays()
-    const env = {
-      get now() {
-        return host.date()
-      },
-      uuid: () => uuid(random),
-      lockDelayed: (key: string) => lockDelays.delayed(host.now(), key),
-      datacenter: 'dc1',
-      node: server.id,
-    }
-    const calls = new Set<() => void>()
-    const pool = {
-      call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
-    }
-    // A single datacenter, with no server-local RPC handlers.
-    const dispatch = new Dispatch({
-      host,
-      config: DISPATCH,
-      methods,
-      kvRestores,
-      serialize: writeQueue(),
-      callRemote: () => Promise.reject(new ConsulError('no-path-to-datacenter')),
-      store,
-      replica,
-      resolveToken,
-      pool: pool as Pick<Pool, 'call'>,
-      env,
-      log: silentLog,
-    })
-    dispatch.register({ 'KVS.Restore': kvRestores.restore } as Handlers)
-    const save = (): Archive => {
-      const { index } = replica.stateMeta()
-      const pending = chunks.pending()
-      const { rows } = store.snapshot()
-      const state = [...encodeState(rows, index, pending)].map((chunk) => chunk.slice())
-      rows.release()
-      return { index, state, past: store.read(pastOf) }
-    }
-    const restore = async ({ index, state, past }: Archive): Promise<void> => {
-      const replacement = store.replace()
-      const reader = new StateReader(replacement.txn)
-      for (const chunk of state) reader.push(chunk)
-      const { pending } = reader.finish()
-      const stored = await snapshots.receive!(each(state))
-      const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: 0 })
-      await replica.restore(index, {
-        ...snapshot,
-        persist: (meta) => {
-          checkers.restores(this, meta, past)
-          return snapshot.persist(meta)
-        },
-        commit: (at) => {
-          snapshot.commit(at)
-          this.stateReplacements++
-        },
-      })
+    const dispatch = this.dispatch(host, store, replica, lockDelays)
+    const save = () => archiveOf(opened, replica)
+    const restore = async (archive: Archive) => {
+      await this.restore(installs, replica, archive)
       await replica.barrier()
       await leadership.reassert()
     }
-    this.running = { raft, replica, dispatch, store, wire, calls, save, restore }
+    this.running = { raft, replica, dispatch, store, wire, calls: new Set(), save, restore }
     checkers.started(this, saved)
     store.onCommit((commit) => {
       checkers.applied(this, commit)
@@ -402,6 +325,102 @@ export class SimServer {
     const crashed = () => end(new ConnectionLost('EOF', true))
     running.calls.add(crashed)
     call(running.dispatch, running).then((value) => end(undefined, value), end)
+  }
+
+  private transport(installs: Installs, source: SnapshotSource): SimTransport {
+    const { server, world, random, checkers } = this.deps
+    const { incarnation } = this
+    return makeSimTransport({
+      name: server.id,
+      world,
+      network: this.deps.network,
+      live: (run) => this.live(run, incarnation),
+      peer: (id) => {
+        const peer = this.deps.find(id)
+        if (peer?.running === undefined) return undefined
+        return { receive: peer.running.wire.receive, live: (run) => peer.live(run), knows: peer.supportsPreVote }
+      },
+      source,
+      sink: (restore, size, drained) => {
+        const sink = makeSink(installs, restore, size, drained)
+        return {
+          ...sink,
+          finish: async () => {
+            const commit = await sink.finish()
+            return () => {
+              commit()
+              this.stateReplacements++
+              checkers.restored(this, restore.meta)
+            }
+          },
+        }
+      },
+      breaksOff: () => random.float() < 0.1,
+    })
+  }
+
+  private dispatch(
+    host: Host,
+    store: Store,
+    replica: Replica,
+    lockDelays: ReturnType<typeof makeLockDelays>,
+  ): Dispatch {
+    const { server, random, settings } = this.deps
+    const { kvHistory } = settings
+    const { incarnation } = this
+    const resolveToken = (accessor: string) => (kvHistory ? staticToken({ ...allowAll, accessor }) : UNRESTRICTED)
+    const kvRestores = makeKvRestores({ host, store, replica, authorize: authorizeWith(resolveToken) })
+    const env = {
+      get now() {
+        return host.date()
+      },
+      uuid: () => uuid(random),
+      lockDelayed: (key: string) => lockDelays.delayed(host.now(), key),
+      datacenter: 'dc1',
+      node: server.id,
+    }
+    const pool = {
+      call: (address: string, method: never, args: never) => this.callPeer(incarnation, address, method, args),
+    }
+    // A single datacenter, with no server-local RPC handlers.
+    const dispatch = new Dispatch({
+      host,
+      config: DISPATCH,
+      methods,
+      kvRestores,
+      serialize: writeQueue(),
+      callRemote: () => Promise.reject(new ConsulError('no-path-to-datacenter')),
+      store,
+      replica,
+      resolveToken,
+      pool: pool as Pick<Pool, 'call'>,
+      env,
+      log: silentLog,
+    })
+    dispatch.register({ 'KVS.Restore': kvRestores.restore } as Handlers)
+    return dispatch
+  }
+
+  private async restore(installs: Installs, replica: Replica, { index, state, past }: Archive): Promise<void> {
+    const { host, store, snapshots, retained, chunks } = installs
+    const { checkers } = this.deps
+    const replacement = store.replace()
+    const reader = new StateReader(replacement.txn)
+    for (const chunk of state) reader.push(chunk)
+    const { pending } = reader.finish()
+    const stored = await snapshots.receive!(each(state))
+    const snapshot = userSnapshot({ host, retained, chunks }, { replacement, pending, stored, size: 0 })
+    await replica.restore(index, {
+      ...snapshot,
+      persist: (meta) => {
+        checkers.restores(this, meta, past)
+        return snapshot.persist(meta)
+      },
+      commit: (at) => {
+        snapshot.commit(at)
+        this.stateReplacements++
+      },
+    })
   }
 
   private callPeer(incarnation: number, address: string, method: never, args: never): Promise<never> {
@@ -468,4 +487,13 @@ export class SimServer {
 function pastOf(txn: ReadTxn): KvState {
   const rows = [...txn.prefix('kvs', '')]
   return new Map(rows.map(({ Key, Value, Session }) => [Key, { value: textOf(Value), session: Session }]))
+}
+
+function archiveOf({ store, chunks }: Pick<Installs, 'store' | 'chunks'>, replica: Replica): Archive {
+  const { index } = replica.stateMeta()
+  const pending = chunks.pending()
+  const { rows } = store.snapshot()
+  const state = [...encodeState(rows, index, pending)].map((chunk) => chunk.slice())
+  rows.release()
+  return { index, state, past: store.read(pastOf) }
 }

@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { type Random, seededRandom } from '../../src/base/random.ts'
 import { NANOS_PER_MS } from '../../src/base/units.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
-import { type KeyExpiry, makeKeyExpiry } from '../../src/core/leader/kv-expiry.ts'
+import { KeyExpiry } from '../../src/core/leader/kv-expiry.ts'
 import { methods } from '../../src/core/methods/index.ts'
 import type { Env, Write } from '../../src/core/methods/table.ts'
 import { memoryRows } from '../../src/core/store/engine/memory.ts'
@@ -103,7 +103,7 @@ export class ExpiryModel {
       node: 's',
       expiry: {
         clock: () => server.core.clock(clock()),
-        isWriting: server.core.isWriting,
+        isWriting: (key) => server.core.isWriting(key),
         writing: (pending) => keys.push(...pending),
       },
     }
@@ -217,7 +217,7 @@ export class ExpiryModel {
   private boot({ skew, saved }: Pick<Server, 'skew' | 'saved'>): Server {
     const store = makeStore(memoryRows(BULK_DELETE))
     if (saved !== undefined) load(store, saved)
-    const server = { store, core: makeKeyExpiry(store, 'dc1'), origin: this.random.float() * 1e7, skew, saved }
+    const server = { store, core: new KeyExpiry(store, 'dc1'), origin: this.random.float() * 1e7, skew, saved }
     server.core.step(this.now + server.origin, { kind: 'replaced', date: EPOCH + this.now + skew })
     return server
   }

@@ -86,113 +86,34 @@ function buildConfig(
   const server = read.isEnabled('server')
   const ports = buildPorts(read, server, problems)
   const cluster = clusterAddresses(read, reader, sources.interfaces, problems)
-  const multiplier = read.integer('performance.raft_multiplier')
-  if (multiplier < 1 || multiplier > 10) {
-    throw new ConfigError(`performance.raft_multiplier cannot be ${multiplier}. Must be between 1 and 10`)
-  }
-  let bootstrap = read.isEnabled('bootstrap')
-  let bootstrapExpect = read.integer('bootstrap_expect')
-  if (bootstrapExpect === 1) {
-    bootstrap = true
-    bootstrapExpect = 0
-    warnings.push('BootstrapExpect is set to 1; this is the same as Bootstrap mode.')
-  }
-  for (const key of UNREAD_DURATIONS) read.duration(key)
-  for (const key of ['interval', 'timeout']) {
-    atLeast(`performance.grpc_keepalive_${key}`, NANOS_PER_SECOND, read, problems)
-  }
+  const raftMultiplier = readRaftMultiplier(read)
+  const bootstrap = readBootstrap(read, warnings)
+  checkDurations(read, problems)
   problems.push(...tlsProblems(settings))
   const entries = bootstrapEntries(settings)
   if (typeof entries === 'string') throw new ConfigError(entries)
   const clientAddrs = reader.ips('client_addr', read.string('client_addr'))
-  const listenerAddrs = (name: string) => listenerAddresses(`addresses.${name}`, read, reader, clientAddrs)
-  const ms = (key: string) => read.duration(key) / NANOS_PER_MS
   const nodeName = (read.string('node_name') || sources.hostname).trim()
   const datacenter = (read.string('datacenter') ?? '').toLowerCase()
-  const handshakeMs = ms('limits.https_handshake_timeout')
+  const handshakeMs = millis(read, 'limits.https_handshake_timeout')
   return {
     settings,
     dev,
     server,
-    bootstrap,
-    bootstrapExpect,
+    ...bootstrap,
     nodeName,
-    nodeId: (read.string('node_id') ?? '').toLowerCase(),
-    disableRemoteExec: read.isEnabled('disable_remote_exec'),
-    disableHostNodeId: read.isEnabled('disable_host_node_id'),
-    nodeMeta: read.map('node_meta'),
-    locality: buildLocality(read),
-    cacheLimit: buildCacheLimit(read),
     datacenter,
-    dataDir: dev ? '' : (read.string('data_dir') ?? ''),
-    encryption: {
-      keyFile: read.string('proconsul.encryption.key_file') ?? '',
-      enabled: read.isEnabled('proconsul.encryption.enabled'),
-    },
+    ...buildNode(read, dev),
     backup: scheduled?.backup,
-    memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
-    readWorkers: {
-      min: read.integer('proconsul.read_workers.min'),
-      max: read.isSet('proconsul.read_workers.max') ? read.integer('proconsul.read_workers.max') : undefined,
-    },
     ...cluster,
-    clientAddrs,
-    addresses: {
-      http: listenerAddrs('http'),
-      https: listenerAddrs('https'),
-      dns: listenerAddrs('dns'),
-      grpc: listenerAddrs('grpc'),
-      grpcTls: listenerAddrs('grpc_tls'),
-    },
     ports,
-    grpcKeepalive: {
-      intervalMs: ms('performance.grpc_keepalive_interval'),
-      timeoutMs: ms('performance.grpc_keepalive_timeout'),
-    },
-    xdsUpdatesPerSecond: read.integer('xds.update_max_per_second'),
+    ...buildListeners(read, reader, clientAddrs),
     dns,
-    gossip: buildGossip(
-      {
-        ...read,
-        duration: (key) => (settingAt(settings, key) === undefined ? 0 : read.duration(key)),
-        ip: (key) => reader.ip(key, read.string(key)),
-      },
-      cluster.bindAddr,
-      dev,
-    ),
-    logLevel: readLevel(read.string('log_level') ?? ''),
-    logJson: read.isEnabled('log_json'),
-    logFile: {
-      path: read.string('log_file') ?? '',
-      rotateBytes: read.integer('log_rotate_bytes'),
-      rotateMs: ms('log_rotate_duration'),
-      maxFiles: read.integer('log_rotate_max_files'),
-    },
-    syslogFacility: read.boolean('enable_syslog') ? (read.string('syslog_facility') ?? '') : undefined,
-    raftMultiplier: multiplier,
-    raftProtocol: settingAt(settings, 'raft_protocol') === 2 ? 2 : 3,
-    raftSnapshotThreshold: unlimitedBelowZero(read.integer('raft_snapshot_threshold')),
-    raftSnapshotInterval: ms('raft_snapshot_interval'),
-    raftTrailingLogs: unlimitedBelowZero(read.integer('raft_trailing_logs')),
-    autopilot: {
-      CleanupDeadServers: read.isEnabled('autopilot.cleanup_dead_servers'),
-      LastContactThreshold: read.duration('autopilot.last_contact_threshold'),
-      MaxTrailingLogs: read.integer('autopilot.max_trailing_logs'),
-      MinQuorum: read.integer('autopilot.min_quorum'),
-      ServerStabilizationTime: read.duration('autopilot.server_stabilization_time'),
-      RedundancyZoneTag: read.string('autopilot.redundancy_zone_tag') ?? '',
-      DisableUpgradeMigration: read.isEnabled('autopilot.disable_upgrade_migration'),
-      UpgradeVersionTag: read.string('autopilot.upgrade_version_tag') ?? '',
-    },
-    kvMaxValueSize: read.integer('limits.kv_max_value_size'),
-    txnMaxReqLen: read.integer('limits.txn_max_req_len'),
-    httpMaxConnsPerClient: read.integer('limits.http_max_conns_per_client'),
-    rpcRate: readRate(read.integer('limits.rpc_rate')),
-    rpcMaxBurst: read.integer('limits.rpc_max_burst'),
-    requestLimits: readRequestLimits(read, problems),
-    rpcMaxConnsPerClient: read.integer('limits.rpc_max_conns_per_client'),
-    rpcHandshakeTimeout: ms('limits.rpc_handshake_timeout'),
-    rpcClientTimeout: ms('limits.rpc_client_timeout'),
+    gossip: buildGossip(gossipReader(settings, read, reader), cluster.bindAddr, dev),
+    ...buildLogging(read),
+    raftMultiplier,
+    ...buildRaft(settings, read),
+    ...buildLimits(read, problems),
     peering: { enabled: read.isEnabled('peering.enabled') },
     streaming: read.boolean('rpc.enable_streaming') ?? server,
     streamingBackend: read.isEnabled('use_streaming_backend'),
@@ -204,20 +125,7 @@ function buildConfig(
     defaultQueryTime: read.duration('default_query_time'),
     maxQueryTime: read.duration('max_query_time'),
     httpResponseHeaders: read.map('http_config.response_headers'),
-    http: {
-      blockEndpoints: read.list('http_config.block_endpoints'),
-      allowWriteFrom: read.list('http_config.allow_write_http_from').flatMap((text) => readCidr(text, problems)),
-      discoveryMaxStale: read.duration('discovery_max_stale'),
-      useCache: read.isEnabled('http_config.use_cache'),
-      printableOnly: !read.isEnabled('disable_http_unprintable_char_filter'),
-      debug: read.isEnabled('enable_debug'),
-      maxHeaderBytes: read.integer('http_config.max_header_bytes') || MAX_HEADER_BYTES,
-      socket: {
-        user: read.string('unix_sockets.user') ?? '',
-        group: read.string('unix_sockets.group') ?? '',
-        mode: read.string('unix_sockets.mode') ?? '',
-      },
-    },
+    http: buildHttp(read, problems),
     ui: buildUi(read, settings),
     translateWanAddrs: read.isEnabled('translate_wan_addrs'),
     pidFile: read.string('pid_file') ?? '',
@@ -246,14 +154,149 @@ function buildConfig(
     watches: (settings.watches ?? []) as Settings[],
     ...definitions,
     checkOutputMaxSize: read.integer('check_output_max_size'),
-    checkUpdateInterval: ms('check_update_interval'),
+    checkUpdateInterval: millis(read, 'check_update_interval'),
     telemetry: buildTelemetry(read, warnings),
     discardCheckOutput: read.isEnabled('discard_check_output'),
     syncInterval: SYNC_INTERVAL_MS,
-    rpcHoldTimeout: ms('performance.rpc_hold_timeout'),
-    leaveDrainTime: ms('performance.leave_drain_time'),
+    rpcHoldTimeout: millis(read, 'performance.rpc_hold_timeout'),
+    leaveDrainTime: millis(read, 'performance.leave_drain_time'),
   }
 }
+
+function buildNode(read: Reader, dev: boolean) {
+  return {
+    nodeId: (read.string('node_id') ?? '').toLowerCase(),
+    disableRemoteExec: read.isEnabled('disable_remote_exec'),
+    disableHostNodeId: read.isEnabled('disable_host_node_id'),
+    nodeMeta: read.map('node_meta'),
+    locality: buildLocality(read),
+    cacheLimit: buildCacheLimit(read),
+    dataDir: dev ? '' : (read.string('data_dir') ?? ''),
+    encryption: {
+      keyFile: read.string('proconsul.encryption.key_file') ?? '',
+      enabled: read.isEnabled('proconsul.encryption.enabled'),
+    },
+    memoryLimitMb: read.integer('proconsul.memory_limit_mb'),
+    readWorkers: {
+      min: read.integer('proconsul.read_workers.min'),
+      max: read.isSet('proconsul.read_workers.max') ? read.integer('proconsul.read_workers.max') : undefined,
+    },
+  }
+}
+
+function buildListeners(read: Reader, reader: AddressReader, clientAddrs: string[]) {
+  const listenerAddrs = (name: string) => listenerAddresses(`addresses.${name}`, read, reader, clientAddrs)
+  return {
+    clientAddrs,
+    addresses: {
+      http: listenerAddrs('http'),
+      https: listenerAddrs('https'),
+      dns: listenerAddrs('dns'),
+      grpc: listenerAddrs('grpc'),
+      grpcTls: listenerAddrs('grpc_tls'),
+    },
+    grpcKeepalive: {
+      intervalMs: millis(read, 'performance.grpc_keepalive_interval'),
+      timeoutMs: millis(read, 'performance.grpc_keepalive_timeout'),
+    },
+    xdsUpdatesPerSecond: read.integer('xds.update_max_per_second'),
+  }
+}
+
+/** An unset duration reads as 0, so that the pool's preset applies. */
+function gossipReader(settings: Settings, read: Reader, reader: AddressReader): Parameters<typeof buildGossip>[0] {
+  return {
+    ...read,
+    duration: (key) => (settingAt(settings, key) === undefined ? 0 : read.duration(key)),
+    ip: (key) => reader.ip(key, read.string(key)),
+  }
+}
+
+function buildLogging(read: Reader) {
+  return {
+    logLevel: readLevel(read.string('log_level') ?? ''),
+    logJson: read.isEnabled('log_json'),
+    logFile: {
+      path: read.string('log_file') ?? '',
+      rotateBytes: read.integer('log_rotate_bytes'),
+      rotateMs: millis(read, 'log_rotate_duration'),
+      maxFiles: read.integer('log_rotate_max_files'),
+    },
+    syslogFacility: read.boolean('enable_syslog') ? (read.string('syslog_facility') ?? '') : undefined,
+  }
+}
+
+function buildRaft(settings: Settings, read: Reader) {
+  return {
+    raftProtocol: settingAt(settings, 'raft_protocol') === 2 ? 2 : 3,
+    raftSnapshotThreshold: unlimitedBelowZero(read.integer('raft_snapshot_threshold')),
+    raftSnapshotInterval: millis(read, 'raft_snapshot_interval'),
+    raftTrailingLogs: unlimitedBelowZero(read.integer('raft_trailing_logs')),
+    autopilot: {
+      CleanupDeadServers: read.isEnabled('autopilot.cleanup_dead_servers'),
+      LastContactThreshold: read.duration('autopilot.last_contact_threshold'),
+      MaxTrailingLogs: read.integer('autopilot.max_trailing_logs'),
+      MinQuorum: read.integer('autopilot.min_quorum'),
+      ServerStabilizationTime: read.duration('autopilot.server_stabilization_time'),
+      RedundancyZoneTag: read.string('autopilot.redundancy_zone_tag') ?? '',
+      DisableUpgradeMigration: read.isEnabled('autopilot.disable_upgrade_migration'),
+      UpgradeVersionTag: read.string('autopilot.upgrade_version_tag') ?? '',
+    },
+  } satisfies Partial<RuntimeConfig>
+}
+
+function readRaftMultiplier(read: Reader): number {
+  const multiplier = read.integer('performance.raft_multiplier')
+  if (multiplier >= 1 && multiplier <= 10) return multiplier
+  throw new ConfigError(`performance.raft_multiplier cannot be ${multiplier}. Must be between 1 and 10`)
+}
+
+function readBootstrap(read: Reader, warnings: string[]): Pick<RuntimeConfig, 'bootstrap' | 'bootstrapExpect'> {
+  const bootstrapExpect = read.integer('bootstrap_expect')
+  if (bootstrapExpect !== 1) return { bootstrap: read.isEnabled('bootstrap'), bootstrapExpect }
+  warnings.push('BootstrapExpect is set to 1; this is the same as Bootstrap mode.')
+  return { bootstrap: true, bootstrapExpect: 0 }
+}
+
+function checkDurations(read: Reader, problems: string[]): void {
+  for (const key of UNREAD_DURATIONS) read.duration(key)
+  for (const key of ['interval', 'timeout']) {
+    atLeast(`performance.grpc_keepalive_${key}`, NANOS_PER_SECOND, read, problems)
+  }
+}
+
+function buildLimits(read: Reader, problems: string[]) {
+  return {
+    kvMaxValueSize: read.integer('limits.kv_max_value_size'),
+    txnMaxReqLen: read.integer('limits.txn_max_req_len'),
+    httpMaxConnsPerClient: read.integer('limits.http_max_conns_per_client'),
+    rpcRate: readRate(read.integer('limits.rpc_rate')),
+    rpcMaxBurst: read.integer('limits.rpc_max_burst'),
+    requestLimits: readRequestLimits(read, problems),
+    rpcMaxConnsPerClient: read.integer('limits.rpc_max_conns_per_client'),
+    rpcHandshakeTimeout: millis(read, 'limits.rpc_handshake_timeout'),
+    rpcClientTimeout: millis(read, 'limits.rpc_client_timeout'),
+  }
+}
+
+function buildHttp(read: Reader, problems: string[]): RuntimeConfig['http'] {
+  return {
+    blockEndpoints: read.list('http_config.block_endpoints'),
+    allowWriteFrom: read.list('http_config.allow_write_http_from').flatMap((text) => readCidr(text, problems)),
+    discoveryMaxStale: read.duration('discovery_max_stale'),
+    useCache: read.isEnabled('http_config.use_cache'),
+    printableOnly: !read.isEnabled('disable_http_unprintable_char_filter'),
+    debug: read.isEnabled('enable_debug'),
+    maxHeaderBytes: read.integer('http_config.max_header_bytes') || MAX_HEADER_BYTES,
+    socket: {
+      user: read.string('unix_sockets.user') ?? '',
+      group: read.string('unix_sockets.group') ?? '',
+      mode: read.string('unix_sockets.mode') ?? '',
+    },
+  }
+}
+
+const millis = (read: Reader, key: string) => read.duration(key) / NANOS_PER_MS
 
 function readCidr(given: string, problems: string[]): string[] {
   const text = given.trim()

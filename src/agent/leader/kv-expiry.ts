@@ -1,6 +1,6 @@
 /** Drives the expiry of keys (core/leader/kv-expiry.ts). It runs on every server, and proposes on the leader. */
 
-import { concernsExpiry, makeKeyExpiry } from '../../core/leader/kv-expiry.ts'
+import { concernsExpiry, KeyExpiry } from '../../core/leader/kv-expiry.ts'
 import type { Env } from '../../core/methods/table.ts'
 import { drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
@@ -23,8 +23,8 @@ export function keyExpiryDuty(
   { config, host }: KeyExpiryDeps,
   { store, replica }: Pick<RaftState, 'store' | 'replica'>,
 ): KeyExpiryDuty {
-  const core = makeKeyExpiry(store, config.datacenter)
-  host.metrics.gauge('kvs.expiring', core.size)
+  const core = new KeyExpiry(store, config.datacenter)
+  host.metrics.gauge('kvs.expiring', () => core.size())
   const driven = drive(core, host, ({ id, command }) => {
     replica.propose(command).then(
       ({ result }) => {
@@ -47,7 +47,7 @@ export function keyExpiryDuty(
     stop: () => driven.send({ kind: 'follow' }),
     env: {
       clock: () => core.clock(host.now()),
-      isWriting: core.isWriting,
+      isWriting: (key) => core.isWriting(key),
       writing(keys, outcome) {
         const written = () => driven.send({ kind: 'written', keys })
         driven.send({ kind: 'writing', keys })

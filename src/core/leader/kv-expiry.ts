@@ -47,15 +47,6 @@ export interface KeyExpiryProposal {
   command: Command
 }
 
-export interface KeyExpiry extends Core<KeyExpiryInput, KeyExpiryProposal> {
-  clock(now: Instant): ClockMs
-  /** Whether a proposed write is about to give the key an expiry. */
-  isWriting(key: string): boolean
-  /** Number of keys with an expiry. */
-  size(): number
-  close(): void
-}
-
 /** Whether the core needs this change. Most commits have none that it needs. */
 export function concernsExpiry(change: Change): boolean {
   if (change.table !== 'kvs') return expiryClockOf(change) !== undefined
@@ -63,144 +54,161 @@ export function concernsExpiry(change: Change): boolean {
   return before?.Deadline !== undefined || after?.Deadline !== undefined || range !== undefined
 }
 
-export function makeKeyExpiry(state: Pick<Store, 'read' | 'snapshot'>, datacenter: string): KeyExpiry {
-  const schedule = new KeySchedule(state)
+export class KeyExpiry implements Core<KeyExpiryInput, KeyExpiryProposal> {
+  readonly #state: Pick<Store, 'read' | 'snapshot'>
+  readonly #datacenter: string
+  readonly #schedule: KeySchedule
   /** The number of pending writes with an expiry, by key. */
-  const writing = new Map<string, number>()
-  const proposed = new Map<number, readonly DirEntry[]>()
-  let out: KeyExpiryProposal[] = []
-  let lastId = 0
+  readonly #writing = new Map<string, number>()
+  readonly #proposed = new Map<number, readonly DirEntry[]>()
+  readonly #out: KeyExpiryProposal[] = []
+  #lastId = 0
   /** The clock minus the monotonic time, by the last reading in the log. */
-  let loggedOffset: Millis = 0
+  #loggedOffset: Millis = 0
   /** A leader keeps the offset that it began with. By its own readings it would lose the latency of every commit. */
-  let tenure: { since: Instant; offset: Millis } | undefined
-  let checkpointAt: Instant | null = null
-  let pausedUntil: Instant = 0
-  let scanAt: Instant = 0
+  #tenure: { since: Instant; offset: Millis } | undefined
+  #checkpointAt: Instant | null = null
+  #pausedUntil: Instant = 0
+  #scanAt: Instant = 0
 
-  const clock = (now: Instant): ClockMs => now + (tenure?.offset ?? loggedOffset)
+  constructor(state: Pick<Store, 'read' | 'snapshot'>, datacenter: string) {
+    this.#state = state
+    this.#datacenter = datacenter
+    this.#schedule = new KeySchedule(state)
+  }
 
-  function propose(entries: readonly DirEntry[], ExpiryClock?: ClockMs): void {
+  step(now: Instant, input: KeyExpiryInput | Tick): void {
+    switch (input.kind) {
+      case 'replaced':
+        this.#loggedOffset = (this.#state.read(expiryClock) ?? Math.min(Math.max(input.date, 1), CLOCK_START_MAX)) - now
+        this.#tenure &&= { since: now, offset: this.#loggedOffset }
+        this.#proposed.clear()
+        this.#out.length = 0
+        return this.#schedule.reload()
+      case 'commit':
+        return this.#followCommit(now, input.changes)
+      case 'lead':
+        this.#tenure = { since: now, offset: this.#loggedOffset }
+        this.#checkpointAt = now
+        this.#pausedUntil = now
+        return
+      case 'follow':
+        this.#tenure = undefined
+        this.#checkpointAt = null
+        for (const { id } of this.#out.splice(0)) this.#settle(now, id, 'failed')
+        return
+      case 'writing':
+      case 'written':
+        return this.#count(input.keys, input.kind === 'writing' ? 1 : -1)
+      case 'outcome':
+        return this.#settle(now, input.id, input.outcome)
+      case 'tick':
+        return this.#tick(now)
+    }
+  }
+
+  take(): KeyExpiryProposal[] {
+    return this.#out.splice(0)
+  }
+
+  wakeAt(): Instant | null {
+    const scanAt = this.#schedule.isScanning ? this.#scanAt : Infinity
+    const at = Math.min(this.#dueAt() ?? Infinity, this.#checkpointAt ?? Infinity, scanAt)
+    return at === Infinity ? null : at
+  }
+
+  clock(now: Instant): ClockMs {
+    return now + (this.#tenure?.offset ?? this.#loggedOffset)
+  }
+
+  /** Whether a proposed write is about to give the key an expiry. */
+  isWriting(key: string): boolean {
+    return this.#writing.size > 0 && this.#writing.has(key)
+  }
+
+  /** Number of keys with an expiry. */
+  size(): number {
+    return this.#schedule.size
+  }
+
+  close(): void {
+    this.#schedule.close()
+  }
+
+  #propose(entries: readonly DirEntry[], ExpiryClock?: ClockMs): void {
     const batch = entries.map((entry) => ({ ...entry, Value: null }))
-    const body = { Datacenter: datacenter, Token: '', Ops: batch.map(deletion), ExpiryClock }
-    proposed.set(++lastId, batch)
-    out.push({ kind: 'propose', id: lastId, command: { type: 'Txn', body } })
+    const body = { Datacenter: this.#datacenter, Token: '', Ops: batch.map(deletion), ExpiryClock }
+    this.#proposed.set(++this.#lastId, batch)
+    this.#out.push({ kind: 'propose', id: this.#lastId, command: { type: 'Txn', body } })
   }
 
-  function planCheckpoint(now: Instant): void {
-    if (tenure === undefined) return
-    checkpointAt = now + Math.min(CHECKPOINT_MS.max, Math.max(CHECKPOINT_MS.min, now - tenure.since))
+  #planCheckpoint(now: Instant): void {
+    if (this.#tenure === undefined) return
+    this.#checkpointAt = now + Math.min(CHECKPOINT_MS.max, Math.max(CHECKPOINT_MS.min, now - this.#tenure.since))
   }
 
-  function checkpoint(now: Instant): void {
-    checkpointAt = null
-    if (state.read(expiryClock) === undefined) return
-    const isIdle = schedule.size === 0 && !schedule.isScanning && writing.size === 0 && proposed.size === 0
-    propose([], isIdle ? CLOCK_STOPPED : Math.floor(clock(now)))
-    planCheckpoint(now)
+  #checkpoint(now: Instant): void {
+    this.#checkpointAt = null
+    if (this.#state.read(expiryClock) === undefined) return
+    const isIdle =
+      this.#schedule.size === 0 && !this.#schedule.isScanning && this.#writing.size === 0 && this.#proposed.size === 0
+    this.#propose([], isIdle ? CLOCK_STOPPED : Math.floor(this.clock(now)))
+    this.#planCheckpoint(now)
   }
 
-  function settle(now: Instant, id: number, outcome: 'applied' | 'conflict' | 'failed'): void {
-    const batch = proposed.get(id) ?? []
-    proposed.delete(id)
+  #settle(now: Instant, id: number, outcome: 'applied' | 'conflict' | 'failed'): void {
+    const batch = this.#proposed.get(id) ?? []
+    this.#proposed.delete(id)
     if (outcome === 'applied') return
-    const current = state.read((txn) => batch.map(({ Key }) => txn.get('kvs', kvKey(Key))))
+    const current = this.#state.read((txn) => batch.map(({ Key }) => txn.get('kvs', kvKey(Key))))
     const due = current.filter((entry, at): entry is DirEntry => entry?.Deadline === batch[at]!.Deadline)
-    if (outcome === 'conflict' && tenure !== undefined) {
+    if (outcome === 'conflict' && this.#tenure !== undefined) {
       // Halving lets the other keys through, however often some are renewed at the last moment.
       const half = due.splice(0, due.length >> 1)
-      for (const part of [half, due]) if (part.length > 0) propose(part)
+      for (const part of [half, due]) if (part.length > 0) this.#propose(part)
       return
     }
-    for (const entry of due) schedule.add(entry)
-    pausedUntil = now + RETRY_MS
+    for (const entry of due) this.#schedule.add(entry)
+    this.#pausedUntil = now + RETRY_MS
   }
 
-  function count(keys: readonly string[], step: 1 | -1): void {
+  #count(keys: readonly string[], step: 1 | -1): void {
     for (const key of keys) {
-      const pending = (writing.get(key) ?? 0) + step
-      if (pending > 0) writing.set(key, pending)
-      else writing.delete(key)
+      const pending = (this.#writing.get(key) ?? 0) + step
+      if (pending > 0) this.#writing.set(key, pending)
+      else this.#writing.delete(key)
     }
   }
 
-  function followCommit(now: Instant, changes: readonly Change[]): void {
+  #followCommit(now: Instant, changes: readonly Change[]): void {
     for (const change of changes) {
-      if (change.table === 'kvs') schedule.update(change)
+      if (change.table === 'kvs') this.#schedule.update(change)
       const reading = expiryClockOf(change)
       if (reading === undefined) continue
       // Also if it is lower than ours: the new deadlines count from this reading.
-      loggedOffset = reading - now
-      planCheckpoint(now)
+      this.#loggedOffset = reading - now
+      this.#planCheckpoint(now)
     }
   }
 
   /** When the next batch may be proposed. */
-  function dueAt(): Instant | null {
-    const deadline = schedule.next()
-    if (tenure === undefined || deadline === undefined || proposed.size >= BATCHES_MAX) return null
-    return Math.max(pausedUntil, deadline - tenure.offset)
+  #dueAt(): Instant | null {
+    const deadline = this.#schedule.next()
+    if (this.#tenure === undefined || deadline === undefined || this.#proposed.size >= BATCHES_MAX) return null
+    return Math.max(this.#pausedUntil, deadline - this.#tenure.offset)
   }
 
   /** Does one time slice of work. */
-  function tick(now: Instant): void {
-    if (schedule.isScanning && now >= scanAt) {
-      schedule.scanSlice()
-      scanAt = now + 1
+  #tick(now: Instant): void {
+    if (this.#schedule.isScanning && now >= this.#scanAt) {
+      this.#schedule.scanSlice()
+      this.#scanAt = now + 1
     }
-    if (checkpointAt !== null && now >= checkpointAt) checkpoint(now)
-    if (now < (dueAt() ?? Infinity)) return
+    if (this.#checkpointAt !== null && now >= this.#checkpointAt) this.#checkpoint(now)
+    if (now < (this.#dueAt() ?? Infinity)) return
     // The maximum guards against rounding in the conversion between the two clocks.
-    const due = schedule.takeDue(Math.max(clock(now), schedule.next()!), BATCH_KEYS_MAX)
-    if (due.length > 0) propose(due)
-  }
-
-  return {
-    step(now, input: KeyExpiryInput | Tick) {
-      switch (input.kind) {
-        case 'replaced':
-          loggedOffset = (state.read(expiryClock) ?? Math.min(Math.max(input.date, 1), CLOCK_START_MAX)) - now
-          tenure &&= { since: now, offset: loggedOffset }
-          proposed.clear()
-          out = []
-          return schedule.reload()
-        case 'commit':
-          return followCommit(now, input.changes)
-        case 'lead':
-          tenure = { since: now, offset: loggedOffset }
-          checkpointAt = now
-          pausedUntil = now
-          return
-        case 'follow':
-          tenure = undefined
-          checkpointAt = null
-          for (const { id } of out.splice(0)) settle(now, id, 'failed')
-          return
-        case 'writing':
-        case 'written':
-          return count(input.keys, input.kind === 'writing' ? 1 : -1)
-        case 'outcome':
-          return settle(now, input.id, input.outcome)
-        case 'tick':
-          return tick(now)
-      }
-    },
-
-    take() {
-      const taken = out
-      out = []
-      return taken
-    },
-
-    wakeAt() {
-      const at = Math.min(dueAt() ?? Infinity, checkpointAt ?? Infinity, schedule.isScanning ? scanAt : Infinity)
-      return at === Infinity ? null : at
-    },
-
-    clock,
-    isWriting: (key) => writing.size > 0 && writing.has(key),
-    size: () => schedule.size,
-    close: () => schedule.close(),
+    const due = this.#schedule.takeDue(Math.max(this.clock(now), this.#schedule.next()!), BATCH_KEYS_MAX)
+    if (due.length > 0) this.#propose(due)
   }
 }
 
