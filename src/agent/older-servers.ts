@@ -2,6 +2,7 @@
  * Warns when stored data uses a feature of later Consul versions (model/features.ts) that a server lacks. New writes are
  * refused (dispatch/feature-gate.ts), but a server can join, or a snapshot be restored, after the data was written.
  */
+
 import type { Log } from '../base/log.ts'
 import { lacksFeature, productOf, type TaggedMember } from '../core/gossip/feature-support.ts'
 import { ROW_USES } from '../core/methods/feature-uses.ts'
@@ -9,12 +10,13 @@ import type { TableName } from '../core/store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../core/store/engine/slices.ts'
 import type { Store } from '../core/store/store.ts'
 import type { Host } from '../host/host.ts'
+import { schedulerOf } from '../host/scheduler.ts'
 import { FEATURES, type Feature, type FeatureUse } from '../model/features.ts'
 import { DEV_RETENTION } from '../model/kv/history.ts'
 import type { FeatureGateDeps } from './dispatch/feature-gate.ts'
 
 export interface OlderServersDeps extends Pick<FeatureGateDeps, 'datacenter' | 'pools'> {
-  host: Pick<Host, 'soon'>
+  host: Pick<Host, 'now' | 'soon'>
   store: Pick<Store, 'snapshot' | 'onReplace'>
   /** Subscribes to changes of the leader. */
   onLeader(run: () => void): void
@@ -78,7 +80,7 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
 
   function step(): void {
     if (stopped) scan?.return()
-    else if (scan?.next().done === false) return host.soon(step)
+    else if (scan?.next().done === false) return schedulerOf(host).defer('background', step)
     scan = undefined
     if (isStale) request()
   }
@@ -87,7 +89,7 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
     isStale = scan !== undefined
     if (isStale || stopped) return
     scan = scanAll()
-    host.soon(step)
+    schedulerOf(host).defer('background', step)
   }
 
   for (const pool of ['lan', 'wan'] as const) {

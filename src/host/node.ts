@@ -19,6 +19,7 @@ import { machineId } from './process/machine-id.ts'
 import { processMemory } from './process/memory.ts'
 import { openProfiler } from './process/profiler.ts'
 import { watchStalls } from './process/stalls.ts'
+import { NODE_LOOP } from './scheduler.ts'
 import { busyMeter } from './workers/thread.ts'
 
 /** Read once, because the global is an accessor. */
@@ -47,14 +48,14 @@ const loadPrograms = lazyModule(() => import('./process/programs.ts'))
 /** @param log the logger for everything that runs on this host */
 export function nodeHost(log: Log): Host {
   return {
-    now: () => performance.now(),
+    now: NODE_LOOP.now,
     date: () => Date.now(),
     random: systemRandom,
     wake(at, run) {
       const timer = setTimeout(run, Math.min(TIMER_MS_MAX, Math.max(0, Math.ceil(at - performance.now()))))
       return () => clearTimeout(timer)
     },
-    soon: (run) => void setImmediate(run),
+    soon: NODE_LOOP.soon,
     http: listenHttp,
     udp: listenUdp,
     messages: (bind, handle, limits) => listenMessages(bind, handle, undefined, limits),

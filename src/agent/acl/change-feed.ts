@@ -5,11 +5,13 @@
  * The feed lives in memory and its index is local to this process. It needs no token, because it carries only digests of IDs:
  * a caller recognizes the rows it already knows and learns nothing about the others.
  */
+
 import { createHash } from 'node:crypto'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Change } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
 import type { AclChanges } from '../../model/acl/methods.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -69,7 +71,7 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'soon'>, store:
 
   function wakeInSlices(waiting: (() => void)[]): void {
     for (const wake of waiting.splice(0, WAKE_SLICE)) wake()
-    if (waiting.length > 0) host.soon(() => wakeInSlices(waiting))
+    if (waiting.length > 0) schedulerOf(host).defer('watches', () => wakeInSlices(waiting))
   }
 
   function changesAfter(after: number): AclChanges {

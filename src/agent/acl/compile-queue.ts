@@ -8,7 +8,7 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import type { Compile } from '../../core/acl/compile.ts'
 import { type Directory, rulesLength } from '../../core/acl/grants.ts'
 import type { Host } from '../../host/host.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 
 /** About 300 rules, which take a few milliseconds. */
@@ -26,6 +26,7 @@ interface Job {
 }
 
 export function compileQueue(host: Pick<Host, 'now' | 'soon'>, compile: Compile, datacenter: string): CompileQueue {
+  const scheduler = schedulerOf(host)
   const lanes = new Map<number, Set<Job>>()
 
   function* work(lane: number, jobs: Set<Job>): Slices<void> {
@@ -44,7 +45,7 @@ export function compileQueue(host: Pick<Host, 'now' | 'soon'>, compile: Compile,
   function open(lane: number): Set<Job> {
     const jobs = new Set<Job>()
     lanes.set(lane, jobs)
-    host.soon(() => void runInSlices(host, work(lane, jobs)))
+    scheduler.defer('requests', () => void scheduler.run(work(lane, jobs)))
     return jobs
   }
 

@@ -47,6 +47,7 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
       nodeName: 'n',
     },
     host: {
+      soon: setImmediate,
       now: () => 1,
       date: () => 1,
       wake: () => () => {},

@@ -8,6 +8,7 @@ import { requirePermission } from '../../core/acl/denied.ts'
 import { NOT_RESTORED, planRestore } from '../../core/methods/kv/history.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { KeyRestoreReply, KeyRestoreRequest } from '../../model/kv/history.ts'
@@ -21,7 +22,7 @@ const RESTORE_MIB_MAX = 100
 const ATTEMPTS = 3
 
 export interface KvRestoresDeps {
-  host: Pick<Host, 'soon' | 'date'>
+  host: Pick<Host, 'now' | 'soon' | 'date'>
   store: Pick<Store, 'snapshot'>
   replica: Pick<Replica, 'propose' | 'barrier'>
   authorize: Authorize
@@ -49,7 +50,7 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
           return { reply: { ...NOT_RESTORED, Conflict } }
         }
         if (step.done === true) return { reply: step.value, body: encoder.finish(args.Key) }
-        await new Promise<void>((done) => host.soon(done))
+        await schedulerOf(host).turn('requests')
       }
     } finally {
       rows.release()

@@ -11,7 +11,8 @@ import type { IndexedDirEntries } from '../../model/kv/kv.ts'
 import type { Found, QueryOptions } from '../../model/query.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import { UNRESTRICTED } from '../acl/resolved-token.ts'
-import { makeReads, type Reads, type Wait } from './reads.ts'
+import type { Wait } from './blocking-queries.ts'
+import { makeReads, type Reads } from './reads.ts'
 
 const KEYS = 20_000
 const LIST = kvMethods['KVS.List']

@@ -2,6 +2,7 @@
  * Runs the API gateway controller (core/leader/api-gateways.ts) while this server leads: once at the start, and after
  * each change of a config entry. Every datacenter runs its own.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
@@ -9,6 +10,7 @@ import { apiGatewayWrites } from '../../core/leader/api-gateways.ts'
 import { CONFIG_INDEX_KEY } from '../../core/store/mesh/config-entry.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { Command, Result } from '../../model/command.ts'
 import type { ConfigEntryRequest } from '../../model/config-entries/config-entry.ts'
 import { isShuttingDown } from '../../model/errors.ts'
@@ -74,7 +76,7 @@ export function apiGatewayDuty({ config, host, store, propose, olderServer, log 
     const plan = apiGatewayWrites((query) => store.read(query), timeOf(host.date()))
     let step = plan.next()
     for (; step.done !== true; step = plan.next()) {
-      await new Promise<void>((resume) => host.soon(resume))
+      await schedulerOf(host).turn('background')
       if (!leading) return
     }
     for (let start = 0; start < step.value.length && leading; start += BATCH) {

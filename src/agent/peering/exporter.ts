@@ -2,8 +2,8 @@
 import { type ExportOptions, Exports } from '../../core/peering/export.ts'
 import type { ReaderStore } from '../../core/store/guarded-store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { PeerResource, PeerResourceType } from '../../model/peering/peer-stream.ts'
-import { TimeSlice } from './time-slices.ts'
 
 export interface ExporterDeps extends ExportOptions {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
@@ -23,8 +23,7 @@ export interface Exporter {
 /** @param wake never called synchronously, nor during a commit */
 export function openExporter({ host, store, ...options }: ExporterDeps, wake: () => void): Exporter {
   const exports = new Exports(store, options, wakeSoon)
-  /** Spans the calls of `next` in one tick, and so includes the caller's encoding. */
-  const slice = new TimeSlice(host)
+  const scheduler = schedulerOf(host)
   let isScheduled = false
   let isClosed = false
   let cancelTimer: Cancel | undefined
@@ -32,20 +31,18 @@ export function openExporter({ host, store, ...options }: ExporterDeps, wake: ()
   function wakeSoon(): void {
     if (isScheduled) return
     isScheduled = true
-    host.soon(() => {
+    scheduler.defer('peering', () => {
       isScheduled = false
-      slice.reset()
       if (!isClosed) wake()
     })
   }
 
   function next(): PeerResource | undefined {
     if (isClosed) return undefined
-    while (slice.hasTime()) {
+    while (scheduler.hasTime()) {
       const result = exports.step(host.now())
       if (typeof result === 'object') return result
       if (result) continue
-      slice.reset()
       cancelTimer?.()
       const at = exports.wakeAt()
       cancelTimer = at === null ? undefined : host.wake(at, wakeSoon)

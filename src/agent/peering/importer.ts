@@ -2,11 +2,11 @@
 import { Imports, type Reply } from '../../core/peering/import.ts'
 import type { ReaderStore } from '../../core/store/guarded-store.ts'
 import type { Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { isPemCertificates } from '../../host/x509/pem-certificates.ts'
 import type { PeerResource } from '../../model/peering/peer-stream.ts'
 import type { Peering } from '../../model/peering/peering.ts'
 import type { Replica } from '../raft/replica.ts'
-import { TimeSlice } from './time-slices.ts'
 
 export interface ImporterDeps {
   host: Pick<Host, 'now' | 'soon'>
@@ -45,7 +45,7 @@ export interface Importer {
 export function openImporter(deps: ImporterDeps, events: ImporterEvents): Importer {
   const { host, store, replica, peering, keepsPorts = () => false, isMixed = () => false, bytesMax } = deps
   const imports = new Imports(store, { peering, keepsPorts, isMixed, bytesMax, isCertificate: isPemCertificates })
-  const slice = new TimeSlice(host)
+  const scheduler = schedulerOf(host)
   let state: 'starting' | 'running' | 'closed' = 'starting'
   let isScheduled = false
   let wasFull = false
@@ -68,7 +68,7 @@ export function openImporter(deps: ImporterDeps, events: ImporterEvents): Import
   function schedule(): void {
     if (isScheduled || state !== 'running') return
     isScheduled = true
-    host.soon(() => {
+    scheduler.defer('peering', () => {
       isScheduled = false
       try {
         run()
@@ -79,9 +79,8 @@ export function openImporter(deps: ImporterDeps, events: ImporterEvents): Import
   }
 
   function run(): void {
-    slice.reset()
     for (let hasWork = true; hasWork && state === 'running'; ) {
-      if (!slice.hasTime()) {
+      if (!scheduler.hasTime()) {
         schedule()
         break
       }

@@ -6,12 +6,12 @@
 import { unreachable } from '../../base/assert.ts'
 import { type Contain, guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Millis } from '../../base/units.ts'
 import { PeerSession, type Receipt, type SessionEffect } from '../../core/peering/session.ts'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
 import { drive } from '../../host/drive.ts'
 import { guardedTimers } from '../../host/guards.ts'
 import type { Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import {
   type EncodedResource,
   PEER_MESSAGE_BYTES_MAX,
@@ -28,7 +28,6 @@ import {
 import type { Exporter } from './exporter.ts'
 import type { Importer, ImporterEvents } from './importer.ts'
 
-const SLICE_MS: Millis = 3
 /** Space for a response's nonce, name and type URLs. */
 const ENVELOPE_BYTES = 4 << 10
 /** Counted in the importer's queue for each decoded instance or check, which two bytes are enough to send. */
@@ -88,6 +87,7 @@ export interface StreamDeps {
 export function runStream(deps: StreamDeps): PeerStream {
   const { remoteId, transport, openExporter, openImporter, observer } = deps
   const host = guardedTimers(deps.host, fail)
+  const scheduler = schedulerOf(deps.host)
   const session = new PeerSession(host.now(), remoteId)
   const driven = drive(session, host, perform)
   const exporter = openExporter(scheduleExport)
@@ -164,11 +164,12 @@ export function runStream(deps: StreamDeps): PeerStream {
   function scheduleExport(): void {
     if (exportScheduled) return
     exportScheduled = true
-    const defer = encoding === undefined ? (run: () => void) => queueMicrotask(guarded(run, fail)) : host.soon
-    defer(() => {
+    const run = guarded(() => {
       exportScheduled = false
       exportChanges()
-    })
+    }, fail)
+    if (encoding === undefined) queueMicrotask(run)
+    else scheduler.defer('peering', run)
   }
 
   function exportChanges(): void {
@@ -199,17 +200,14 @@ export function runStream(deps: StreamDeps): PeerStream {
   function scheduleRead(): void {
     if (readScheduled) return
     readScheduled = true
-    host.soon(() => {
-      readScheduled = false
-      read()
-    })
+    scheduler.defer('peering', guarded(read, fail))
   }
 
   function read(): void {
-    const until = host.now() + SLICE_MS
+    readScheduled = false
     while (phase === 'open' && (decoding !== undefined || taken < inbox.length)) {
       if (importer.isFull()) return setPaused(true)
-      if (host.now() >= until) {
+      if (!scheduler.hasTime()) {
         setPaused(true)
         return scheduleRead()
       }

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { SLICE_MS } from '../../host/scheduler.ts'
 import { type Cell, Graph, type Source } from './graph.ts'
 
 function setUp(tickMs = 0) {
@@ -108,7 +109,7 @@ test('observers are updated in time slices', () => {
     )
   }
   tick()
-  assert.equal(updated, 3)
+  assert.equal(updated, SLICE_MS)
   settle()
   assert.equal(updated, 10)
 })

@@ -4,7 +4,9 @@
  * an observer depends on it. After a change only the affected computations run again, and one whose result is unchanged
  * stops the propagation. Observers are updated in time slices.
  */
+
 import { assert } from '../../base/assert.ts'
+import { type EventLoop, type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import { sameValue } from './same-value.ts'
 
 /** Thrown by `get` while a source has not published yet. Not an `Error`, since a stack trace would be wasted. */
@@ -22,8 +24,6 @@ export interface Computation<T> {
 }
 
 export type Cell<T> = Source<T> | Computation<T>
-
-const SLICE_MS = 3
 
 class Node {
   readonly cell: Cell<unknown>
@@ -43,13 +43,8 @@ class Node {
   }
 }
 
-export interface GraphHost {
-  now(): number
-  soon(run: () => void): void
-}
-
 export class Graph {
-  readonly #host: GraphHost
+  readonly #scheduler: Scheduler
   readonly #onError: (error: unknown) => void
   readonly #nodes = new Map<string, Node>()
   readonly #queue = new Set<Node>()
@@ -59,8 +54,8 @@ export class Graph {
   #read = new Set<Node>()
 
   /** @param onError receives what an observer throws */
-  constructor(host: GraphHost, onError: (error: unknown) => void) {
-    this.#host = host
+  constructor(host: EventLoop, onError: (error: unknown) => void) {
+    this.#scheduler = schedulerOf(host)
     this.#onError = onError
   }
 
@@ -194,11 +189,10 @@ export class Graph {
   #schedule(): void {
     if (this.#scheduled || this.#queue.size === 0) return
     this.#scheduled = true
-    this.#host.soon(() => this.#runSlice())
+    this.#scheduler.defer('xds', () => this.#runSlice())
   }
 
   #runSlice(): void {
-    const until = this.#host.now() + SLICE_MS
     for (const observer of this.#queue) {
       this.#queue.delete(observer)
       try {
@@ -206,7 +200,7 @@ export class Graph {
       } catch (error) {
         this.#onError(error)
       }
-      if (this.#host.now() >= until) break
+      if (!this.#scheduler.hasTime()) break
     }
     this.#scheduled = false
     this.#schedule()

@@ -4,18 +4,18 @@
  */
 import type { Slices } from '../../base/slices.ts'
 import type { Host } from '../../host/host.ts'
-import { runInSlices, SLICE_MS } from '../../host/run-slices.ts'
+import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 
 export class ReplyEncoder {
-  readonly #host: Pick<Host, 'now' | 'soon'>
+  readonly #scheduler: Scheduler
   /** In order of arrival. */
   readonly #waiting = new Set<() => void>()
   #isEncoding = false
   #isGivingTurn = false
 
   constructor(host: Pick<Host, 'now' | 'soon'>) {
-    this.#host = host
+    this.#scheduler = schedulerOf(host)
   }
 
   /** @returns undefined if the reply is large and must wait for its turn: start it again in `whenFree` */
@@ -23,8 +23,7 @@ export class ReplyEncoder {
     let step = slices.next()
     if (step.done === true) return step.value
     if (this.#isEncoding || (this.#waiting.size > 0 && !this.#isGivingTurn)) return undefined
-    const until = this.#host.now() + SLICE_MS
-    while (this.#host.now() < until) {
+    while (this.#scheduler.hasTime()) {
       step = slices.next()
       if (step.done === true) return step.value
     }
@@ -38,11 +37,11 @@ export class ReplyEncoder {
   async #finish<T>(slices: Slices<T>, signal: CancelSignal): Promise<T> {
     this.#isEncoding = true
     try {
-      await new Promise<void>((done) => this.#host.soon(done))
-      return await runInSlices(this.#host, slices, signal)
+      await this.#scheduler.turn('replies')
+      return await this.#scheduler.run(slices, signal, 'replies')
     } finally {
       this.#isEncoding = false
-      this.#host.soon(this.#giveTurn)
+      this.#scheduler.defer('replies', this.#giveTurn)
     }
   }
 
@@ -55,7 +54,7 @@ export class ReplyEncoder {
       run()
     } finally {
       this.#isGivingTurn = false
-      if (!this.#isEncoding) this.#host.soon(this.#giveTurn)
+      if (!this.#isEncoding) this.#scheduler.defer('replies', this.#giveTurn)
     }
   }
 }

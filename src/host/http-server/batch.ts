@@ -2,7 +2,9 @@
  * Serves the HTTP/1 connections that have begun a request in this event loop tick. They are all read, then served, then
  * written to: alternating between system calls, TLS and handlers evicts each from the CPU's caches.
  */
+
 import type { Socket } from 'node:net'
+import { threadScheduler } from '../scheduler.ts'
 
 /** Maximum connections served before their responses are written, which bounds the delay of the first. */
 const CORKED_CONNECTIONS_MAX = 32
@@ -13,19 +15,23 @@ export interface Batched {
   advance(): void
 }
 
-let pending: Batched[] = []
+const pending: Batched[] = []
 
 export function advanceInBatch(connection: Batched): void {
-  if (pending.push(connection) === 1) setImmediate(advanceBatch)
+  if (pending.push(connection) === 1) threadScheduler.defer('http', advanceGroup)
 }
 
-function advanceBatch(): void {
-  const batch = pending
-  pending = []
-  for (let at = 0; at < batch.length; at += CORKED_CONNECTIONS_MAX) {
-    const group = batch.slice(at, at + CORKED_CONNECTIONS_MAX)
-    for (const connection of group) connection.socket.cork()
-    for (const connection of group) connection.advance()
+function advanceGroup(): void {
+  let count = 0
+  try {
+    do {
+      const connection = pending[count++]!
+      connection.socket.cork()
+      connection.advance()
+    } while (count < pending.length && count < CORKED_CONNECTIONS_MAX && threadScheduler.hasTime())
+  } finally {
+    const group = pending.splice(0, count)
+    if (pending.length > 0) threadScheduler.defer('http', advanceGroup)
     for (const connection of group) connection.socket.uncork()
   }
 }

@@ -1,10 +1,12 @@
 /** HTTP/1 connections on a fake socket. A size-limited body has a total timeout, a streamed body only an idle timeout. */
+
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { suite, test } from 'node:test'
 import { manualTransfers } from '../../base/transfers.testing.ts'
 import type { HttpHandler } from '../host.ts'
+import { NODE_LOOP, Scheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import type { ListenerState } from './listener-state.ts'
 
@@ -20,7 +22,7 @@ function connection(bytesMax: number, handle: HttpHandler, now = () => 0) {
     headBytesMax: 1000,
     reportLimit() {},
     contain: (_, error) => assert.ifError(error),
-    now,
+    scheduler: new Scheduler({ ...NODE_LOOP, now }),
     sweeps: 1,
     closing: false,
   }

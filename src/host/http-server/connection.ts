@@ -19,7 +19,7 @@ import { Closer } from './closer.ts'
 import { firstLineError, HeadReader } from './head-reader.ts'
 import { type BodyOwner, IncomingBody } from './incoming-body.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import { type ListenerState, type ServerConnection, TURN_MS } from './listener-state.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 import { Request } from './request.ts'
 import {
   type Framing,
@@ -179,7 +179,6 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#advancing = true
     let corked = false
     let handled = 0
-    let turnEndsAt = 0
     while (!this.#ending && !this.socket.destroyed) {
       if (this.#incoming !== undefined) {
         if (!this.#readBody(this.#incoming)) break
@@ -188,8 +187,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
         // Pipelined requests: coalesce their responses.
         corked = true
         this.socket.cork()
-        turnEndsAt = this.#listener.now() + TURN_MS
-      } else if (++handled === PIPELINED_BATCH_MAX || (corked && this.#listener.now() >= turnEndsAt)) {
+      } else if (++handled === PIPELINED_BATCH_MAX || (corked && !this.#listener.scheduler.hasTime())) {
         this.#yield()
         break
       }
@@ -203,7 +201,7 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     this.#yielding = true
     setImmediate(() => {
       this.#yielding = false
-      this.advance()
+      advanceInBatch(this)
     })
   }
 

@@ -2,12 +2,14 @@
  * The HTTP connections that one thread serves for one listener: their shared limits, request timeouts and graceful
  * shutdown. Individual connections are handled in connection.ts.
  */
+
 import type { Socket } from 'node:net'
 import { IGNORE_LIMITS } from '../../base/limits.ts'
 import { makeTransfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpLimits } from '../host.ts'
 import { afterUnref } from '../net/timer.ts'
+import { threadScheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import { delayingReads } from './delayed-reads.ts'
 import type { ListenerState } from './listener-state.ts'
@@ -48,7 +50,7 @@ export async function openConnections(
     connections: new Set(),
     transfers,
     headBytesMax: (limits.headBytesMax ?? HEAD_BYTES_MAX) + HEAD_BYTES_SLACK,
-    now: () => performance.now(),
+    scheduler: threadScheduler,
     sweeps: 1,
     closing: false,
   }

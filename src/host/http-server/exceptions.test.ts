@@ -1,4 +1,5 @@
 /** An exception while a connection parses a request or writes a response ends that connection, and is reported. */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import type { Socket } from 'node:net'
@@ -10,6 +11,7 @@ import { manualTransfers } from '../../base/transfers.testing.ts'
 import { HeadParser } from '../../wire/http.ts'
 import * as h2 from '../../wire/http2/client.testing.ts'
 import type { HttpResponse } from '../host.ts'
+import { NODE_LOOP, Scheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { ListenerState } from './listener-state.ts'
@@ -46,7 +48,7 @@ function listen(protocol: 'HTTP/1' | 'HTTP/2') {
     reportLimit: IGNORE_LIMITS,
     contain: (scope, error) => void contained.push(`${scope}: ${error}`),
     headBytesMax: 1000,
-    now: () => 0,
+    scheduler: new Scheduler({ ...NODE_LOOP, now: () => 0 }),
     sweeps: 1,
     closing: false,
   }

@@ -1,4 +1,5 @@
 /** HTTP/2 connections on a fake socket: write batching, backpressure, timeouts and shutdown. */
+
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -24,6 +25,7 @@ import {
 import { ERROR } from '../../wire/http2/errors.ts'
 import { FRAME, SETTING } from '../../wire/http2/frames.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../host.ts'
+import { NODE_LOOP, Scheduler } from '../scheduler.ts'
 import { Http2Connection } from './http2-connection.ts'
 import type { ListenerState } from './listener-state.ts'
 
@@ -55,7 +57,7 @@ async function connect(t: TestContext, handle: HttpHandler, limits = TRANSFER_LI
     headBytesMax: 1000,
     reportLimit: ({ name }) => void reported.push(name),
     contain: (_, error) => assert.ifError(error),
-    now: () => clock.now,
+    scheduler: new Scheduler({ ...NODE_LOOP, now: () => clock.now }),
     sweeps: 1,
     closing: false,
   }
@@ -249,7 +251,7 @@ suite('limits', () => {
     const writes = await exchange(...times(7, (i) => get(2 * i + 1)))
     assert.deepEqual(
       writes.map(({ length }) => length),
-      [3, 3, 1],
+      [2, 2, 2, 1],
     )
   })
 

@@ -7,7 +7,7 @@
 import type { Socket } from 'node:net'
 import { guarded } from '../../base/containment.ts'
 import type { Transfer } from '../../base/transfer-budget.ts'
-import type { Instant, Millis } from '../../base/units.ts'
+import type { Millis } from '../../base/units.ts'
 import { type ConnectionError, ERROR } from '../../wire/http2/errors.ts'
 import type { RequestHead } from '../../wire/http2/messages.ts'
 import { ServerSession, type SessionHandler } from '../../wire/http2/session.ts'
@@ -17,7 +17,7 @@ import { closeWithPeer } from '../http2/session.ts'
 import { readShared } from '../net/shared-read.ts'
 import { Exchange, type ExchangeOwner, WINDOW_BYTES } from './http2-exchange.ts'
 import { HTTP_LIMITS } from './limits.ts'
-import { type ListenerState, type ServerConnection, TURN_MS } from './listener-state.ts'
+import type { ListenerState, ServerConnection } from './listener-state.ts'
 
 /** Maximum concurrent streams per connection, as in Go's server. */
 const STREAMS_MAX = 250
@@ -41,21 +41,6 @@ const SHUTDOWN_ACK_MS: Millis = 2_000
 /** How long a client gets to read the GOAWAY after a connection error. */
 const ERROR_LINGER_MS: Millis = 500
 
-/** The connections to flush at the end of this event loop tick. They share one immediate. */
-let scheduled: Http2Connection[] = []
-
-function flushScheduled(): void {
-  const connections = scheduled
-  scheduled = []
-  for (const connection of connections) {
-    try {
-      connection.flush()
-    } catch (error) {
-      connection.fail(error)
-    }
-  }
-}
-
 export class Http2Connection implements ServerConnection, SessionHandler<Exchange>, ExchangeOwner {
   readonly listener: ListenerState
   readonly session: ServerSession<Exchange>
@@ -71,7 +56,6 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   /** The socket is paused, and the session may have unread frames. */
   #paused = false
   #framesThisTick = 0
-  #turnEndsAt: Instant = 0
   /** The stream whose header block was incomplete at the last sweep, and the sweep that first saw it. */
   #pendingHeaders = { id: 0, since: 0 }
   /** The value of `listener.sweeps` when we closed our side; 0 before. */
@@ -175,8 +159,13 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
   scheduleFlush(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    if (scheduled.push(this) === 1) setImmediate(flushScheduled)
+    this.listener.scheduler.defer('http', this.#guardedFlush)
   }
+
+  readonly #guardedFlush = guarded(
+    () => this.flush(),
+    (error) => this.fail(error),
+  )
 
   /** Writes the output of this tick, and continues with the frames that had to wait. */
   flush(): void {
@@ -217,17 +206,18 @@ export class Http2Connection implements ServerConnection, SessionHandler<Exchang
     const chunk = Buffer.allocUnsafe(length)
     buffer.copy(chunk, 0, 0, length)
     this.session.append(chunk)
-    this.#readFrames()
+    if (this.listener.scheduler.hasTime()) return this.#readFrames()
+    this.#setPaused(true)
+    this.scheduleFlush()
   }
 
   #readFrames(): void {
     const { session, listener } = this
     this.scheduleFlush()
-    if (this.#framesThisTick === 0) this.#turnEndsAt = listener.now() + TURN_MS
     while (this.#framesThisTick < FRAMES_PER_TICK_MAX && session.queuedFrameBytes < QUEUED_FRAME_BYTES_MAX) {
-      if (this.#framesThisTick > 0 && listener.now() >= this.#turnEndsAt) break
       if (!session.readFrame()) return this.#setPaused(false)
       this.#framesThisTick += 1
+      if (!listener.scheduler.hasTime()) break
     }
     this.#setPaused(true)
   }

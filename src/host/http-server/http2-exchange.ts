@@ -304,7 +304,7 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
   }
 
   /**
-   * Pulls a chunk when the previous one has left, so at most one per event loop tick. If the iterator throws, the
+   * Pulls a chunk when the previous one has left, and it is its turn. If the iterator throws, the
    * stream is reset, so that the client cannot mistake a truncated body for a complete one.
    */
   async #sendChunks(chunks: BodyChunks, heldBytes: number): Promise<void> {
@@ -315,10 +315,12 @@ export class Exchange implements HttpRequest, StreamHandler, ArrivingRequest {
         if (stream.closed) return
         this.#write(typeof chunk === 'string' ? Buffer.from(chunk) : chunk, heldBytes)
         owner.scheduleFlush()
-        await new Promise<void>((resolve) => {
-          if (chunk.length === 0) setImmediate(resolve)
-          else this.#wake = resolve
-        })
+        if (chunk.length > 0) {
+          await new Promise<void>((resolve) => {
+            this.#wake = resolve
+          })
+        }
+        await owner.listener.scheduler.turn('requests')
         if (stream.closed) return
         this.#holdResponse(heldBytes)
         owner.scheduleFlush()

@@ -2,11 +2,8 @@
 import type { Contain } from '../../base/containment.ts'
 import type { ReportLimit } from '../../base/limits.ts'
 import type { Transfers } from '../../base/transfers.ts'
-import type { Instant, Millis } from '../../base/units.ts'
 import type { HttpHandler } from '../host.ts'
-
-/** A connection that has started requests for this long leaves its further ones to the next event loop tick. */
-export const TURN_MS: Millis = 5
+import type { Scheduler } from '../scheduler.ts'
 
 /** A connection, as seen by its listener. */
 export interface ServerConnection {
@@ -31,7 +28,7 @@ export interface ListenerState {
   readonly transfers: Transfers
   readonly reportLimit: ReportLimit
   readonly contain: Contain
-  readonly now: () => Instant
+  readonly scheduler: Scheduler
   /** Maximum size of the request line and headers. */
   readonly headBytesMax: number
   /** Number of timeout sweeps so far, starting at 1. Connections use it as a coarse clock that is free to read. */

@@ -2,10 +2,12 @@
  * Writes an HTTP/1 response: in a single write where possible, or in chunks with backpressure. The caller decides what
  * happens to the connection afterwards.
  */
+
 import { Buffer } from 'node:buffer'
 import type { Socket } from 'node:net'
 import { dateHeader, type HeadError, responseHead } from '../../wire/http.ts'
 import type { BodyChunks, HttpResponse } from '../host.ts'
+import { threadScheduler } from '../scheduler.ts'
 
 /** Bodies up to this size are copied into one buffer with the headers; larger ones are written separately. */
 const JOINED_BYTES_MAX = 16 << 10
@@ -140,7 +142,7 @@ export async function sendChunks(
     await waitForDrain(socket)
     onUnsent(0)
     // Yield explicitly: if the kernel accepts everything, waiting for drain never reaches the event loop.
-    await new Promise<void>((resolve) => setImmediate(resolve))
+    await threadScheduler.turn('requests')
     if (socket.destroyed) return
   }
   if (socket.destroyed) return

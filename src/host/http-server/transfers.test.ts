@@ -1,4 +1,5 @@
 /** The memory that HTTP/1 clients can hold with unfinished requests and unread responses, on fake sockets. */
+
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
@@ -6,6 +7,7 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { manualTransfers } from '../../base/transfers.testing.ts'
 import type { HttpHandler } from '../host.ts'
+import { NODE_LOOP, Scheduler } from '../scheduler.ts'
 import { HttpConnection } from './connection.ts'
 import type { ListenerState } from './listener-state.ts'
 
@@ -71,7 +73,7 @@ function listen(handle: HttpHandler) {
     connections: new Set(),
     headBytesMax: MB,
     contain: (_, error) => assert.ifError(error),
-    now: () => 0,
+    scheduler: new Scheduler({ ...NODE_LOOP, now: () => 0 }),
     sweeps: 1,
     closing: false,
   }

@@ -2,12 +2,13 @@
  * Typed calls, notifications and streams between two threads, over one `MessagePort`. The messages of one event loop
  * tick travel as one batch, and are handled in order, in time slices.
  */
+
 import type { MessagePort } from 'node:worker_threads'
 import { messageOf } from '../../base/message-of.ts'
-import type { Millis } from '../../base/units.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
+import { threadScheduler } from '../scheduler.ts'
 
 /** The functions that one side offers. Arguments and results must be structured-cloneable. */
 export type Api<T> = { [Name in keyof T]: (input: never) => unknown }
@@ -34,7 +35,6 @@ type Message =
   | [kind: 'result', id: number, value: unknown]
   | [kind: 'error', id: number, message: string, code: ErrorCode | undefined]
 
-const SLICE_MS: Millis = 2
 /** Bounds the time that cloning one batch takes. */
 const BATCH_MAX = 256
 const CLOSED = 'the other thread has stopped'
@@ -137,14 +137,13 @@ export class Channel<Local extends Api<Local>, Remote extends Api<Remote>> {
   }
 
   #handleSlice(): void {
-    const deadline = performance.now() + SLICE_MS
     while (this.#inbox.length > 0 && !this.#closed) {
       const next = this.#inbox[0]!.next()
       if (next.done) this.#inbox.shift()
-      else if (performance.now() <= deadline) this.#handle(next.value)
+      else if (threadScheduler.hasTime()) this.#handle(next.value)
       else {
         this.#handle(next.value)
-        setImmediate(() => this.#handleSlice())
+        threadScheduler.defer('workers', () => this.#handleSlice())
         return
       }
     }

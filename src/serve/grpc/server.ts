@@ -3,12 +3,14 @@
  * connections that a listener has accepted and secured. One timer sweeps all connections, so an idle call costs only
  * memory. Compression is not supported.
  */
+
 import { containment } from '../../base/containment.ts'
 import { limitReporter } from '../../base/limits.ts'
 import type { Log } from '../../base/log.ts'
 import { afterOn, makeTransfers } from '../../base/transfers.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import type { FramedCall, GrpcMethod } from './call.ts'
 import { type ConnectionOwner, GrpcConnection } from './connection.ts'
@@ -19,8 +21,6 @@ import type { CallObserver, GrpcMeters } from './stream-call.ts'
 const SWEEP_MS_MAX: Millis = 2_500
 /** Grace period at shutdown for clients to receive the end of their calls. */
 const STOP_GRACE_MS: Millis = 500
-/** The remaining connections are flushed in the next event loop tick. */
-const FLUSH_SLICE_MS: Millis = 3
 
 const STOPPING = new GrpcError(GRPC.unavailable, 'this agent is shutting down')
 
@@ -49,7 +49,7 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
   const { handshakeMs, stallMs, keepalive } = limits
   const sweepMs = Math.min(SWEEP_MS_MAX, Math.min(handshakeMs, stallMs, keepalive.intervalMs, keepalive.timeoutMs) / 4)
   const connections = new Set<GrpcConnection>()
-  let unflushed: GrpcConnection[] = []
+  const scheduler = schedulerOf(host)
   let cancelSweep: Cancel | undefined
   let stopping: Promise<void> | undefined
   let onEmpty = () => {}
@@ -70,9 +70,7 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
       if (method === undefined) throw new GrpcError(GRPC.unimplemented, `unknown method ${path}`)
       return method
     },
-    flushSoon(connection) {
-      if (unflushed.push(connection) === 1) host.soon(flush)
-    },
+    flushSoon: (connection) => scheduler.defer('grpc', () => connection.flush()),
     onClosed(connection) {
       connections.delete(connection)
       if (connections.size > 0) return
@@ -80,18 +78,6 @@ export function makeGrpcServer({ host, methodAt, limits, meters, observe, log }:
       cancelSweep = undefined
       onEmpty()
     },
-  }
-
-  function flush(): void {
-    const due = unflushed
-    unflushed = []
-    const until = host.now() + FLUSH_SLICE_MS
-    let done = 0
-    do due[done++]!.flush()
-    while (done < due.length && host.now() < until)
-    if (done === due.length) return
-    if (unflushed.length === 0) host.soon(flush)
-    unflushed = due.slice(done).concat(unflushed)
   }
 
   function sweep(): void {

@@ -129,7 +129,7 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   const context: HttpContext = {
     backend,
     subrequest: options.subRequests ?? handle,
-    slicer: new Slicer(backend.soon),
+    slicer: new Slicer(),
     pretty: backend.self.dev,
     ...configuredLimits(options),
     scriptsAllowed: options.enableScriptChecks ?? false,

@@ -1,0 +1,199 @@
+/**
+ * Shares the event loop among all work that may be too long for one tick: large requests, woken queries, streams.
+ * However many tasks wait, together they run for one time slice per tick, so Raft, gossip and new input never wait for
+ * longer. Raft's apply loop does not queue here: it has a slice of its own in every tick.
+ */
+import { currentActivity, startActivity } from '../base/activity.ts'
+import type { OnException } from '../base/containment.ts'
+import type { Slices } from '../base/slices.ts'
+import type { Instant, Millis } from '../base/units.ts'
+import { ConsulError } from '../model/errors.ts'
+import type { CancelSignal } from '../model/rpc.ts'
+
+export const SLICE_MS: Millis = 4
+/** Ends a slice where the clock stands still, as in simulations. */
+const SLICE_STEPS = 4096
+
+/** Lanes take turns by time slice, so that a crowd in one does not delay the others by its size. */
+export type Lane =
+  | 'http'
+  | 'grpc'
+  | 'requests'
+  | 'replies'
+  | 'watches'
+  | 'streams'
+  | 'xds'
+  | 'peering'
+  | 'workers'
+  | 'background'
+
+export interface EventLoop {
+  now(): Instant
+  soon(run: () => void): void
+  /** Calls `run` after the pending promise jobs. Without it, those that a task causes do not count as its time. */
+  afterJobs?(run: () => void): void
+}
+
+interface Task {
+  run(): void
+  next: Task | undefined
+}
+
+export class Scheduler {
+  readonly #loop: EventLoop
+  /** The lanes that have tasks, in the order of their turns. The first is empty while its last task runs. */
+  readonly #lanes = new Map<Lane, { first: Task | undefined; last: Task }>()
+  #isScheduled = false
+  /** The end of the current slice; undefined if none has begun. */
+  #endsAt: Instant | undefined
+  #steps = 0
+
+  constructor(loop: EventLoop) {
+    this.#loop = loop
+  }
+
+  /** Whether the caller may do another step now. Outside tasks, all callers of a tick share one further slice. */
+  hasTime(): boolean {
+    if (this.#endsAt !== undefined) return ++this.#steps < SLICE_STEPS && this.#loop.now() < this.#endsAt
+    this.#beginSlice()
+    this.#schedule()
+    return true
+  }
+
+  /** Runs a task after those that wait in its lane. It should do one short step, or more while `hasTime`. */
+  defer(lane: Lane, run: () => void): void {
+    const task = { run, next: undefined }
+    const tasks = this.#lanes.get(lane)
+    if (tasks === undefined) this.#lanes.set(lane, { first: task, last: task })
+    else {
+      tasks.last.next = task
+      tasks.first ??= task
+      tasks.last = task
+    }
+    this.#schedule()
+  }
+
+  /** `defer` for an async function. */
+  turn(lane: Lane): Promise<void> {
+    return new Promise((resolve) => this.defer(lane, resolve))
+  }
+
+  /** Runs all steps, each as a task. */
+  start(lane: Lane, steps: Iterator<unknown>, onException: OnException): void {
+    const step = () => {
+      try {
+        if (steps.next().done !== true) this.defer(lane, step)
+      } catch (error) {
+        onException(error)
+      }
+    }
+    this.defer(lane, step)
+  }
+
+  /** Runs the work of a request to its end, the first step at once. Rejects if `signal` is aborted between steps. */
+  run<T>(slices: Slices<T>, signal?: Pick<CancelSignal, 'aborted'>, lane: Lane = 'requests'): Promise<T> {
+    const activity = currentActivity()
+    return new Promise((resolve, reject) => {
+      const step = () => {
+        try {
+          const { done, value } = slices.next()
+          if (done === true) resolve(value)
+          else this.defer(lane, resume)
+        } catch (error) {
+          reject(error)
+        }
+      }
+      const resume = () => {
+        startActivity(activity)
+        if (signal?.aborted) reject(new ConsulError('shutting-down'))
+        else step()
+      }
+      step()
+    })
+  }
+
+  #beginSlice(): void {
+    this.#endsAt = this.#loop.now() + SLICE_MS
+    this.#steps = 0
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#loop.soon(this.#tick)
+  }
+
+  readonly #tick = (): void => {
+    this.#beginSlice()
+    if (this.#lanes.size > 0) this.#runTasks()
+    else this.#endSlice()
+  }
+
+  /** An exception of a task is uncaught, like that of any callback of the event loop, and the other tasks run on. */
+  #runTasks(): void {
+    try {
+      do this.#take().run()
+      while (this.#loop.afterJobs === undefined && this.#mayContinue())
+    } catch (error) {
+      this.#endSlice()
+      throw error
+    }
+    if (this.#loop.afterJobs === undefined) this.#endSlice()
+    else this.#loop.afterJobs(this.#continue)
+  }
+
+  readonly #continue = (): void => {
+    if (this.#mayContinue()) this.#runTasks()
+    else this.#endSlice()
+  }
+
+  #mayContinue(): boolean {
+    if (!this.hasTime()) return false
+    const [lane, tasks] = this.#lanes.entries().next().value!
+    if (tasks.first === undefined) this.#lanes.delete(lane)
+    return this.#lanes.size > 0
+  }
+
+  #take(): Task {
+    const tasks = this.#lanes.values().next().value!
+    const task = tasks.first!
+    tasks.first = task.next
+    return task
+  }
+
+  /** The lane that ran last goes to the end. */
+  #endSlice(): void {
+    for (const [lane, tasks] of this.#lanes) {
+      this.#lanes.delete(lane)
+      if (tasks.first !== undefined) this.#lanes.set(lane, tasks)
+      break
+    }
+    this.#endsAt = undefined
+    this.#isScheduled = false
+    if (this.#lanes.size > 0) this.#schedule()
+  }
+}
+
+/** The event loop of this thread. */
+export const NODE_LOOP = {
+  now: () => performance.now(),
+  soon: (run) => void setImmediate(run),
+  // Node.js runs a callback that a promise job passes to `nextTick` once no job is left.
+  afterJobs: (run) => void RESOLVED.then(() => process.nextTick(run)),
+} satisfies EventLoop
+
+const RESOLVED = Promise.resolve()
+
+export const threadScheduler = new Scheduler(NODE_LOOP)
+
+const schedulers = new WeakMap<EventLoop['soon'], Scheduler>([[NODE_LOOP.soon, threadScheduler]])
+
+/** The scheduler of a host's event loop, which its `soon` identifies. */
+export function schedulerOf(host: EventLoop): Scheduler {
+  let scheduler = schedulers.get(host.soon)
+  if (scheduler === undefined) {
+    scheduler = new Scheduler(host)
+    schedulers.set(host.soon, scheduler)
+  }
+  return scheduler
+}
