@@ -29,13 +29,6 @@ export interface LoadedCertificates {
   hasErrors: boolean
 }
 
-export interface CertificateReader {
-  /** Each error is reported once, however many settings name the file. */
-  read(files: CertificateFiles): LoadedCertificates
-  /** The paths that were read. */
-  paths(): string[]
-}
-
 export interface CertificateReaderDeps {
   disk: ConfigDisk
   problems: string[]
@@ -47,22 +40,53 @@ class FileError extends Error {
   override name = 'FileError'
 }
 
-export function makeCertificateReader({ disk, problems, warnings }: CertificateReaderDeps): CertificateReader {
-  const paths = new Set<string>()
-  const caCache = new Map<string, X509Certificate[] | undefined>()
-  const pairs = new Map<string, { chain: X509Certificate[]; key: string } | undefined>()
+export class CertificateReader {
+  readonly #deps: CertificateReaderDeps
+  readonly #paths = new Set<string>()
+  readonly #caCache = new Map<string, X509Certificate[] | undefined>()
+  readonly #pairs = new Map<string, { chain: X509Certificate[]; key: string } | undefined>()
 
-  function textOf(path: string): string {
-    paths.add(path)
-    try {
-      return disk.kind(path) === 'missing' ? fail(path, 'no such file') : disk.read(path)
-    } catch (error) {
-      return error instanceof FileError ? rethrow(error) : fail(path, `cannot be read: ${reasonOf(error)}`)
+  constructor(deps: CertificateReaderDeps) {
+    this.#deps = deps
+  }
+
+  /** Each error is reported once, however many settings name the file. */
+  read(files: CertificateFiles): LoadedCertificates {
+    const { caFile, caPath, certFile, keyFile } = files
+    const hasCa = caFile !== '' || caPath !== ''
+    // As in Consul, a certificate without a key, or the reverse, is ignored.
+    const hasPair = certFile !== '' && keyFile !== ''
+    const ca = hasCa ? this.#once(this.#caCache, `${caFile}\n${caPath}`, () => this.#readCas(files)) : []
+    const pair = hasPair ? this.#once(this.#pairs, `${certFile}\n${keyFile}`, () => this.#readPair(files)) : undefined
+    if (!hasPair && certFile !== keyFile) {
+      const [configured, missing] = certFile === '' ? [keyFile, 'cert_file'] : [certFile, 'key_file']
+      this.#warn(configured, `ignored without ${missing}`)
+    }
+    const error = ca !== undefined && ca.length > 0 && pair !== undefined ? chainError(pair.chain, ca) : undefined
+    if (error !== undefined)
+      this.#warn(certFile, `the certificate does not verify against ${caFile || caPath}: ${error}`)
+    return {
+      ca: [...new Set(ca?.map(String))],
+      cert: pair?.chain.map(String).join('') ?? '',
+      key: pair?.key ?? '',
+      hasErrors: ca === undefined || (hasPair && pair === undefined),
     }
   }
 
-  function certificatesIn(path: string): X509Certificate[] {
-    const text = textOf(path)
+  /** The paths that were read. */
+  paths(): string[] {
+    return [...this.#paths]
+  }
+
+  #textOf(path: string): string {
+    this.#paths.add(path)
+    const { disk } = this.#deps
+    if (accessing(path, () => disk.kind(path)) === 'missing') return fail(path, 'no such file')
+    return accessing(path, () => disk.read(path))
+  }
+
+  #certificatesIn(path: string): X509Certificate[] {
+    const text = this.#textOf(path)
     const blocks = certificateBlocks(text)
     if (blocks.length === 0) return fail(path, missingPemMessage(text, 'certificate'))
     return blocks.map(({ text: pem }, at) => {
@@ -74,8 +98,8 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
     })
   }
 
-  function keyIn(path: string): { key: KeyObject; pem: string } {
-    const text = textOf(path)
+  #keyIn(path: string): { key: KeyObject; pem: string } {
+    const text = this.#textOf(path)
     const pem = keyBlock(text)?.text.replaceAll('\r', '')
     if (pem === undefined) return fail(path, missingPemMessage(text, 'private key'))
     if (pem.includes('ENCRYPTED')) {
@@ -89,95 +113,63 @@ export function makeCertificateReader({ disk, problems, warnings }: CertificateR
   }
 
   /** Includes subdirectories. */
-  function filesIn(folder: string): string[] {
-    paths.add(folder)
-    let names: string[]
-    try {
-      if (disk.kind(folder) !== 'folder') return fail(folder, 'no such directory')
-      names = disk.list(folder).sort()
-    } catch (error) {
-      return error instanceof FileError ? rethrow(error) : fail(folder, `cannot be read: ${reasonOf(error)}`)
-    }
+  #filesIn(folder: string): string[] {
+    const { disk } = this.#deps
+    this.#paths.add(folder)
+    if (accessing(folder, () => disk.kind(folder)) !== 'folder') return fail(folder, 'no such directory')
+    const names = accessing(folder, () => disk.list(folder).sort())
     return names.flatMap((name) => {
       const path = `${trimTrailing(folder, '/')}/${name}`
-      return disk.kind(path) === 'folder' ? filesIn(path) : [path]
+      return disk.kind(path) === 'folder' ? this.#filesIn(path) : [path]
     })
   }
 
-  function readCas({ caFile, caPath }: CertificateFiles): X509Certificate[] {
-    const files = caFile !== '' ? [caFile] : filesIn(caPath)
+  #readCas({ caFile, caPath }: CertificateFiles): X509Certificate[] {
+    const files = caFile !== '' ? [caFile] : this.#filesIn(caPath)
     if (files.length === 0) return fail(caPath, 'no certificate found in this directory')
     return files.flatMap((file) => {
-      const found = certificatesIn(file)
-      for (const one of found) warnIfNotValidNow(file, one, 'a CA certificate')
+      const found = this.#certificatesIn(file)
+      for (const one of found) this.#warnIfNotValidNow(file, one, 'a CA certificate')
       return found
     })
   }
 
-  function readPair({ certFile, keyFile }: CertificateFiles): { chain: X509Certificate[]; key: string } {
-    const chain = certificatesIn(certFile)
-    const { key, pem } = keyIn(keyFile)
+  #readPair({ certFile, keyFile }: CertificateFiles): { chain: X509Certificate[]; key: string } {
+    const chain = this.#certificatesIn(certFile)
+    const { key, pem } = this.#keyIn(keyFile)
     const leafIndex = chain.findIndex((one) => one.checkPrivateKey(key))
     if (leafIndex < 0) return fail(keyFile, `the key does not match the certificate in ${certFile}`)
-    if (leafIndex > 0) {
-      return fail(
-        certFile,
-        `the certificate for the key must come first, before its issuers, but is number ${leafIndex + 1}`,
-      )
-    }
+    if (leafIndex > 0)
+      fail(certFile, `the certificate for the key must come first, before its issuers, but is number ${leafIndex + 1}`)
     const opensslError = opensslKeyPairError(String(chain[0]), pem)
     if (opensslError !== undefined) return fail(certFile, `cannot be used for TLS: ${opensslError}`)
-    warnIfNotValidNow(certFile, chain[0]!, 'the certificate')
+    this.#warnIfNotValidNow(certFile, chain[0]!, 'the certificate')
     return { chain, key: pem }
   }
 
-  function warnIfNotValidNow(path: string, { validFrom, validTo }: X509Certificate, what: string): void {
+  #warnIfNotValidNow(path: string, { validFrom, validTo }: X509Certificate, what: string): void {
     const [now, from, to] = [new Date(), new Date(validFrom), new Date(validTo)]
-    if (now > to) warn(path, `${what} expired on ${day(to)}: peers will reject it`)
-    else if (now < from) warn(path, `${what} is not valid before ${day(from)}: peers will reject it until then`)
+    if (now > to) this.#warn(path, `${what} expired on ${day(to)}: peers will reject it`)
+    else if (now < from) this.#warn(path, `${what} is not valid before ${day(from)}: peers will reject it until then`)
   }
 
-  function warn(path: string, text: string): void {
+  #warn(path: string, text: string): void {
     const warning = `${path}: ${text}`
-    if (!warnings.includes(warning)) warnings.push(warning)
+    if (!this.#deps.warnings.includes(warning)) this.#deps.warnings.push(warning)
   }
 
   /** Caches the result, so that an error is reported only once. */
-  function once<T>(cache: Map<string, T | undefined>, name: string, read: () => T): T | undefined {
+  #once<T>(cache: Map<string, T | undefined>, name: string, read: () => T): T | undefined {
     if (cache.has(name)) return cache.get(name)
     let found: T | undefined
     try {
       found = read()
     } catch (error) {
       if (!(error instanceof FileError)) throw error
-      if (!problems.includes(error.message)) problems.push(error.message)
+      if (!this.#deps.problems.includes(error.message)) this.#deps.problems.push(error.message)
     }
     cache.set(name, found)
     return found
-  }
-
-  return {
-    read(files) {
-      const { caFile, caPath, certFile, keyFile } = files
-      const hasCa = caFile !== '' || caPath !== ''
-      // As in Consul, a certificate without a key, or the reverse, is ignored.
-      const hasPair = certFile !== '' && keyFile !== ''
-      const ca = hasCa ? once(caCache, `${caFile}\n${caPath}`, () => readCas(files)) : []
-      const pair = hasPair ? once(pairs, `${certFile}\n${keyFile}`, () => readPair(files)) : undefined
-      if (!hasPair && certFile !== keyFile) {
-        const [configured, missing] = certFile === '' ? [keyFile, 'cert_file'] : [certFile, 'key_file']
-        warn(configured, `ignored without ${missing}`)
-      }
-      const error = ca !== undefined && ca.length > 0 && pair !== undefined ? chainError(pair.chain, ca) : undefined
-      if (error !== undefined) warn(certFile, `the certificate does not verify against ${caFile || caPath}: ${error}`)
-      return {
-        ca: [...new Set(ca?.map(String))],
-        cert: pair?.chain.map(String).join('') ?? '',
-        key: pair?.key ?? '',
-        hasErrors: ca === undefined || (hasPair && pair === undefined),
-      }
-    },
-    paths: () => [...paths],
   }
 }
 
@@ -226,6 +218,10 @@ function fail(path: string, reason: string): never {
   throw new FileError(`${path}: ${reason}`)
 }
 
-function rethrow(error: Error): never {
-  throw error
+function accessing<T>(path: string, access: () => T): T {
+  try {
+    return access()
+  } catch (error) {
+    return fail(path, `cannot be read: ${reasonOf(error)}`)
+  }
 }

@@ -4,7 +4,7 @@
  */
 import { quoteGo } from '../../base/go-quote.ts'
 import type { TlsOptions, TlsVersion } from '../../host/tls/options.ts'
-import { type CertificateFiles, type CertificateReader, isValidFor, makeCertificateReader } from './certificates.ts'
+import { type CertificateFiles, CertificateReader, isValidFor } from './certificates.ts'
 import type { ConfigDisk } from './files.ts'
 import type { Reader } from './reader.ts'
 import { type Settings, settingAt } from './settings.ts'
@@ -132,7 +132,7 @@ export interface TlsBuildInput {
 /** Adds errors to `problems`, with their file names. Issues that affect only peers go to `warnings`. */
 export function buildTls(input: TlsBuildInput): TlsConfig {
   const { settings, read, nodeName, server, serverName, handshakeMs, problems, warnings } = input
-  const files = makeCertificateReader(input)
+  const files = new CertificateReader(input)
   const rpc = buildProtocol('internal_rpc', settings, files, problems)
   const https = buildProtocol('https', settings, files, problems)
   const grpc = buildProtocol('grpc', settings, files, problems)
