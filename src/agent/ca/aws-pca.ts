@@ -43,181 +43,214 @@ const STATE_LOST =
 
 const refused = (message: string) => new ConsulError('refused', message)
 
-/** AWS is not contacted until the provider is used. @throws ConsulError if the configuration is invalid */
 export function awsPcaProvider(deps: AwsPcaDeps, configuration: CaConfiguration): Provider {
-  const { host, signer, rows, unused, datacenter, isPrimary, log } = deps
-  const { existingArn, deleteOnExit, algorithms, rootMs, intermediateMs, leafMs } = awsPcaSettings(configuration)
-  const aws = privateCaClient(deps)
-  let arn = existingArn || configuration.State?.[STATE_KEY] || undefined
-  /** The CA as last loaded, if it has a certificate. */
-  let issuer: { authority: Authority; certificate: CertificateInfo } | undefined
-  let wasInstalled = false
+  return new AwsPcaProvider(deps, configuration)
+}
 
-  /** Stores the ARN at once if this is the stored configuration; an update stores it together with its root. */
-  async function storeArn(known: string): Promise<void> {
-    const stored = rows.configuration()
-    if (stored === undefined || !isSameConfiguration(stored, configuration)) return
-    const State = { [STATE_KEY]: known }
-    if (stored.State?.[STATE_KEY] !== known) await rows.write({ Op: 'set-config', Config: { ...stored, State } })
-    markUsed()
+/** AWS is not contacted until the provider is used. */
+class AwsPcaProvider implements Provider {
+  /** Only in the primary datacenter. */
+  readonly externalRoot?: () => Promise<CertificateInfo>
+  readonly #deps: AwsPcaDeps
+  readonly #configuration: CaConfiguration
+  readonly #settings: ReturnType<typeof awsPcaSettings>
+  readonly #aws: ReturnType<typeof privateCaClient>
+  #arn: string | undefined
+  /** The CA as last loaded, if it has a certificate. */
+  #issuer: { authority: Authority; certificate: CertificateInfo } | undefined
+  #wasInstalled = false
+
+  /** @throws ConsulError if the configuration is invalid */
+  constructor(deps: AwsPcaDeps, configuration: CaConfiguration) {
+    this.#deps = deps
+    this.#configuration = configuration
+    this.#settings = awsPcaSettings(configuration)
+    this.#aws = privateCaClient(deps)
+    this.#arn = this.#settings.existingArn || configuration.State?.[STATE_KEY] || undefined
+    if (!deps.isPrimary) return
+    this.externalRoot = async () => {
+      if ((await this.#load()) === undefined) throw refused(STATE_LOST)
+      return this.#requireIssuer().certificate
+    }
   }
 
-  function markUsed(): void {
-    for (const [algorithm, each] of unused) if (each === arn) unused.delete(algorithm)
+  async root(): Promise<CertificateInfo> {
+    const { existingArn, algorithms, rootMs } = this.#settings
+    const authority = await this.#loadOrCreate()
+    if (this.#issuer === undefined) {
+      if (existingArn !== '') throw refused(`the configured PCA is not active: status is ${authority.status}`)
+      const request = await this.#aws.csr(authority.arn)
+      const validity = { days: daysOf(rootMs) }
+      const certificate = await this.#aws.issue(authority, { request, template: 'RootCACertificate', validity })
+      await this.#aws.install(authority.arn, certificate)
+      await this.#load()
+    }
+    if (existingArn === '' && authority.algorithms.KeyAlgorithm !== algorithms.KeyAlgorithm) {
+      const message = 'The private CA keeps its key: PrivateKeyType and PrivateKeyBits apply only to a new CA'
+      this.#deps.log.warn(message, { arn: this.#arn })
+    }
+    return this.#requireIssuer().certificate
+  }
+
+  async signingCert(): Promise<string> {
+    await this.#load()
+    return this.#issuer?.certificate.certificate ?? ''
+  }
+
+  async signLeaf(request: string, names: AlternativeName[]): Promise<CertificateInfo> {
+    // The CA may have been enabled again since the last hourly check.
+    if (this.#issuer === undefined) await this.#load()
+    const isAsRequested = isDeepStrictEqual(await this.#deps.signer.run('readNames', { request }), names)
+    const pem = await (isAsRequested
+      ? this.#issue(request, 'EndEntityCertificate', this.#settings.leafMs)
+      : this.#issueRenamed(request, names))
+    return this.#deps.signer.run('factsOf', pem)
+  }
+
+  async signIntermediate(request: string): Promise<string> {
+    return this.#issue(request, 'SubordinateCACertificate_PathLen0', this.#settings.intermediateMs)
+  }
+
+  async renew(root: string, sign: (request: string) => Promise<string>): Promise<string> {
+    const authority = await this.#loadOrCreate()
+    await this.#aws.install(authority.arn, await sign(await this.#aws.csr(authority.arn)), root)
+    await this.#load()
+    return this.#requireIssuer().certificate.certificate
+  }
+
+  state(): CaConfiguration['State'] {
+    return this.#arn === undefined ? null : { [STATE_KEY]: this.#arn }
+  }
+
+  onInstalled(): void {
+    this.#wasInstalled = true
+    this.#markUsed()
+  }
+
+  async cleanup(next?: CaConfiguration): Promise<void> {
+    const { log } = this.#deps
+    const { existingArn, deleteOnExit } = this.#settings
+    const arn = this.#arn
+    if (arn === undefined) return
+    // After a failed update the CA is kept: the update may be retried, or may have been committed after all.
+    if (!this.#wasInstalled) {
+      if (existingArn === '') log.warn('The private CA is unused: delete it in AWS, unless you retry', { arn })
+      return
+    }
+    if (!deleteOnExit || (next?.Provider === NAME && next.State?.[STATE_KEY] === arn)) return
+    await this.#aws.disable(arn).catch((error: unknown) => {
+      // Deletion is possible in other states too.
+      log.error('failed to disable PCA', { arn, error: messageOf(error) })
+    })
+    await this.#aws.delete(arn)
+    log.info('deleted the previous private CA in AWS', { arn })
+  }
+
+  stop(): void {
+    this.#aws.stop()
+  }
+
+  /** Stores the ARN at once if this is the stored configuration; an update stores it together with its root. */
+  async #storeArn(known: string): Promise<void> {
+    const stored = this.#deps.rows.configuration()
+    if (stored === undefined || !isSameConfiguration(stored, this.#configuration)) return
+    const State = { [STATE_KEY]: known }
+    if (stored.State?.[STATE_KEY] !== known)
+      await this.#deps.rows.write({ Op: 'set-config', Config: { ...stored, State } })
+    this.#markUsed()
+  }
+
+  #markUsed(): void {
+    for (const [algorithm, each] of this.#deps.unused) if (each === this.#arn) this.#deps.unused.delete(algorithm)
   }
 
   /** Consul does not store the ARN of a root that it creates in an update, so it is looked up by the certificate. */
-  async function findActiveRoot(): Promise<string | undefined> {
+  async #findActiveRoot(): Promise<string | undefined> {
+    const { rows, isPrimary, signer } = this.#deps
     const active = rows.active()
     if (!isPrimary || active === undefined || rows.configuration()?.Provider !== NAME) return undefined
     const { subject } = new X509Certificate(active.RootCert)
-    const listed = await aws.list().catch((error: unknown) => {
+    const listed = await this.#aws.list().catch((error: unknown) => {
       if (isAwsError(error, 'AccessDeniedException')) return []
       throw error
     })
     for (const each of listed) {
       if (each.status !== 'ACTIVE' || subject !== `CN=${each.commonName}`) continue
-      if ((await signer.run('factsOf', await aws.certificate(each.arn))).id === active.ID) return each.arn
+      if ((await signer.run('factsOf', await this.#aws.certificate(each.arn))).id === active.ID) return each.arn
     }
     return undefined
   }
 
   /** Reads the CA's status and certificate. @returns undefined if there is no CA yet */
-  async function load(): Promise<Authority | undefined> {
-    arn ??= await findActiveRoot()
-    if (arn === undefined) return undefined
-    const authority = await aws.describe(arn)
+  async #load(): Promise<Authority | undefined> {
+    this.#arn ??= await this.#findActiveRoot()
+    if (this.#arn === undefined) return undefined
+    const authority = await this.#aws.describe(this.#arn)
     const { status } = authority
     if (status === 'ACTIVE') {
-      issuer = { authority, certificate: await signer.run('factsOf', await aws.certificate(arn)) }
+      const certificate = await this.#deps.signer.run('factsOf', await this.#aws.certificate(this.#arn))
+      this.#issuer = { authority, certificate }
     } else {
-      issuer = undefined
+      this.#issuer = undefined
       // A CA that an operator has disabled or deleted is never replaced silently.
-      if (status !== 'PENDING_CERTIFICATE' && (isPrimary || status !== 'EXPIRED')) {
-        markUsed()
-        throw refused(`the ${existingArn === '' ? 'created' : 'configured'} PCA is not active: status is ${status}`)
+      if (status !== 'PENDING_CERTIFICATE' && (this.#deps.isPrimary || status !== 'EXPIRED')) {
+        this.#markUsed()
+        const origin = this.#settings.existingArn === '' ? 'created' : 'configured'
+        throw refused(`the ${origin} PCA is not active: status is ${status}`)
       }
     }
-    await storeArn(arn)
+    await this.#storeArn(this.#arn)
     return authority
   }
 
-  async function loadOrCreate(): Promise<Authority> {
-    const found = await load()
+  async #loadOrCreate(): Promise<Authority> {
+    const { unused, datacenter, isPrimary, log } = this.#deps
+    const { algorithms } = this.#settings
+    const found = await this.#load()
     if (found !== undefined) return found
-    arn = unused.get(algorithms.KeyAlgorithm)
-    if (arn === undefined) {
-      const tags = { consul_cluster_id: configuration.ClusterID, consul_datacenter: datacenter }
-      const name = commonName('aws', configuration.ClusterID, isPrimary)
-      arn = await aws.create(isPrimary ? 'ROOT' : 'SUBORDINATE', name, algorithms, tags)
-      unused.set(algorithms.KeyAlgorithm, arn)
-      log.info('created a private CA in AWS', { arn })
-      await storeArn(arn)
+    this.#arn = unused.get(algorithms.KeyAlgorithm)
+    if (this.#arn === undefined) {
+      const tags = { consul_cluster_id: this.#configuration.ClusterID, consul_datacenter: datacenter }
+      const name = commonName('aws', this.#configuration.ClusterID, isPrimary)
+      this.#arn = await this.#aws.create(isPrimary ? 'ROOT' : 'SUBORDINATE', name, algorithms, tags)
+      unused.set(algorithms.KeyAlgorithm, this.#arn)
+      log.info('created a private CA in AWS', { arn: this.#arn })
+      await this.#storeArn(this.#arn)
     }
-    return (await load())!
+    return (await this.#load())!
   }
 
-  function requireIssuer(): NonNullable<typeof issuer> {
-    if (issuer === undefined) throw refused('AWS CA provider not fully Initialized')
-    return issuer
+  #requireIssuer(): { authority: Authority; certificate: CertificateInfo } {
+    if (this.#issuer === undefined) throw refused('AWS CA provider not fully Initialized')
+    return this.#issuer
   }
 
   /** @returns PEM */
-  function issue(request: string, template: Template, lifeMs: Millis, names?: AlternativeName[]): Promise<string> {
-    const { authority, certificate } = requireIssuer()
+  #issue(request: string, template: Template, lifeMs: Millis, names?: AlternativeName[]): Promise<string> {
+    const { authority, certificate } = this.#requireIssuer()
     const days = daysOf(lifeMs)
     // AWS refuses a certificate that would outlive its issuer. The extra day allows for rounding and clock skew.
-    const outlives = host.date() + (days + 1) * DAY_MS > certificate.notAfter
-    const until = Math.min(certificate.notAfter, host.date() + days * DAY_MS)
-    return aws.issue(authority, { request, template, validity: outlives ? { until } : { days }, names })
+    const outlives = this.#deps.host.date() + (days + 1) * DAY_MS > certificate.notAfter
+    const until = Math.min(certificate.notAfter, this.#deps.host.date() + days * DAY_MS)
+    return this.#aws.issue(authority, { request, template, validity: outlives ? { until } : { days }, names })
   }
 
   /** The usual template copies the CSR's SANs, so other names need one that takes them from the API call. */
-  async function issueRenamed(request: string, names: AlternativeName[]): Promise<string> {
+  async #issueRenamed(request: string, names: AlternativeName[]): Promise<string> {
+    const { leafMs } = this.#settings
     const uri = names.find(({ type }) => type === 'url')!.value
     // An agent's first CSR has a placeholder for the trust domain, which Consul leaves in the certificate.
     const isAgent = parseMeshId(uri).kind === 'agent'
-    const pem = await issue(request, 'EndEntityCertificate_APIPassthrough', leafMs, names).catch((error: unknown) => {
-      // IAM policies and CAs shared between accounts can restrict the templates.
-      if (isAgent && isAwsError(error, 'AccessDeniedException')) return issue(request, 'EndEntityCertificate', leafMs)
-      throw error
-    })
+    const pem = await this.#issue(request, 'EndEntityCertificate_APIPassthrough', leafMs, names).catch(
+      (error: unknown) => {
+        // IAM policies and CAs shared between accounts can restrict the templates.
+        if (isAgent && isAwsError(error, 'AccessDeniedException'))
+          return this.#issue(request, 'EndEntityCertificate', leafMs)
+        throw error
+      },
+    )
     if (isAgent || new X509Certificate(pem).subjectAltName?.split(', ').includes(`URI:${uri}`)) return pem
     throw refused(`AWS issued a certificate without the SPIFFE ID ${uri}`)
-  }
-
-  return {
-    async root() {
-      const authority = await loadOrCreate()
-      if (issuer === undefined) {
-        if (existingArn !== '') throw refused(`the configured PCA is not active: status is ${authority.status}`)
-        const request = await aws.csr(authority.arn)
-        const validity = { days: daysOf(rootMs) }
-        await aws.install(
-          authority.arn,
-          await aws.issue(authority, { request, template: 'RootCACertificate', validity }),
-        )
-        await load()
-      }
-      if (existingArn === '' && authority.algorithms.KeyAlgorithm !== algorithms.KeyAlgorithm) {
-        log.warn('The private CA keeps its key: PrivateKeyType and PrivateKeyBits apply only to a new CA', { arn })
-      }
-      return requireIssuer().certificate
-    },
-
-    ...(isPrimary && {
-      async externalRoot() {
-        if ((await load()) === undefined) throw refused(STATE_LOST)
-        return requireIssuer().certificate
-      },
-    }),
-
-    async signingCert() {
-      await load()
-      return issuer?.certificate.certificate ?? ''
-    },
-
-    async signLeaf(request, names) {
-      // The CA may have been enabled again since the last hourly check.
-      if (issuer === undefined) await load()
-      const isAsRequested = isDeepStrictEqual(await signer.run('readNames', { request }), names)
-      const pem = await (isAsRequested ? issue(request, 'EndEntityCertificate', leafMs) : issueRenamed(request, names))
-      return signer.run('factsOf', pem)
-    },
-
-    signIntermediate: async (request) => issue(request, 'SubordinateCACertificate_PathLen0', intermediateMs),
-
-    async renew(root, sign) {
-      const authority = await loadOrCreate()
-      await aws.install(authority.arn, await sign(await aws.csr(authority.arn)), root)
-      await load()
-      return requireIssuer().certificate.certificate
-    },
-
-    state: () => (arn === undefined ? null : { [STATE_KEY]: arn }),
-
-    onInstalled() {
-      wasInstalled = true
-      markUsed()
-    },
-
-    async cleanup(next) {
-      if (arn === undefined) return
-      // After a failed update the CA is kept: the update may be retried, or may have been committed after all.
-      if (!wasInstalled) {
-        if (existingArn === '') log.warn('The private CA is unused: delete it in AWS, unless you retry', { arn })
-        return
-      }
-      if (!deleteOnExit || (next?.Provider === NAME && next.State?.[STATE_KEY] === arn)) return
-      await aws.disable(arn).catch((error: unknown) => {
-        // Deletion is possible in other states too.
-        log.error('failed to disable PCA', { arn, error: messageOf(error) })
-      })
-      await aws.delete(arn)
-      log.info('deleted the previous private CA in AWS', { arn })
-    },
-
-    stop: aws.stop,
   }
 }
 

@@ -5,6 +5,7 @@
  */
 
 import { startActivity } from '../../base/activity.ts'
+import type { OnException } from '../../base/containment.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { canonicalHeaderName } from '../../base/go-header.ts'
 import { joinHostPort } from '../../base/host-port.ts'
@@ -122,13 +123,13 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
 const KEY_PAGE = /^(?!\/v1\/).*\/kv\//
 
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
-  const log = backend.log.named('http')
-  const reportException = exceptionReporter(backend)
-  const router = makeRouter(ROUTES)
-  const timer = makeTimers(backend.registry)
-  const context: HttpContext = {
+  return new HttpApi(backend, options).handle
+}
+
+function httpContext(backend: Backend, options: HttpOptions, subrequest: HttpHandler): HttpContext {
+  return {
     backend,
-    subrequest: options.subRequests ?? handle,
+    subrequest,
     slicer: new Slicer(),
     pretty: backend.self.dev,
     ...configuredLimits(options),
@@ -154,27 +155,46 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
       ...(options.translateWanAddrs ? ['X-Consul-Translate-Addresses', 'true'] : []),
     ],
   }
-  const { blockEndpoints: blocked = [], mayWrite, printableOnly = true } = options
+}
 
-  return handle
+type Responding = HttpResponse | Promise<HttpResponse>
 
-  function handle(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
+class HttpApi {
+  readonly #backend: Backend
+  readonly #options: HttpOptions
+  readonly #log: Log
+  readonly #reportException: OnException
+  readonly #router = makeRouter(ROUTES)
+  readonly #timer: (route: Route, method: string) => Instrument
+  readonly #context: HttpContext
+
+  constructor(backend: Backend, options: HttpOptions) {
+    this.#backend = backend
+    this.#options = options
+    this.#log = backend.log.named('http')
+    this.#reportException = exceptionReporter(backend)
+    this.#timer = makeTimers(backend.registry)
+    this.#context = httpContext(backend, options, options.subRequests ?? this.handle)
+  }
+
+  readonly handle = (request: HttpRequest): Responding => {
     try {
-      return routeRequest(request)
+      return this.#routeRequest(request)
     } catch (error) {
-      return internalError(error)
+      return this.#internalError(error)
     }
   }
 
   /** For an exception outside an endpoint's handler. */
-  function internalError(error: unknown): HttpResponse {
-    reportException(error)
+  #internalError(error: unknown): HttpResponse {
+    this.#reportException(error)
     return plain(500, failureOf(error).text)
   }
 
-  function routeRequest(request: HttpRequest): HttpResponse | Promise<HttpResponse> {
+  #routeRequest(request: HttpRequest): Responding {
     const { url } = request
     const queryStart = url.indexOf('?')
+    const { printableOnly = true } = this.#options
     const decoded = decodePath(pathOf(queryStart < 0 ? url : url.slice(0, queryStart)), printableOnly)
     if ('error' in decoded) {
       if (url === '*' && request.method === 'OPTIONS') return { status: 200, headers: [] }
@@ -186,24 +206,26 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
     if (path.includes('//') || path.includes('/.')) {
       const clean = cleanPath(path)
       // The UI's page of the key `a//b` is not that of `a/b`.
-      const page = clean !== path && KEY_PAGE.test(path) && !router.find(clean) && uiResponse(request, path)
+      const page = clean !== path && KEY_PAGE.test(path) && !this.#router.find(clean) && this.#uiResponse(request, path)
       if (page) return page
-      if (clean !== path) return handleUncleanPath(request, path, clean, query)
+      if (clean !== path) return this.#handleUncleanPath(request, path, clean, query)
     }
-    const route = router.find(path)
-    if (route !== undefined) return respond(request, route, path, query)
-    if (router.wantsSlash(path)) return redirect(request, `${path}/`, query)
-    return uiResponse(request, path) ?? withHeaders(withoutRoute(path, options.ui !== undefined))
+    const route = this.#router.find(path)
+    if (route !== undefined) return this.#respond(request, route, path, query)
+    if (this.#router.wantsSlash(path)) return redirect(request, `${path}/`, query)
+    return this.#uiResponse(request, path) ?? this.#withHeaders(withoutRoute(path, this.#options.ui !== undefined))
   }
 
-  function uiResponse(request: HttpRequest, path: string): HttpResponse | Promise<HttpResponse> | undefined {
-    const found = options.ui?.(request, path)
-    return found instanceof Promise ? found.then(withHeaders) : found && withHeaders(found)
+  #uiResponse(request: HttpRequest, path: string): Responding | undefined {
+    const found = this.#options.ui?.(request, path)
+    return found instanceof Promise
+      ? found.then((response) => this.#withHeaders(response))
+      : found && this.#withHeaders(found)
   }
 
   /** Adds the configured headers to a response from outside the API. */
-  function withHeaders(response: HttpResponse): HttpResponse {
-    response.headers = mergeHeaders(context.headers, response.headers)
+  #withHeaders(response: HttpResponse): HttpResponse {
+    response.headers = mergeHeaders(this.#context.headers, response.headers)
     return response
   }
 
@@ -212,122 +234,113 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
    * with a GET, which silently loses a write. So a write is not redirected: the part of its path after the route prefix
    * is taken literally. A read tries the literal path too, and is redirected as in Consul if it finds nothing.
    */
-  function handleUncleanPath(
-    request: HttpRequest,
-    path: string,
-    clean: string,
-    query: string,
-  ): HttpResponse | Promise<HttpResponse> {
-    const literalRoute = router.find(path)
+  #handleUncleanPath(request: HttpRequest, path: string, clean: string, query: string): Responding {
+    const literalRoute = this.#router.find(path)
     // Prevent path traversal: `..` in a user-supplied name must not send an application's request, with its token, to
     // another endpoint.
     const escapes = literalRoute !== undefined && !`${clean}/`.startsWith(literalRoute.pattern)
     const redirectOrReject = () =>
-      escapes ? plain(400, ESCAPES_ENDPOINT) : redirect(request, router.wantsSlash(clean) ? `${clean}/` : clean, query)
+      escapes
+        ? plain(400, ESCAPES_ENDPOINT)
+        : redirect(request, this.#router.wantsSlash(clean) ? `${clean}/` : clean, query)
     if (READ_METHODS.has(request.method)) {
       if (request.method !== 'GET' || literalRoute === undefined || !literalRoute.endpoint.literalPath)
         return redirectOrReject()
       const orRedirect = (response: HttpResponse) => (response.status === 404 ? redirectOrReject() : response)
-      const found = respond(request, literalRoute, path, query)
+      const found = this.#respond(request, literalRoute, path, query)
       return found instanceof Promise ? found.then(orRedirect) : orRedirect(found)
     }
-    const write = routeOfWrite(router, request.method, path)
+    const write = routeOfWrite(this.#router, request.method, path)
     if (write === undefined || (escapes && write.route !== literalRoute)) return redirectOrReject()
-    return respond(request, write.route, write.path, query)
+    return this.#respond(request, write.route, write.path, query)
   }
 
-  function respond(
-    request: HttpRequest,
-    route: Route,
-    path: string,
-    query: string,
-  ): HttpResponse | Promise<HttpResponse> {
-    const start = backend.now()
+  #respond(request: HttpRequest, route: Route, path: string, query: string): Responding {
+    const start = this.#backend.now()
     let params: Params | undefined = NO_PARAMS
     startActivity(() => ({
       name: `${methodLabel(request.method)} ${route.pattern}`,
-      token: requestToken({ request, params: params ?? NO_PARAMS }) || (backend.tokens?.get('default') ?? ''),
+      token: requestToken({ request, params: params ?? NO_PARAMS }) || (this.#backend.tokens?.get('default') ?? ''),
       from: addressOf(request),
     }))
     if (query !== '') params = parseQuery(query)
-    if (params === undefined) return complete(request, route, start, refuseQuery(request, query))
+    if (params === undefined) return this.#complete(request, route, start, this.#refuseQuery(request, query))
     const { pattern } = route
     const rest = pattern.endsWith('/') ? path.slice(pattern.length) : ''
-    const exchange = new Exchange(context, request, path, params, rest)
-    let result: HttpResponse | Promise<HttpResponse>
+    const exchange = new Exchange(this.#context, request, path, params, rest)
+    let result: Responding
     try {
-      result = perform(exchange, route)
+      result = this.#perform(exchange, route)
     } catch (error) {
-      result = fail(exchange, error)
+      result = this.#fail(exchange, error)
     }
     if (result instanceof Promise) {
       return result.then(
-        (settled) => complete(request, route, start, settled),
-        (error: unknown) => complete(request, route, start, fail(exchange, error)),
+        (settled) => this.#complete(request, route, start, settled),
+        (error: unknown) => this.#complete(request, route, start, this.#fail(exchange, error)),
       )
     }
-    return complete(request, route, start, result)
+    return this.#complete(request, route, start, result)
   }
 
-  function refuseQuery(request: HttpRequest, query: string): HttpResponse {
+  #refuseQuery(request: HttpRequest, query: string): HttpResponse {
     if (hasTooManyParameters(query))
       return plain(414, `Request URL too long: more than ${PARAMETERS_MAX} query parameters`)
-    log.error('Failed to decode query', { from: addressOf(request) })
+    this.#log.error('Failed to decode query', { from: addressOf(request) })
     return plain(500, '')
   }
 
-  function perform(exchange: Exchange, route: Route): HttpResponse | Promise<HttpResponse> {
+  #perform(exchange: Exchange, route: Route): Responding {
+    const { blockEndpoints: blocked, mayWrite } = this.#options
     const { methods, handler } = route
     const { method } = exchange
-    if (blocked.length > 0 && isBlocked(blocked, exchange, route)) {
+    if (blocked !== undefined && blocked.length > 0 && isBlocked(blocked, exchange, route)) {
       throw new HttpError(403, 'Endpoint is blocked by agent configuration')
     }
     if (methods.length > 0 && !methods.includes(method)) {
       const allow = ['OPTIONS', ...methods].join(',')
       const response = method === 'OPTIONS' ? plain(200, '') : plain(405, `method ${method} not allowed`)
-      if (method !== 'OPTIONS') logRequestError(exchange, response.body as string)
+      if (method !== 'OPTIONS') this.#logRequestError(exchange, response.body as string)
       response.headers.unshift('Allow', allow)
       return response
     }
     if (mayWrite !== undefined && !READ_METHODS.has(method) && !mayWrite(exchange.request.remote.host)) {
       throw new HttpError(403, 'Access is restricted')
     }
-    if (exchange.request.tooLarge) refuseOversizedBody(exchange.request, route)
+    if (exchange.request.tooLarge) this.#refuseOversizedBody(exchange.request, route)
     return wantsEvents(exchange, route) ? eventStream(exchange, handler) : handler(exchange)
   }
 
-  /**
-   * Rejects a request whose body the listener dropped as too large, so that no endpoint mistakes it for an empty body.
-   */
-  function refuseOversizedBody(request: HttpRequest, { endpoint }: Route): void {
-    const bytesMax = bodyLimit(request.method, endpoint, context)
+  /** Rejects a request whose body the listener dropped as too large, so that no endpoint takes it for an empty one. */
+  #refuseOversizedBody(request: HttpRequest, { endpoint }: Route): void {
+    const bytesMax = bodyLimit(request.method, endpoint, this.#context)
     if (bytesMax === 0) return
     // A string names a configurable limit. Handlers enforce those themselves, with Consul's messages and after Consul's
     // other checks.
     if (typeof endpoint.bodyLimit !== 'string') throw bodyTooLarge(request, bytesMax)
   }
 
-  function fail(exchange: Exchange, error: unknown): HttpResponse {
+  #fail(exchange: Exchange, error: unknown): HttpResponse {
     const { status, text, unexpected } = failureOf(error)
     // A client disconnect or an agent shutdown is not an error.
     if ((status >= 500 || status === 403) && !exchange.disconnected && !isShuttingDown(error))
-      logRequestError(exchange, text)
-    if (unexpected) reportException(error)
+      this.#logRequestError(exchange, text)
+    if (unexpected) this.#reportException(error)
     const response = plain(status, text)
     if (exchange.metaOnFailure) pushMeta(response.headers, NO_META)
     if (exchange.missOnFailure) response.headers.push('X-Cache', 'MISS')
     return response
   }
 
-  function logRequestError({ request, method }: Exchange, error: string): void {
+  #logRequestError({ request, method }: Exchange, error: string): void {
     const level = error === request.previousError ? 'debug' : 'error'
-    log[level]('Request error', { method, url: request.url, from: addressOf(request), error })
+    this.#log[level]('Request error', { method, url: request.url, from: addressOf(request), error })
   }
 
   /** Adds the configured headers, and gzips a long body if the client accepts that. */
-  function finalize(request: HttpRequest, response: HttpResponse): HttpResponse | Promise<HttpResponse> {
-    response.headers.push('X-Consul-Default-Acl-Policy', context.acl.defaultPolicy)
-    if (context.headers.length > 0) response.headers = mergeHeaders(context.headers, response.headers)
+  #finalize(request: HttpRequest, response: HttpResponse): Responding {
+    response.headers.push('X-Consul-Default-Acl-Policy', this.#context.acl.defaultPolicy)
+    if (this.#context.headers.length > 0) response.headers = mergeHeaders(this.#context.headers, response.headers)
     const { body } = response
     if (body === undefined || response.live || isShort(body)) return response
     if (!acceptsGzip(request.header('accept-encoding'))) return response
@@ -339,31 +352,29 @@ export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): Ht
   }
 
   /** Finalizes the response to a request that began at `start`. */
-  function complete(
-    request: HttpRequest,
-    route: Route,
-    start: Instant,
-    response: HttpResponse,
-  ): HttpResponse | Promise<HttpResponse> {
+  #complete(request: HttpRequest, route: Route, start: Instant, response: HttpResponse): Responding {
     const { body } = response
     if (typeof body === 'object' && !(body instanceof Uint8Array) && Symbol.iterator in body)
-      response.body = reportingChunks(body, reportException)
-    let result: HttpResponse | Promise<HttpResponse>
+      response.body = reportingChunks(body, this.#reportException)
+    let result: Responding
     try {
-      result = finalize(request, response)
+      result = this.#finalize(request, response)
     } catch (error) {
-      result = internalError(error)
+      result = this.#internalError(error)
     }
-    if (result instanceof Promise) return result.catch(internalError).finally(() => record(request, route, start))
-    record(request, route, start)
+    if (result instanceof Promise)
+      return result.catch((error) => this.#internalError(error)).finally(() => this.#record(request, route, start))
+    this.#record(request, route, start)
     return result
   }
 
   /** Records the latency, and logs the request at debug level. */
-  function record(request: HttpRequest, route: Route, start: Instant): void {
-    const tookMs = backend.now() - start
-    timer(route, request.method).add(tookMs)
-    if (log.on('debug')) logRequest(log, request, formatGoDuration(Math.round(tookMs * NANOS_PER_MS)))
+  #record(request: HttpRequest, route: Route, start: Instant): void {
+    const tookMs = this.#backend.now() - start
+    this.#timer(route, request.method).add(tookMs)
+    if (!this.#log.on('debug')) return
+    const latency = formatGoDuration(Math.round(tookMs * NANOS_PER_MS))
+    this.#log.debug('Request finished', { method: request.method, url: request.url, from: addressOf(request), latency })
   }
 }
 
@@ -402,15 +413,6 @@ function makeTimers(metrics: Metrics): (route: Route, method: string) => Instrum
     timers.set(route, ofRoute.set(method, timer))
     return timer
   }
-}
-
-function logRequest(log: Log, request: HttpRequest, latency: string): void {
-  log.debug('Request finished', {
-    method: request.method,
-    url: request.url,
-    from: addressOf(request),
-    latency,
-  })
 }
 
 const UI_DISABLED = 'the web UI is disabled on this agent: start it with -ui, or set ui_config { enabled = true }'
