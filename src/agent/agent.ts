@@ -86,7 +86,7 @@ export async function startAgentOn(
   let config = initialConfig
   hideSecrets(config)
   const lifecycle = makeLifecycle(config, baseHost.log)
-  const { ends: disposables, ended, stop } = lifecycle
+  const { disposables, ended, stop } = lifecycle
   try {
     const disk = disposables.adopt(await baseHost.disk(config.dataDir, config.encryption), close)
     const nodeId = await findNodeId(config, baseHost, disk)
@@ -103,19 +103,19 @@ export async function startAgentOn(
     const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
     disposables.defer(expiry.stop)
     expiry.watch(config.tls.internalRpc.options.cert)
-    const introduction = await bootstrapFromServers({ config, host, disk, tls, tokens, signer, expiry }, options)
-    if (introduction !== undefined) {
-      config = introduction.config
+    const bootstrap = await bootstrapFromServers({ config, host, disk, tls, tokens, signer, expiry }, options)
+    if (bootstrap !== undefined) {
+      config = bootstrap.config
       hideSecrets(config)
       await tokens.configure(config.acl)
     }
-    const reloads = makeReloads(host.log, introduction?.reread ?? options.reread)
+    const reloads = makeReloads(host.log, bootstrap?.reread ?? options.reread)
     const { onReload, onReread } = reloads
     onReread(hideSecrets)
     // The encryption keys and TLS files are reloaded first, because a failure there can still reject the reload.
     onReload((fresh) => disk.changeKeys?.(fresh.encryption))
     onReread((fresh) => tls.reload({ ...fresh, ports: config.ports }))
-    if (introduction?.certificate === undefined) {
+    if (bootstrap?.certificate === undefined) {
       onReload((fresh) => expiry.watch(fresh.tls.internalRpc.options.cert))
     }
     onReload((fresh) => tokens.configure(fresh.acl))
@@ -135,12 +135,12 @@ export async function startAgentOn(
       registry,
       disposables,
       expiry,
-      ...(introduction && { introduction }),
+      introduction: bootstrap,
     })
-    const { backend } = node
-    const dns = await openDns(config, host, { ...node, grpc }, disposables, onReload)
-    const audit = await openAudit({ sinks: config.audit, host, backend, ends: disposables, onReload })
-    const http = await openHttp(config, host, { ...node, audit }, tls, disposables, onReload)
+    const { backend, workers } = node
+    const dns = await openDns(config, host, { backend, workers, grpc }, disposables, onReload)
+    const audit = await openAudit({ sinks: config.audit, host, backend, disposables, onReload })
+    const http = await openHttp(config, host, { backend, workers, audit }, tls, disposables, onReload)
     grpc.open(audit)
     onReload((fresh) => telemetry.reload(fresh.telemetry))
     if (options.reloaded !== undefined) onReread(options.reloaded)
@@ -219,7 +219,7 @@ function makeLifecycle(config: RuntimeConfig, log: Log) {
   }
 
   return {
-    ends: disposables,
+    disposables,
     ended,
     end,
     /** Imports on demand, so that a client agent never loads server code. */

@@ -12,13 +12,13 @@ export interface AuditDeps {
   sinks: readonly AuditSink[]
   host: Host
   backend: Backend
-  ends: Disposables
+  disposables: Disposables
   onReload: OnReload
 }
 
 /** @returns undefined if there are no sinks. Rejects if a file cannot be opened. */
 export async function openAudit(deps: AuditDeps): Promise<Auditor | undefined> {
-  const { sinks, host, backend, ends: disposables, onReload } = deps
+  const { sinks, host, backend, disposables, onReload } = deps
   const files: EventFile[] = []
   for (const sink of sinks) {
     const file = await openSink(sink, host)

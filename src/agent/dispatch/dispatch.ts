@@ -15,6 +15,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pool } from '../rpc/pool.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
+import { failOver } from './failover.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import type { Forwarding } from './forwarding.ts'
 import type { Freshness } from './freshness.ts'
@@ -80,7 +81,7 @@ export class Dispatch implements Caller {
       store,
       freshness: this.#freshness,
       resolveToken,
-      call: this.call,
+      failOver: (failover, _method, _args, { signal }) => failOver(host, this, failover, signal),
       datacenters: () => this.#datacenters(),
       meters: this.#meters,
       verifyLeader: () => replica.verify(),

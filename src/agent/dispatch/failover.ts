@@ -3,11 +3,13 @@
  * without a leader fails only after many seconds, long after a DNS client has given up. So a silent target does not hold
  * up the next one, and loses its precedence after a while.
  */
+
 import type { Millis } from '../../base/units.ts'
+import type { Failover, FoundOnce } from '../../core/methods/table.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError } from '../../model/errors.ts'
-import type { CancelSignal } from '../../model/rpc.ts'
+import type { Caller, CancelSignal, Method, Reply } from '../../model/rpc.ts'
 
 /** The next target is called too if a target has been silent for this long. */
 export const STAGGER_MS: Millis = 500
@@ -83,4 +85,15 @@ export function callTargets<R>(
     signal?.removeEventListener('abort', abort)
     abort()
   })
+}
+
+export async function failOver<M extends Method>(
+  host: Parameters<typeof callTargets>[0],
+  caller: Pick<Caller, 'call'>,
+  { failoverTargets, isFinal, result }: Failover<M>,
+  signal: CancelSignal | undefined,
+): Promise<FoundOnce<M> | Reply<M>> {
+  const call = (target: number, signal: CancelSignal) =>
+    caller.call('PreparedQuery.ExecuteRemote', failoverTargets[target]!, { signal })
+  return result(await callTargets(host, { count: failoverTargets.length, call, isFinal }, signal))
 }

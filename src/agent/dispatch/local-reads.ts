@@ -7,6 +7,7 @@ import { startActivity } from '../../base/activity.ts'
 import { type Index, NANOS_PER_MS } from '../../base/units.ts'
 import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { PendingWork } from '../../core/methods/pending-work.ts'
+import type { Failover } from '../../core/methods/table.ts'
 import {
   type FoundOnce,
   isFailover,
@@ -17,11 +18,10 @@ import {
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { QueryMeta, QueryOptions } from '../../model/query.ts'
-import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../model/rpc.ts'
+import type { Args, CallContext, Method, Reply } from '../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DispatchMeters } from '../telemetry/meters.ts'
-import { callTargets } from './failover.ts'
 import { finishWork } from './finish-work.ts'
 import type { Freshness } from './freshness.ts'
 import { makeReads } from './reads.ts'
@@ -43,8 +43,13 @@ export interface LocalReadsDeps extends Pick<QueryContext, 'lockDelayed' | 'data
   verifyLeader(): Promise<void>
   resolveToken: ResolveToken
   meters: DispatchMeters
-  /** Makes the calls to other datacenters that a prepared query's failover needs. */
-  call: Caller['call']
+  /** Completes a prepared query that found nothing here. */
+  failOver<M extends Method>(
+    failover: Failover<M>,
+    method: M,
+    args: Args<M>,
+    context: CallContext,
+  ): Promise<FoundOnce<M> | Reply<M>>
 }
 
 export type ReadDefinition<M extends Method> = Read<M> | NonBlockingRead<M>
@@ -66,7 +71,7 @@ export interface LocalReads {
 }
 
 export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
-  const { host, config, store, freshness, resolveToken, call, meters } = deps
+  const { host, config, store, freshness, resolveToken, meters } = deps
   const reads = makeReads(host, store, deps.restoredAt)
 
   const resolveRequestToken = (
@@ -177,6 +182,7 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
 
   /** Runs a non-blocking query and the calls to its failover targets. */
   async function once<M extends Method>(
+    method: M,
     definition: NonBlockingRead<M>,
     args: Args<M>,
     context: CallContext,
@@ -186,23 +192,15 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     const started = await runOnce(definition, args)
     const found = started instanceof PendingWork ? await finishWork(host, started, context.signal) : started
     if (!isFailover<M>(found)) return freshness.withContact<M>(found)
-    const { failoverTargets, isFinal } = found
-    const callTarget = (target: number, signal: CancelSignal) =>
-      call('PreparedQuery.ExecuteRemote', failoverTargets[target]!, { signal })
-    const replies = await callTargets(
-      host,
-      { count: failoverTargets.length, call: callTarget, isFinal },
-      context.signal,
-    )
     // A reply from another datacenter already has its own query metadata.
-    const result = found.result(replies) as FoundOnce<M> & object
+    const result = (await deps.failOver(found, method, args, context)) as FoundOnce<M> & object
     return 'KnownLeader' in result ? (result as Reply<M>) : freshness.withContact<M>(result)
   }
 
   return {
     call: (method, definition, args, context) =>
       timed(host, meters.readTimer(method), () =>
-        definition.kind === 'read' ? read(method, definition, args, context) : once(definition, args, context),
+        definition.kind === 'read' ? read(method, definition, args, context) : once(method, definition, args, context),
       ),
 
     peek(method, definition, args) {

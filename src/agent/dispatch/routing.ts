@@ -108,6 +108,10 @@ export function remoteDatacenter(args: unknown, local: string): string | undefin
   return wanted === '' || wanted === local ? undefined : wanted
 }
 
+export function hasRoutingRule(method: Method): boolean {
+  return ROUTING_RULES[method] !== undefined
+}
+
 export interface RoutingContext {
   /** Whether ACLs are enabled. */
   aclEnabled: boolean

@@ -11,6 +11,7 @@
 import type { Disposables } from '../../base/disposables.ts'
 import { codeOf } from '../../base/errno.ts'
 import { joinHostPort, socketPath } from '../../base/host-port.ts'
+import type { ReportLimit } from '../../base/limits.ts'
 import { limitReporter } from '../../base/limits.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Conn, ConnHandler, Host, Listener } from '../../host/host.ts'
@@ -58,7 +59,8 @@ export interface GrpcPortsDeps {
   disposables: Disposables
 }
 
-export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPortsDeps): Promise<GrpcPorts> {
+export async function bindGrpcPorts(deps: GrpcPortsDeps): Promise<GrpcPorts> {
+  const { config, host, tls, disposables } = deps
   const log = host.log.named('grpc')
   const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   const limits = { ...DEFAULT_LIMITS, keepalive: config.grpcKeepalive }
@@ -150,48 +152,10 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
     return [await tls.acceptPeer(conn, first, credentials), peerServer]
   }
 
-  /** @returns the bound port, or -1 */
-  async function bind(name: 'grpc' | 'grpc_tls', addresses: readonly string[], configured: number): Promise<number> {
-    if (configured < 0) return -1
-    const listeners: Listener[] = []
-    const options = {
-      connectionsMax: CONNECTIONS_MAX,
-      connectionsLimit: GRPC_LIMITS.connections,
-      reportLimit,
-      peers: 'client' as const,
-      socket: config.http.socket,
-    }
-    let port = configured
-    try {
-      for (const address of withoutCovered(addresses)) {
-        const isUnix = socketPath(address) !== undefined
-        const at = { host: address, port: isUnix ? 0 : port }
-        if (isOwnListener(config, at.host, at.port)) throw new Error('another listener of this agent has that address')
-        const listening = host.listen(at, (conn) => accept(conn, name === 'grpc_tls'), options)
-        const listener = await withListenError(isUnix ? 'unix' : 'tcp', at, listening)
-        listeners.push(listener)
-        if (!isUnix) port = listener.address.port
-      }
-    } catch (error) {
-      await Promise.all(listeners.map((listener) => listener.close()))
-      const message = `gRPC port disabled: failed to listen; free the port, or set ports.${name} to another or to -1`
-      host.log.warn(message, { port: configured, error: messageOf(error) })
-      return -1
-    }
-    for (const listener of listeners) {
-      disposables.defer(() => listener.close())
-      const path = socketPath(listener.address.host)
-      const address = path ?? joinHostPort(listener.address.host, port)
-      host.log.info('Started gRPC listeners', { port_name: name, address, network: path ? 'unix' : 'tcp' })
-    }
-    return listeners.length === 0 ? -1 : port
-  }
-
-  const { addresses, ports } = config
   return {
     ports: {
-      grpc: await bind('grpc', addresses.grpc, ports.grpc),
-      grpcTls: await bind('grpc_tls', addresses.grpcTls, ports.grpcTls),
+      grpc: await listen(deps, 'grpc', (conn) => accept(conn, false), reportLimit),
+      grpcTls: await listen(deps, 'grpc_tls', (conn) => accept(conn, true), reportLimit),
     },
     add: (methods) => void registered.push(methods),
     acceptPeers(given) {
@@ -205,6 +169,50 @@ export async function bindGrpcPorts({ config, host, tls, disposables }: GrpcPort
       early = undefined
     },
   }
+}
+
+/** Listens on all addresses of a port, or on none. @returns the bound port, or -1 */
+async function listen(
+  { config, host, disposables }: GrpcPortsDeps,
+  name: 'grpc' | 'grpc_tls',
+  accept: (conn: Conn) => void,
+  reportLimit: ReportLimit,
+): Promise<number> {
+  const key = name === 'grpc' ? 'grpc' : 'grpcTls'
+  const [addresses, configured] = [config.addresses[key], config.ports[key]]
+  if (configured < 0) return -1
+  const listeners: Listener[] = []
+  const options = {
+    connectionsMax: CONNECTIONS_MAX,
+    connectionsLimit: GRPC_LIMITS.connections,
+    reportLimit,
+    peers: 'client' as const,
+    socket: config.http.socket,
+  }
+  let port = configured
+  try {
+    for (const address of withoutCovered(addresses)) {
+      const isUnix = socketPath(address) !== undefined
+      const at = { host: address, port: isUnix ? 0 : port }
+      if (isOwnListener(config, at.host, at.port)) throw new Error('another listener of this agent has that address')
+      const listening = host.listen(at, accept, options)
+      const listener = await withListenError(isUnix ? 'unix' : 'tcp', at, listening)
+      listeners.push(listener)
+      if (!isUnix) port = listener.address.port
+    }
+  } catch (error) {
+    await Promise.all(listeners.map((listener) => listener.close()))
+    const message = `gRPC port disabled: failed to listen; free the port, or set ports.${name} to another or to -1`
+    host.log.warn(message, { port: configured, error: messageOf(error) })
+    return -1
+  }
+  for (const listener of listeners) {
+    disposables.defer(() => listener.close())
+    const path = socketPath(listener.address.host)
+    const address = path ?? joinHostPort(listener.address.host, port)
+    host.log.info('Started gRPC listeners', { port_name: name, address, network: path ? 'unix' : 'tcp' })
+  }
+  return listeners.length === 0 ? -1 : port
 }
 
 function withClose(handler: ConnHandler, onClose: () => void): ConnHandler {

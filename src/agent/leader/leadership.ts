@@ -136,7 +136,7 @@ export function takeLeadership(deps: LeadershipDeps): Leadership {
     meters.barrier.add(host.now() - startedAt)
     if (generation !== ownGeneration) return
     for (const prepare of deps.prepare) await prepare()
-    await writeEntries()
+    await writeEntries(deps, entries)
     if (store.read((txn) => txn.get('autopilot', 'config')) === undefined) {
       const Config = { ...config.autopilot, CreateIndex: 0, ModifyIndex: 0 }
       await replica.propose({ type: 'Autopilot', body: { Config, CAS: false } })
@@ -145,32 +145,6 @@ export function takeLeadership(deps: LeadershipDeps): Leadership {
     for (const duty of duties) duty.start()
     dispatch.setReady(true)
     reconcile().catch((error: unknown) => log.error('failed to reconcile', { error: messageOf(error) }))
-  }
-
-  /** Writes the configured bootstrap entries that do not exist yet. Existing ones are never overwritten. */
-  async function writeEntries(): Promise<void> {
-    const { datacenter: Datacenter, primaryDatacenter } = config
-    if (primaryDatacenter !== '' && primaryDatacenter !== Datacenter) return
-    for (const entry of entries) {
-      if (store.read((txn) => effectiveEntry(txn, entry.Kind, entry.Name)) !== undefined) continue
-      const older = FIRST_KINDS.includes(entry.Kind) ? undefined : deps.olderServer()
-      if (older !== undefined) {
-        const fields = { kind: entry.Kind, name: entry.Name, server: older }
-        log.warn('skipping bootstrap config entry: an older server does not support its kind', fields)
-        continue
-      }
-      const Entry = { ...entry, ModifyIndex: 0 }
-      const { result } = await replica.propose({
-        type: 'ConfigEntry',
-        body: { Datacenter, Op: 'upsert-cas', Entry },
-      })
-      if (result.kind === 'failed') {
-        throw new ConsulError(
-          'refused',
-          `Failed to apply configuration entry "${entry.Kind}" / "${entry.Name}": ${result.message}`,
-        )
-      }
-    }
   }
 
   async function reconcile(): Promise<void> {
@@ -189,9 +163,36 @@ export function takeLeadership(deps: LeadershipDeps): Leadership {
     async setBootstrapEntries(fresh) {
       entries = fresh
       if (leadingTerm === 0) return
-      await writeEntries().catch((error: unknown) => {
+      await writeEntries(deps, entries).catch((error: unknown) => {
         log.error('failed to write the bootstrap config entries', { error: messageOf(error) })
       })
     },
+  }
+}
+
+/** Writes the configured bootstrap entries that do not exist yet. Existing ones are never overwritten. */
+async function writeEntries(deps: LeadershipDeps, entries: readonly ConfigEntry[]): Promise<void> {
+  const { config, store, replica, log } = deps
+  const { datacenter: Datacenter, primaryDatacenter } = config
+  if (primaryDatacenter !== '' && primaryDatacenter !== Datacenter) return
+  for (const entry of entries) {
+    if (store.read((txn) => effectiveEntry(txn, entry.Kind, entry.Name)) !== undefined) continue
+    const older = FIRST_KINDS.includes(entry.Kind) ? undefined : deps.olderServer()
+    if (older !== undefined) {
+      const fields = { kind: entry.Kind, name: entry.Name, server: older }
+      log.warn('skipping bootstrap config entry: an older server does not support its kind', fields)
+      continue
+    }
+    const Entry = { ...entry, ModifyIndex: 0 }
+    const { result } = await replica.propose({
+      type: 'ConfigEntry',
+      body: { Datacenter, Op: 'upsert-cas', Entry },
+    })
+    if (result.kind === 'failed') {
+      throw new ConsulError(
+        'refused',
+        `Failed to apply configuration entry "${entry.Kind}" / "${entry.Name}": ${result.message}`,
+      )
+    }
   }
 }

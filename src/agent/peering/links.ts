@@ -97,24 +97,12 @@ export function openLinks(deps: LinksDeps): Links {
     let link = links.get(peering.ID)?.link
     if (link === undefined) {
       link = new PeerLink({ ...deps, reportLimit, onChange: indexes.raise }, peering)
-      links.set(peering.ID, { link, removeGauges: addGauges(peering, link) })
+      links.set(peering.ID, { link, removeGauges: addGauges(host, peering, link) })
       if (isFresh) indexes.raiseNow(peering.ID)
       if (isFresh && secret !== '' && !dials(peering)) link.expectDialer()
     }
     link.update(peering, suspended.has(peering.ID) ? '' : secret)
     return link
-  }
-
-  function addGauges({ Name, ID }: Peering, link: PeerLink): Cancel {
-    const labels = { peer_name: Name, peer_id: ID }
-    const gauges = Object.entries({
-      'peering.healthy': () => Number(link.isConnected),
-      'peering.exported_services': () => link.view().StreamStatus.ExportedServices?.length ?? 0,
-    }).flatMap(([name, read]) => [name, `consul.${name}`].map((each) => [each, read] as const))
-    for (const [name, read] of gauges) host.metrics.gauge(name, read, labels)
-    return () => {
-      for (const [name] of gauges) host.metrics.removeGauge?.(name, labels)
-    }
   }
 
   function stopLinks(end: StreamEnd): void {
@@ -175,5 +163,18 @@ export function openLinks(deps: LinksDeps): Links {
       const view = links.get(id)?.link.view()
       return view && { ...view, Index: indexes.of(id) }
     },
+  }
+}
+
+/** @returns a function that removes them */
+function addGauges(host: LinksDeps['host'], { Name, ID }: Peering, link: PeerLink): Cancel {
+  const labels = { peer_name: Name, peer_id: ID }
+  const gauges = Object.entries({
+    'peering.healthy': () => Number(link.isConnected),
+    'peering.exported_services': () => link.view().StreamStatus.ExportedServices?.length ?? 0,
+  }).flatMap(([name, read]) => [name, `consul.${name}`].map((each) => [each, read] as const))
+  for (const [name, read] of gauges) host.metrics.gauge(name, read, labels)
+  return () => {
+    for (const [name] of gauges) host.metrics.removeGauge?.(name, labels)
   }
 }

@@ -2,20 +2,12 @@
 
 import type { Instant, Millis } from '../../base/units.ts'
 import type { HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
+import { makeRouter } from '../../serve/http/framework/router.ts'
 import { isGoClient } from '../../serve/http/framework/user-agent.ts'
+import { ROUTES } from '../../serve/http/routes.ts'
 import type { ReplicaStatus } from '../dispatch/freshness.ts'
 
-/** The GET endpoints below these paths read only the replicated state, and nothing that is local to the agent. */
-export const REPLICATED_PATHS = [
-  '/v1/kv/',
-  '/v1/health/',
-  '/v1/catalog/',
-  '/v1/query',
-  '/v1/session/',
-  '/v1/coordinate/node',
-  '/v1/config/',
-  '/v1/discovery-chain/',
-] as const
+const WORKER_ROUTES = makeRouter(ROUTES.filter(({ endpoint }) => endpoint.readWorkers))
 
 /** Parameters that need the main thread's cache, or its connections to other datacenters. */
 const MAIN_THREAD_PARAMS = /[?&](?:cached(?:[=&]|$)|dc=([^&]+))/
@@ -27,14 +19,16 @@ export interface ServerRole extends Pick<ReplicaStatus, 'isCaughtUp'> {
 }
 
 /**
- * Whether a worker should run the request's handler itself. Beyond the path this only saves work: a worker passes every
- * RPC that it may not serve to the main thread.
+ * Whether a worker should run the request's handler itself. The endpoint declares whether it can. The parameters are
+ * checked only to save work: a worker passes every RPC that it may not serve to the main thread.
  */
 export function isLocalRead(request: HttpRequest, role: ServerRole, datacenter: string): boolean {
   const { method, url } = request
-  if (method !== 'GET' || !REPLICATED_PATHS.some((path) => url.startsWith(path))) return false
+  if (method !== 'GET') return false
+  const queryStart = url.indexOf('?')
+  if (WORKER_ROUTES.find(queryStart < 0 ? url : url.slice(0, queryStart)) === undefined) return false
   if (request.header('accept')?.toLowerCase().includes('text/event-stream')) return false
-  if (!url.includes('?')) return role.isReady()
+  if (queryStart < 0) return role.isReady()
   const special = MAIN_THREAD_PARAMS.exec(url)
   if (special !== null && special[1] !== datacenter) return false
   return role.isReady() || (STALE_PARAMS.test(url) && role.isCaughtUp())

@@ -71,6 +71,8 @@ export type FoundOf<M extends Method> = Reply<M> extends QueryMeta ? Found<Reply
 
 export type Read<M extends Method> = {
   kind: 'read'
+  /** The result also depends on the server's memory, so a read worker's copy of the state cannot give it. */
+  usesServerMemory?: true
   /** Skips token resolution. The method gets a deny-all authorizer. */
   skipToken?: true
   /** Throws `ConsulError` to reject the request. `Index` 0 means "no data yet"; the dispatcher raises it to 1. */
@@ -162,6 +164,8 @@ export function isFailover<M extends Method>(found: FoundOnce<M> | Failover<M>):
 /** A non-blocking query: it runs once, and its reply has no index. */
 export type NonBlockingRead<M extends Method> = {
   kind: 'once'
+  /** As for `Read`. */
+  usesServerMemory?: true
   /** Skips token resolution. The method itself picks the token and resolves it through `context.authorize`. */
   skipToken?: true
   /** Throws `ConsulError` to reject the request. A returned failover or pending work runs after the transaction has ended. */

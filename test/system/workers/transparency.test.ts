@@ -9,7 +9,6 @@ import { text } from 'node:stream/consumers'
 import { after, afterEach, before, suite, test } from 'node:test'
 import { connect as connectTls } from 'node:tls'
 import { isDeepStrictEqual } from 'node:util'
-import { REPLICATED_PATHS } from '../../../src/agent/workers/requests.ts'
 import { operationsOf } from '../../../src/serve/http/framework/endpoint.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { serverNames, writeAll } from '../../support/certificates.ts'
@@ -61,8 +60,9 @@ suite('a server with read workers', { timeout: 180_000 }, () => {
   })
 
   test('every endpoint that workers serve responds as on the main thread', async () => {
-    const paths = ROUTES.flatMap(operationsOf)
-      .filter(({ method, path }) => method === 'GET' && REPLICATED_PATHS.some((prefix) => path.startsWith(prefix)))
+    const paths = ROUTES.filter(({ endpoint }) => endpoint.readWorkers)
+      .flatMap(operationsOf)
+      .filter(({ method }) => method === 'GET')
       .map(({ path }) => path.replace(/\{(\w+)\}/, (_, name) => names[name]!))
     paths.push('/v1/query/far/execute', '/v1/kv/a/../../agent/self', '/v1/kv//a', '/v1/kv/missing', '/v1/catalog/none')
     const queries = [

@@ -23,48 +23,47 @@ type Subject = Pick<HealthCheck, 'Node' | 'ServiceName'>
 export function healthHistoryMethods(
   record = new StatusChanges({ date: () => 0, timeliness: () => 'replayed', nodeName: ({ Node }) => Node }, 0),
 ): Pick<MethodTable, 'Internal.HealthHistory'> {
-  return {
-    'Internal.HealthHistory': sliced<'Internal.HealthHistory'>(function* (txn, args, authorizer) {
-      // `ResultsFilteredByACLs` follows from the token alone: otherwise it would tell whether a hidden check fails.
-      const Complete = authorizer.all || trackVisibility(authorizer, readsCatalog)
-      const isNarrowed = Boolean(args.Node || args.ServiceName || args.PeerName)
-      const peers = isNarrowed ? [args.PeerName ?? ''] : ['', ...peeringNames(txn)]
-      const selectors = new Map(peers.map((peer) => [fold(peer), selector(txn, peer, args, untracked(authorizer))]))
-      const isSelected = (check: Subject & { PeerName?: string }) => selectors.get(fold(check.PeerName ?? ''))?.(check)
+  const read = sliced<'Internal.HealthHistory'>(function* (txn, args, authorizer) {
+    // `ResultsFilteredByACLs` follows from the token alone: otherwise it would tell whether a hidden check fails.
+    const Complete = authorizer.all || trackVisibility(authorizer, readsCatalog)
+    const isNarrowed = Boolean(args.Node || args.ServiceName || args.PeerName)
+    const peers = isNarrowed ? [args.PeerName ?? ''] : ['', ...peeringNames(txn)]
+    const selectors = new Map(peers.map((peer) => [fold(peer), selector(txn, peer, args, untracked(authorizer))]))
+    const isSelected = (check: Subject & { PeerName?: string }) => selectors.get(fold(check.PeerName ?? ''))?.(check)
 
-      txn.tableIndex(STATUS_CHANGES_KEY)
-      // A new instance brings its node's checks with it.
-      const instances = args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0
-      // ACL rules apply to a node's current spelling, and recorded changes outlive their node.
-      const nodes = Complete ? 0 : Math.max(readIndex(txn, 'node spelling', ''), readIndex(txn, 'node count', ''))
-      const Index = Math.max(record.index, instances, nodes, isNarrowed ? 0 : txn.tableIndex(PEERING_INDEX_KEY))
-      const RecordedSince = record.recordedSince
-      const Changes: HealthChange[] = []
-      for (const change of record.changes()) {
-        if (isSelected(change) && Changes.push(change) === LISTED_CHANGES_MAX) break
-      }
+    txn.tableIndex(STATUS_CHANGES_KEY)
+    // A new instance brings its node's checks with it.
+    const instances = args.ServiceName ? catalogOf(txn, args.PeerName).tableIndex('services') : 0
+    // ACL rules apply to a node's current spelling, and recorded changes outlive their node.
+    const nodes = Complete ? 0 : Math.max(readIndex(txn, 'node spelling', ''), readIndex(txn, 'node count', ''))
+    const Index = Math.max(record.index, instances, nodes, isNarrowed ? 0 : txn.tableIndex(PEERING_INDEX_KEY))
+    const RecordedSince = record.recordedSince
+    const Changes: HealthChange[] = []
+    for (const change of record.changes()) {
+      if (isSelected(change) && Changes.push(change) === LISTED_CHANGES_MAX) break
+    }
 
-      const slice = new SliceCounter()
-      const Failing: TimedCheck[] = []
-      let FailingCount = 0
-      for (const status of FAILING_STATUSES) {
-        const ofNodes: HealthCheck[] = []
-        const ofServices: HealthCheck[] = []
-        for (const peer of peers) {
-          for (const check of catalogOf(txn, peer).by('checks-by-status', statusPrefix(status))) {
-            if (check.Status === status && isSelected(check)) (check.ServiceID ? ofServices : ofNodes).push(check)
-            if (slice.full()) yield
-          }
-        }
-        FailingCount += ofNodes.length + ofServices.length
-        for (const check of ofNodes.concat(ofServices).slice(0, FAILING_MAX - Failing.length)) {
-          Failing.push(record.timed(check))
-          if (slice.full(check.Output.length)) yield
+    const slice = new SliceCounter()
+    const Failing: TimedCheck[] = []
+    let FailingCount = 0
+    for (const status of FAILING_STATUSES) {
+      const ofNodes: HealthCheck[] = []
+      const ofServices: HealthCheck[] = []
+      for (const peer of peers) {
+        for (const check of catalogOf(txn, peer).by('checks-by-status', statusPrefix(status))) {
+          if (check.Status === status && isSelected(check)) (check.ServiceID ? ofServices : ofNodes).push(check)
+          if (slice.full()) yield
         }
       }
-      return { Index, Failing, FailingCount, Changes, RecordedSince, Complete }
-    }),
-  }
+      FailingCount += ofNodes.length + ofServices.length
+      for (const check of ofNodes.concat(ofServices).slice(0, FAILING_MAX - Failing.length)) {
+        Failing.push(record.timed(check))
+        if (slice.full(check.Output.length)) yield
+      }
+    }
+    return { Index, Failing, FailingCount, Changes, RecordedSince, Complete }
+  })
+  return { 'Internal.HealthHistory': { ...read, usesServerMemory: true } }
 }
 
 function readsCatalog(authorizer: Authorizer): boolean {

@@ -52,6 +52,7 @@ export function peeringReads(lookup: StreamLookup) {
   return {
     'Peering.List': {
       kind: 'read',
+      usesServerMemory: true,
       run(txn, _, authorizer) {
         requirePermission(authorizer, 'peering', 'read', '')
         const found = Array.from(txn.by('peerings-by-name', ''), (row) => withStatus(txn, row))
@@ -64,6 +65,7 @@ export function peeringReads(lookup: StreamLookup) {
 
     'Peering.Read': {
       kind: 'read',
+      usesServerMemory: true,
       run(txn, { Name }, authorizer) {
         requirePermission(authorizer, 'peering', 'read', '')
         const Index = txn.tableIndex(PEERING_INDEX_KEY)

@@ -89,6 +89,7 @@ export const txnMethods = {
 
   'Txn.Read': {
     kind: 'once',
+    usesServerMemory: true,
     run(txn, args, authorizer, context) {
       const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, context)
       if (errors.length > 0) return { Results: null, Errors: errors }

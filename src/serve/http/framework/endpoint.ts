@@ -32,6 +32,11 @@ interface EndpointBase {
   blockedWith?: `/${string}/`
   /** The response is a stream or an archive, which `/v1/follow` cannot carry. */
   streaming?: true
+  /**
+   * Read workers serve its GET requests. The handler may then use RPCs and the agent cache, but nothing that is local to
+   * the agent (agent/workers/worker-backend.ts).
+   */
+  readWorkers?: true
   /** Operations that the handler distinguishes by a suffix after `{name}`, such as `/execute`. */
   subpaths?: Readonly<Record<`/${string}`, Methods<'GET' | 'DELETE'>>>
 }

@@ -46,6 +46,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/connect/{service}',
     handler: counted('catalog_service_nodes', connectNodes, 'catalog_connect_service_nodes'),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the mesh-capable instances of a service',
@@ -73,6 +74,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/datacenters',
     handler: counted('catalog_datacenters', datacenters),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List datacenters, nearest first',
@@ -86,6 +88,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/nodes',
     handler: counted('catalog_nodes', nodes),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List nodes',
@@ -100,6 +103,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/services',
     handler: counted('catalog_services', services),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List service names and their tags',
@@ -114,6 +118,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/service/{service}',
     handler: counted('catalog_service_nodes', serviceNodes),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the instances of a service',
@@ -128,6 +133,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/node/{node}',
     handler: counted('catalog_node_services', nodeServices),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read a node and its services, keyed by ID',
@@ -142,6 +148,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/node-services/{node}',
     handler: counted('catalog_node_service_list', nodeServiceList),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read a node and its services, as a list',
@@ -156,6 +163,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/catalog/gateway-services/{gateway}',
     handler: counted('catalog_gateway_services', gatewayServices),
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the services linked to a gateway',
@@ -184,6 +192,7 @@ export const COORDINATE_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/coordinate/nodes',
     handler: coordinateNodes,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the LAN coordinates of all nodes',
@@ -198,6 +207,7 @@ export const COORDINATE_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/coordinate/node/{node}',
     handler: coordinateNode,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read the LAN coordinates of a node',
@@ -229,6 +239,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/node/{node}',
     handler: nodeChecks,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the checks of a node',
@@ -243,6 +254,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/checks/{service}',
     handler: serviceChecks,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the checks of a service',
@@ -257,6 +269,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/state/{state}',
     handler: checksInState,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the checks in a state: any, passing, warning or critical',
@@ -271,6 +284,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/service/{service}',
     handler: serviceHealth,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the instances of a service with their nodes and checks',
@@ -285,6 +299,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/connect/{service}',
     handler: connectHealth,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the mesh-capable instances of a service with their nodes and checks',
@@ -299,6 +314,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/health/ingress/{service}',
     handler: ingressHealth,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the ingress gateways of a service with their nodes and checks',
@@ -317,6 +333,7 @@ export const QUERY_ENDPOINTS: readonly Endpoint[] = [
     path: '/v1/query',
     handler: queries,
     bodyLimit: OBJECT_BODY,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List prepared queries',
@@ -340,6 +357,7 @@ export const QUERY_ENDPOINTS: readonly Endpoint[] = [
     handler: query,
     bodyLimit: OBJECT_BODY,
     anyMethod: true,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read a prepared query',

@@ -22,6 +22,7 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
     handler: kv,
     bodyLimit: KV_VALUE_BODY,
     literalPath: true,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read a key, or all keys with a prefix',
@@ -203,6 +204,7 @@ export const SESSION_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/session/info/{id}',
     handler: sessionInfo,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read a session; the list is empty if it does not exist',
@@ -217,6 +219,7 @@ export const SESSION_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/session/node/{node}',
     handler: nodeSessions,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the sessions of a node',
@@ -231,6 +234,7 @@ export const SESSION_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/session/list',
     handler: listSessions,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List sessions',

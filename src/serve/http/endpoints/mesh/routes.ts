@@ -22,6 +22,7 @@ export const CONFIG_ENDPOINTS: readonly Endpoint[] = [
   {
     path: '/v1/config/{kind}',
     handler: config,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'List the config entries of a kind',
@@ -255,6 +256,7 @@ export const DISCOVERY_CHAIN_ENDPOINTS: readonly Endpoint[] = [
     path: '/v1/discovery-chain/{service}',
     handler: discoveryChain,
     bodyLimit: SMALL_BODY,
+    readWorkers: true,
     methods: {
       GET: {
         summary: 'Read the compiled discovery chain of a service',
