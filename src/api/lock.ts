@@ -58,11 +58,11 @@ export interface Held extends AsyncDisposable {
 }
 
 export interface CoordinationDeps {
-  kv: KV
-  session: Sessions
+  kv: Pick<KV, 'get' | 'list' | 'put' | 'putFenced' | 'delete'>
+  session: Pick<Sessions, 'create' | 'renew' | 'destroy'>
 }
 
-/** What an election does differently from a plain lock. */
+/** What elections and commands do differently from a plain lock. */
 export interface LockPolicy {
   /** Further settings of the session that is created. */
   session?: SessionRequest
@@ -70,6 +70,16 @@ export interface LockPolicy {
   sessionTimeoutMs?: number
   /** Called whenever the lock is found to have another holder. */
   onWait?(): void
+  /** Called with the key before each attempt to acquire it. */
+  onFree?(pair: KVPair | null): void
+  /** Called with the key whenever the monitor finds it still held. */
+  onHeld?(pair: KVPair): void
+  /** Replaces the option `value`, for one that changes between acquisition and release. */
+  value?(): string
+  /** The message for a key that is used for something else. */
+  conflict?: string
+  /** After a loss, the session lives until the release. That keeps a slot from others while its holder stops. */
+  keepsSession?: boolean
   /** The wait of the monitor's blocking queries. Without one, they have no timeout. */
   monitorWaitMs?: number
   /** Replaces `monitorRetries`. */
@@ -90,7 +100,7 @@ export async function acquireLock(
   policy: LockPolicy = {},
 ): Promise<Held | null> {
   const { kv } = deps
-  const value = options.value ?? ''
+  const { value = () => options.value ?? '', conflict = 'the key is not used as a lock' } = policy
   return hold(deps, options, policy, {
     session: { Name: options.sessionName ?? 'Consul API Lock' },
     async acquire(session, until, request) {
@@ -99,13 +109,14 @@ export async function acquireLock(
         const waitMs = waitFor(until, first)
         if (waitMs === undefined) return null
         const { value: pair, meta } = await kv.get(key, { ...request, index, waitMs })
-        if (pair !== null && pair.Flags !== LOCK_FLAGS) throw new LockConflict('the key is not used as a lock')
+        if (pair !== null && pair.Flags !== LOCK_FLAGS) throw new LockConflict(conflict)
         if (pair?.Session && pair.Session !== session) {
           policy.onWait?.()
           index = meta.index
           continue
         }
-        const write = await kv.putFenced(key, value, { ...request, flags: LOCK_FLAGS, acquire: session })
+        policy.onFree?.(pair)
+        const write = await kv.putFenced(key, value(), { ...request, flags: LOCK_FLAGS, acquire: session })
         if (write.written) return write
         const current = await kv.get(key, request)
         index = current.value?.Session ? current.meta.index : 0
@@ -115,10 +126,11 @@ export async function acquireLock(
     },
     async isHeld(session, read) {
       const { value: now, meta } = await kv.get(key, read)
+      if (now?.Session === session) policy.onHeld?.(now)
       return { held: now?.Session === session, index: meta.index }
     },
     async unlock(session, cleanup) {
-      await kv.put(key, value, { ...cleanup, flags: LOCK_FLAGS, release: session })
+      await kv.put(key, value(), { ...cleanup, flags: LOCK_FLAGS, release: session })
     },
   })
 }
@@ -129,10 +141,14 @@ export async function acquireSemaphore(
   prefix: string,
   limit: number,
   options: LockOptions = {},
+  policy: LockPolicy = {},
 ): Promise<Held | null> {
   const { kv } = deps
   const root = prefix.endsWith('/') ? prefix : `${prefix}/`
-  const resource: Resource = {
+  const readSlots = (pairs: readonly KVPair[]) => slotsOf(pairs, root, limit, policy.conflict)
+  const writeSlots = (slots: Slots, cas: number, request: RequestOptions) =>
+    kv.putFenced(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas })
+  return hold(deps, options, policy, {
     // With the `delete` behavior, a contender's key is removed when its session is lost.
     session: { Name: options.sessionName ?? 'Consul API Semaphore', Behavior: 'delete' },
     async acquire(session, until, request) {
@@ -147,52 +163,52 @@ export async function acquireSemaphore(
           return null
         }
         const { value: pairs, meta } = await kv.list(root, { ...request, index, waitMs })
-        const { slots, at } = readSlots(pairs, root, limit)
+        const { slots, at } = readSlots(pairs)
         if (Object.keys(slots.Holders).length >= limit) {
           index = meta.index
           continue
         }
         slots.Holders[session] = true
         // This write grants the slot. The token of the contender key would give the order of arrival instead.
-        const write = await writeSlots(kv, root, slots, at, request)
+        const write = await writeSlots(slots, at, request)
         if (write.written) return write
         index = 0
       }
     },
     async isHeld(session, read) {
       const { value: now, meta } = await kv.list(root, read)
-      return { held: Object.hasOwn(readSlots(now, root, limit).slots.Holders, session), index: meta.index }
+      return { held: Object.hasOwn(readSlots(now).slots.Holders, session), index: meta.index }
     },
     async unlock(session, cleanup) {
       for (;;) {
-        const { slots, at } = readSlots((await kv.list(root, cleanup)).value, root, limit)
+        const { slots, at } = readSlots((await kv.list(root, cleanup)).value)
         if (!Object.hasOwn(slots.Holders, session)) break
         delete slots.Holders[session]
-        if ((await writeSlots(kv, root, slots, at, cleanup)).written) break
+        if ((await writeSlots(slots, at, cleanup)).written) break
       }
       await kv.delete(root + session, cleanup)
     },
-  }
-  return hold(deps, options, {}, resource)
+  })
 }
 
 /**
  * Reads a semaphore's holder list and its ModifyIndex (`at`), dropping holders without a live session.
  * @throws LockConflict
  */
-function readSlots(pairs: readonly KVPair[], root: string, limit: number): { slots: Slots; at: number } {
+function slotsOf(
+  pairs: readonly KVPair[],
+  root: string,
+  limit: number,
+  conflict = 'the key is not used as a semaphore',
+): { slots: Slots; at: number } {
   const lock = pairs.find(({ Key }) => Key === root + LOCK_KEY)
   if (lock === undefined) return { slots: { Limit: limit, Holders: {} }, at: 0 }
-  if (lock.Flags !== SEMAPHORE_FLAGS) throw new LockConflict('the key is not used as a semaphore')
+  if (lock.Flags !== SEMAPHORE_FLAGS) throw new LockConflict(conflict)
   const slots = decodeSlots(lock, limit)
   if (slots.Limit !== limit) {
     throw new LockConflict(`semaphore limit conflict (lock: ${slots.Limit}, local: ${limit})`)
   }
   return { slots: liveSlots(slots, pairs), at: lock.ModifyIndex }
-}
-
-function writeSlots(kv: KV, root: string, slots: Slots, at: number, request: RequestOptions): Promise<FencedWrite> {
-  return kv.putFenced(root + LOCK_KEY, encodeSlots(slots), { ...request, flags: SEMAPHORE_FLAGS, cas: at })
 }
 
 /** A lock or a semaphore. */
@@ -243,7 +259,7 @@ async function hold(
   }
   const lost = childOf(own?.lost)
   // Whatever has ended the hold, a session that is still renewed would keep everyone else waiting.
-  onAbort(lost.signal, () => own?.abandon(lost.signal.reason))
+  if (!policy.keepsSession) onAbort(lost.signal, () => own?.abandon(lost.signal.reason))
   const read = { ...unbound, signal: lost.signal, consistent: true, waitMs: policy.monitorWaitMs }
   const retry = policy.monitorRetry ?? countedRetries(options.monitorRetries ?? 0)
   void monitor((index) => resource.isHeld(session, { ...read, index }), lost, retry)
@@ -280,10 +296,10 @@ async function monitor(
   }
 }
 
-function countedRetries(limit: number): MonitorRetry {
+export function countedRetries(limit: number, delayMs = MONITOR_RETRY_MS): MonitorRetry {
   let failures = 0
   return {
-    next: () => (++failures > limit ? undefined : MONITOR_RETRY_MS),
+    next: () => (++failures > limit ? undefined : delayMs),
     reset() {
       failures = 0
     },

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict'
 import { mock, test } from 'node:test'
 import { ApiError, type KVPair } from '../api/index.ts'
-import { type LockClient, makeLock } from './locking.ts'
+import type { CoordinationDeps } from '../api/lock.ts'
+import { makeLock } from './locking.ts'
 
 test('a lock is lost when its session expires, regardless of monitorRetries', async () => {
   mock.timers.enable({ apis: ['setTimeout'] })
@@ -19,7 +20,7 @@ test('a lock is lost when its session expires, regardless of monitorRetries', as
         get: (_key: string, read: { consistent?: boolean }) => respond(read.consistent ? taken : free),
         putFenced: () => respond({ written: true }),
       },
-    } as unknown as LockClient
+    } as unknown as CoordinationDeps
     const options = { path: 'a/.lock', limit: 1, sessionName: '', timeoutMs: undefined, monitorRetries: 1_000_000 }
     const held = await makeLock(store, options).acquire(new AbortController().signal)
     assert.ok(held !== null)

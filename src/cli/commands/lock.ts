@@ -1,7 +1,7 @@
 /**
  * `consul lock`: runs a command while holding a lock or semaphore (locking.ts), and terminates it if the lock is lost.
  */
-import type { Consul } from '../../api/index.ts'
+import type { Consul, Held } from '../../api/index.ts'
 import { LOCK_KEY } from '../../api/lock-format.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
@@ -11,7 +11,7 @@ import { command, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
-import { type HeldLock, InUseError, joinPath, makeLock } from '../locking.ts'
+import { joinPath, makeLock } from '../locking.ts'
 
 const MONITOR_RETRY = 3
 
@@ -102,11 +102,11 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   }
   const lock = makeLock(consul, { ...options, path })
   logVerbose('Attempting lock acquisition')
-  let held: HeldLock | null
+  let held: Held | null
   try {
     held = await lock.acquire(signal)
   } catch (error) {
-    io.err(`Lock acquisition failed: ${messageOf(error)}`)
+    io.err(`Lock acquisition failed: ${lock.describe(error)}`)
     return 1
   }
   if (held === null) {
@@ -119,18 +119,14 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   try {
     await held.release()
   } catch (error) {
-    io.err(`Lock release failed: ${messageOf(error)}`)
+    io.err(`Lock release failed: ${lock.describe(error)}`)
     return 1
   }
   try {
-    await lock.destroy()
-    logVerbose('Cleanup succeeded')
+    logVerbose((await lock.destroy()) ? 'Cleanup succeeded' : 'Cleanup aborted, lock in use')
   } catch (error) {
-    if (!(error instanceof InUseError)) {
-      io.err(`Lock cleanup failed: ${messageOf(error)}`)
-      return 1
-    }
-    logVerbose('Cleanup aborted, lock in use')
+    io.err(`Lock cleanup failed: ${lock.describe(error)}`)
+    return 1
   }
   return options.childExitCode ? code : 0
 }
@@ -139,7 +135,7 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
 async function runChild(
   io: Io,
   { child: args, shell, passStdin }: LockCommandOptions,
-  held: HeldLock,
+  held: Held,
   shutdown: AbortSignal,
   logVerbose: (line: string) => void,
 ): Promise<number> {

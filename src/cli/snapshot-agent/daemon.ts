@@ -60,7 +60,7 @@ export async function runDaemon(deps: SnapshotAgentDeps, signal: AbortSignal): P
     }
     while (!signal.aborted) {
       log.info('Waiting to obtain leadership...')
-      await whileElected({ consul, host, key: config.lockKey, signal, onStandby }, (leadership) => {
+      await whileElected({ consul, key: config.lockKey, signal, onStandby }, (leadership) => {
         worked()
         return lead(consul, registration, leadership)
       })

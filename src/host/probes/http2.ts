@@ -12,6 +12,7 @@ import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import type { Probe, ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
+import * as protobuf from '../../wire/protobuf/protobuf.ts'
 import { openTunnel } from '../http-client/open.ts'
 import { closeWithPeer } from '../http2/session.ts'
 import { type DialTarget, dialTcp } from '../net/dial.ts'
@@ -228,17 +229,14 @@ function describeDialError(address: string, { failed, handshakeFailed }: ErrorMe
   return isSystemError ? failed(dialErrorText('tcp', address, error)) : handshakeFailed(handshakeErrorText(error))
 }
 
-/** Encodes an uncompressed, length-prefixed HealthCheckRequest; field 1 is the service name. */
-function healthRequest(service: string): Buffer {
-  const name = Buffer.from(service)
-  const message = name.length === 0 ? name : Buffer.concat([Buffer.from([0x0a, ...varint(name.length)]), name])
-  const frame = Buffer.alloc(5)
-  frame.writeUInt32BE(message.length, 1)
-  return Buffer.concat([frame, message])
-}
+const HEALTH_REQUEST = protobuf.message<{ service: string }>({ service: protobuf.text(1) })
 
-function varint(value: number): number[] {
-  return value < 0x80 ? [value] : [(value & 0x7f) | 0x80, ...varint(value >>> 7)]
+/** Encodes an uncompressed, length-prefixed HealthCheckRequest. */
+function healthRequest(service: string): Buffer {
+  const request = protobuf.encode(HEALTH_REQUEST, { service })
+  const frame = Buffer.alloc(5)
+  frame.writeUInt32BE(request.length, 1)
+  return Buffer.concat([frame, request])
 }
 
 /** Decodes field 1 of the response, a varint. @returns 0 (UNKNOWN) if it is missing or malformed */

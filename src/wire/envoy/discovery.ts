@@ -2,7 +2,6 @@
 import { type DeltaRequest, type DeltaResponse, type ProxyNode, TYPE_URLS } from '../../model/envoy/discovery.ts'
 import { BYTES, ProtobufError, Reader, VARINT } from '../protobuf/reader.ts'
 import { Writer } from '../protobuf/writer.ts'
-import { delimit, writeString } from './encoder.ts'
 
 /** Maximum number of resource names in a request. */
 export const REQUEST_NAMES_MAX = 100_000
@@ -117,13 +116,13 @@ function versionOf(semanticVersion: Reader | undefined): string {
 const writer = new Writer()
 
 export function encodeResponse({ type, nonce, resources, removed }: DeltaResponse): Uint8Array {
-  for (const name of removed.toReversed()) writeString(writer, 6, name)
-  writeString(writer, 5, nonce)
-  writeString(writer, 4, TYPE_URLS[type])
+  for (const name of removed.toReversed()) writer.textField(6, name)
+  writer.textField(5, nonce)
+  writer.textField(4, TYPE_URLS[type])
   for (const { bytes } of resources.toReversed()) {
     const start = writer.length
     writer.bytes(bytes)
-    delimit(writer, 2, start)
+    writer.delimit(2, start)
   }
   return writer.take()
 }

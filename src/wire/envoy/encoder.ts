@@ -32,18 +32,6 @@ import type { Writer } from '../protobuf/writer.ts'
 const TYPED_STRUCT = `${TYPE_URL_PREFIX}xds.type.v3.TypedStruct`
 const JSON_VALUE: ValueType = { kind: 'value' }
 
-/** Makes the bytes written since the writer had the length `start` a length-delimited field. */
-export function delimit(w: Writer, number: number, start: number): void {
-  w.varint(w.length - start)
-  w.varint(number * 8 + BYTES)
-}
-
-export function writeString(w: Writer, number: number, text: string): void {
-  const start = w.length
-  w.text(text)
-  delimit(w, number, start)
-}
-
 /** Its methods throw `SchemaError`, with the path of the invalid field. */
 export class Encoder {
   readonly #w: Writer
@@ -97,7 +85,7 @@ export class Encoder {
         throw SchemaError.within(`[${i}]`, error)
       }
     }
-    if (packed && items.length > 0) delimit(this.#w, number, start)
+    if (packed && items.length > 0) this.#w.delimit(number, start)
   }
 
   #map(number: number, keyType: ScalarName, type: ValueType, entries: Struct, depth: number): void {
@@ -110,7 +98,7 @@ export class Encoder {
       } catch (error) {
         throw SchemaError.within(`[${quote(key)}]`, error)
       }
-      delimit(this.#w, number, start)
+      this.#w.delimit(number, start)
     }
   }
 
@@ -121,7 +109,7 @@ export class Encoder {
     else {
       const start = this.#w.length
       this.#content(type, value, depth)
-      delimit(this.#w, number, start)
+      this.#w.delimit(number, start)
     }
   }
 
@@ -181,12 +169,12 @@ export class Encoder {
     if (type === undefined) {
       // Envoy converts a TypedStruct with its own schema, so extensions that the table lacks work too.
       this.#value(2, { kind: 'struct' }, content, depth + 1, false)
-      writeString(w, 1, typeUrl)
+      w.textField(1, typeUrl)
     } else {
       this.#content(type, type.kind === 'message' ? content : content.value, depth + 1)
     }
-    if (w.length > start) delimit(w, 2, start)
-    writeString(w, 1, type === undefined ? TYPED_STRUCT : typeUrl)
+    if (w.length > start) w.delimit(2, start)
+    w.textField(1, type === undefined ? TYPED_STRUCT : typeUrl)
   }
 
   /** Writes the one field of a `google.protobuf.Value`. */
@@ -200,7 +188,7 @@ export class Encoder {
       checkDepth(depth)
       const start = this.#w.length
       this.#list(1, JSON_VALUE, value, depth + 1)
-      delimit(this.#w, 6, start)
+      this.#w.delimit(6, start)
     }
   }
 }

@@ -19,7 +19,7 @@ import type {
   TypedExtensionConfig,
 } from '../../model/envoy/types.ts'
 import { Writer } from '../protobuf/writer.ts'
-import { delimit, Encoder, writeString } from './encoder.ts'
+import { Encoder } from './encoder.ts'
 
 /** The message of each type of resource. */
 export interface ResourceJson {
@@ -52,18 +52,18 @@ export function encodeResource<Type extends ResourceType>(type: Type, json: Reso
   })
   // An envoy.service.discovery.v3.Resource, last field first.
   writer.reset()
-  writeString(writer, 3, name)
+  writer.textField(3, name)
   const start = writer.length
   try {
     encoder.message(message, fields)
   } catch (cause) {
     throw new Error(`invalid ${message.name} "${name}": ${messageOf(cause)}`, { cause })
   }
-  delimit(writer, 2, start)
-  writeString(writer, 1, TYPE_URLS[type])
-  delimit(writer, 2, start)
+  writer.delimit(2, start)
+  writer.textField(1, TYPE_URLS[type])
+  writer.delimit(2, start)
   const version = hash('sha256', writer.view()).slice(0, VERSION_LENGTH)
-  writeString(writer, 1, version)
+  writer.textField(1, version)
   return { name, version, bytes: writer.take(), children: children.size === 0 ? NO_CHILDREN : [...children.values()] }
 }
 

@@ -4,8 +4,7 @@
  */
 import type { FieldTable, Field as TableField } from '../../model/fields.ts'
 import type { GoTime } from '../../model/time.ts'
-import { bool, duration, int, json, SPAN, text } from './protobuf.ts'
-import { BYTES } from './reader.ts'
+import { bool, duration, int, json, SPAN, text, uint64 } from './protobuf.ts'
 import type { Writer } from './writer.ts'
 
 /** The strings of an enum, indexed by their protobuf values. Any other string is encoded as 0. */
@@ -52,8 +51,7 @@ export function submessage<T>(number: number, write: Write<T>): Write<T> {
   return (w, value) => {
     const before = w.length
     write(w, value)
-    w.varint(w.length - before)
-    w.varint(number * 8 + BYTES)
+    w.delimit(number, before)
   }
 }
 
@@ -81,11 +79,7 @@ function fieldWriter(field: TableField, number: number, inner: object | undefine
     case 'uint32':
       return int(number).write
     case 'uint64':
-      return (w, value: bigint | undefined) => {
-        if (!value) return
-        w.varint(value)
-        w.varint(number * 8)
-      }
+      return uint64(number).write
     case 'nanos':
     case 'duration':
       return duration(number).write
@@ -102,18 +96,17 @@ function fieldWriter(field: TableField, number: number, inner: object | undefine
 
 /** Strings in lists and maps are written even when they are empty. */
 function itemWriter(field: TableField, number: number, inner: object | undefined): Write<never> {
-  if (field.kind === 'string') return submessage<string>(number, (w, value) => w.text(value))
+  if (field.kind === 'string') return (w, value: string) => w.textField(number, value)
   return fieldWriter(field, number, inner)
 }
 
 /** Protobuf has no maps of lists, so such a list is field 1 of a message. */
 function mapWriter(of: TableField, number: number, inner: object | undefined): Write<never> {
-  const writeKey = submessage<string>(1, (w, key) => w.text(key))
   const writeValue = of.kind === 'list' ? submessage(2, fieldWriter(of, 1, inner)) : itemWriter(of, 2, inner)
   const writePairs = repeated(
     submessage<[string, never]>(number, (w, [key, value]) => {
       writeValue(w, value)
-      writeKey(w, key)
+      w.textField(1, key)
     }),
   )
   return unlessNull((w, value: Record<string, never>) => writePairs(w, Object.entries(value)))

@@ -17,32 +17,20 @@ const ELEMENT = 1 * 8 + BYTES
 const KEY = 1 * 8 + BYTES
 const VALUE = 2 * 8 + BYTES
 
-/** Prefixes what was written since the writer's length was `before` with its length and tag. */
-function delimit(w: Writer, before: number, tag: number): void {
-  w.varint(w.length - before)
-  w.varint(tag)
-}
-
 export function writeStruct(w: Writer, struct: Record<string, unknown>): void {
   for (const key of Object.keys(struct).reverse()) {
     const before = w.length
     writeValue(w, struct[key])
-    delimit(w, before, VALUE)
-    if (key !== '') writeText(w, key, KEY)
-    delimit(w, before, ELEMENT)
+    w.delimit(VALUE >> 3, before)
+    if (key !== '') w.textField(KEY >> 3, key)
+    w.delimit(ELEMENT >> 3, before)
   }
-}
-
-function writeText(w: Writer, text: string, tag: number): void {
-  const before = w.length
-  w.text(text)
-  delimit(w, before, tag)
 }
 
 function writeValue(w: Writer, value: unknown): void {
   const before = w.length
-  if (typeof value === 'string') writeText(w, value, STRING)
-  else if (value instanceof Uint8Array) writeText(w, Buffer.from(value).toString('base64'), STRING)
+  if (typeof value === 'string') w.textField(STRING >> 3, value)
+  else if (value instanceof Uint8Array) w.textField(STRING >> 3, Buffer.from(value).toString('base64'))
   else if (typeof value === 'number' || typeof value === 'bigint') {
     w.double(Number(value))
     w.varint(NUMBER)
@@ -50,12 +38,12 @@ function writeValue(w: Writer, value: unknown): void {
     for (let i = value.length - 1; i >= 0; i--) {
       const beforeItem = w.length
       writeValue(w, value[i])
-      delimit(w, beforeItem, ELEMENT)
+      w.delimit(ELEMENT >> 3, beforeItem)
     }
-    delimit(w, before, LIST)
+    w.delimit(LIST >> 3, before)
   } else if (typeof value === 'object' && value !== null) {
     writeStruct(w, value as Record<string, unknown>)
-    delimit(w, before, STRUCT)
+    w.delimit(STRUCT >> 3, before)
   } else {
     w.varint(value === true ? 1 : 0)
     w.varint(typeof value === 'boolean' ? BOOL : NULL)

@@ -108,8 +108,7 @@ function expect(wireType: number, expected: number): void {
 function writeMessage<T>(w: Writer, number: number, type: Message<T>, value: T): void {
   const before = w.length
   type.write(w, value)
-  w.varint(w.length - before)
-  w.varint(number * 8 + BYTES)
+  w.delimit(number, before)
 }
 
 /** @param embedded submessages whose fields are flattened into the same object */
@@ -272,11 +271,7 @@ export function texts(number: number): Field<string[] | null> {
   return {
     number,
     write(w, values) {
-      if (values)
-        for (let i = values.length - 1; i >= 0; i--) {
-          TEXT.write(w, values[i]!)
-          w.varint(number * 8 + BYTES)
-        }
+      if (values) for (let i = values.length - 1; i >= 0; i--) w.textField(number, values[i]!)
     },
     read(r, wireType, before) {
       expect(wireType, BYTES)

@@ -2,6 +2,7 @@
  * Low-level protobuf encoding, written back to front: a submessage's length prefix is known once its body is written,
  * so there is no sizing pass and no copying. Callers write the last field first.
  */
+import { BYTES, VARINT } from './reader.ts'
 
 /** Initial buffer size, enough for most messages. It doubles as needed. */
 const INITIAL_BYTES = 4096
@@ -65,6 +66,25 @@ export class Writer {
   bytes(value: Uint8Array): void {
     this.#reserve(value.length)
     this.#bytes.set(value, this.#at)
+  }
+
+  /** Makes what was written since the length was `start` a length-delimited field. */
+  delimit(number: number, start: number): void {
+    this.varint(this.length - start)
+    this.varint(number * 8 + BYTES)
+  }
+
+  /** An integer with its tag, even if it is 0. */
+  varintField(number: number, value: number | bigint): void {
+    this.varint(value)
+    this.varint(number * 8 + VARINT)
+  }
+
+  /** A string with its length and tag, even if it is empty. */
+  textField(number: number, value: string): void {
+    const start = this.length
+    this.text(value)
+    this.delimit(number, start)
   }
 
   /** The output so far, valid until the next write. */

@@ -3,6 +3,7 @@
  * with a small protobuf in its `Extensions` field that identifies the chunk (docs/internals/fsm-and-snapshots.md).
  */
 import type { Term } from '../../base/units.ts'
+import { decode, encode, message, ProtobufError, uint, uint64 } from '../protobuf/protobuf.ts'
 
 export const CHUNK_BYTES = 512 * 1024
 /** Consul limits values and transactions to 512 KiB by default, so real commands have only a few chunks. */
@@ -20,6 +21,8 @@ export interface Chunk {
   extensions: Uint8Array
 }
 
+const CHUNK_INFO = message<ChunkInfo>({ operation: uint64(1), sequence: uint(2), count: uint(3) })
+
 export function splitCommand(data: Uint8Array, operation: bigint): Chunk[] {
   const count = Math.ceil(data.length / CHUNK_BYTES)
   const pieces = Array.from({ length: count }, (_, at) => data.subarray(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES))
@@ -29,35 +32,18 @@ export function splitCommand(data: Uint8Array, operation: bigint): Chunk[] {
 /** Makes a chunk of each piece of a command. */
 export function chunksOf(pieces: readonly Uint8Array[], operation: bigint): Chunk[] {
   const count = pieces.length
-  return pieces.map((data, sequence) => ({ data, extensions: encodeChunkInfo({ operation, sequence, count }) }))
-}
-
-function encodeChunkInfo(info: ChunkInfo): Uint8Array {
-  const out: number[] = []
-  putField(out, 1, info.operation)
-  if (info.sequence > 0) putField(out, 2, BigInt(info.sequence))
-  putField(out, 3, BigInt(info.count))
-  return Uint8Array.from(out)
+  return pieces.map((data, sequence) => ({ data, extensions: encode(CHUNK_INFO, { operation, sequence, count }) }))
 }
 
 /** @returns undefined if the bytes are not valid chunk metadata */
 export function decodeChunkInfo(bytes: Uint8Array): ChunkInfo | undefined {
-  let operation = 0n
-  let sequence = 0n
-  let count = 0n
-  let at = 0
-  while (at < bytes.length) {
-    const tag = bytes[at]!
-    if ((tag & 7) !== 0) return undefined
-    const read = readVarint(bytes, at + 1)
-    if (read === undefined) return undefined
-    at = read.next
-    if (tag >> 3 === 1) operation = read.value
-    else if (tag >> 3 === 2) sequence = read.value
-    else if (tag >> 3 === 3) count = read.value
+  try {
+    const info = decode(CHUNK_INFO, bytes)
+    return info.count <= CHUNKS_MAX && info.sequence < info.count ? info : undefined
+  } catch (error) {
+    if (error instanceof ProtobufError) return undefined
+    throw error
   }
-  if (count < 1n || count > BigInt(CHUNKS_MAX) || sequence >= count) return undefined
-  return { operation, sequence: Number(sequence), count: Number(count) }
 }
 
 /** A chunk of an incomplete command. Snapshots include these. */
@@ -140,25 +126,4 @@ export function concat(pieces: readonly Uint8Array[]): Uint8Array {
     at += chunk.length
   }
   return out
-}
-
-function putField(out: number[], field: number, value: bigint): void {
-  out.push(field << 3)
-  let rest = value
-  while (rest > 0x7fn) {
-    out.push(Number(rest & 0x7fn) | 0x80)
-    rest >>= 7n
-  }
-  out.push(Number(rest))
-}
-
-function readVarint(bytes: Uint8Array, from: number): { value: bigint; next: number } | undefined {
-  let value = 0n
-  for (let i = 0; i < 10; i++) {
-    const byte = bytes[from + i]
-    if (byte === undefined) return undefined
-    value |= BigInt(byte & 0x7f) << BigInt(7 * i)
-    if (byte < 0x80) return { value: BigInt.asUintN(64, value), next: from + i + 1 }
-  }
-  return undefined
 }

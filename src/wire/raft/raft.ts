@@ -16,6 +16,7 @@ import {
 import { encodeWith, MsgpackError, Reader } from '../msgpack/msgpack.ts'
 import { ValueScanner } from '../msgpack/stream.ts'
 import { bool, bytes, type Codec, int, keyOf, list, struct, text } from '../schema.ts'
+import { concat } from './chunking.ts'
 import { decodeConfiguration, encodeConfiguration, encodePeers } from './log.ts'
 
 /** Consul 1.8.7 does not know the pre-vote RPC (type 4), so it may only be sent to peers that support it. */
@@ -332,17 +333,6 @@ export class RequestReader {
     this.#snapshot = body.size
     if (body.size === 0) incoming.push({ kind: 'snapshot', bytes: NO_DATA, last: true })
   }
-}
-
-/** Concatenates into a dedicated buffer, so that retained entries do not pin a shared pool. */
-function concat(parts: Uint8Array[]): Uint8Array {
-  const message = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0))
-  let at = 0
-  for (const part of parts) {
-    message.set(part, at)
-    at += part.length
-  }
-  return message
 }
 
 function readRequest(type: WireType, r: Reader): { version: number; body: RaftRequest } {
