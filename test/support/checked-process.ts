@@ -1,9 +1,10 @@
-/** Spawns an agent process with the checks of leaks.ts. */
-import { type ChildProcess, spawn } from 'node:child_process'
+/** Launches a test's agent process with the checks of leaks.ts. */
+import type { ChildProcess } from 'node:child_process'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import type { Resources } from '../../src/host/resource-tracker.ts'
+import { type LaunchAgentOptions, type Launched, launchAgent } from './launch.ts'
 import {
   CHECKS_ENABLED,
   type Finding,
@@ -21,29 +22,33 @@ const REPORT_FD = 3
 /** Timeout for a resource report. An agent that misses it is frozen or hung, which its test has to detect. */
 const REPORT_TIMEOUT_MS = 10_000
 
-export interface SpawnOptions extends LeakOptions {
+export interface TestAgentOptions extends LeakOptions, Pick<LaunchAgentOptions, 'within' | 'outputCharsMax'> {
+  /** Added to the environment of this process. */
   env?: Record<string, string>
   /** False for Consul, and for other releases of Proconsul. */
   checked: boolean
 }
 
 export interface CheckedProcess {
-  child: ChildProcess
+  launched: Launched
   /** Fails the test if the agent holds resources for disconnected clients. Its log is checked when it exits. */
   checkLeaks(): Promise<void>
 }
 
-export function spawnAgent(command: string, args: string[], options: SpawnOptions): CheckedProcess {
-  const env = { ...process.env, ...options.env }
-  if (command === process.env.REAL_CONSUL_1_16) args = args.toSpliced(1, 0, `-config-file=${CONSUL_1_16_DEFAULTS}`)
-  if (!options.checked || !CHECKS_ENABLED) {
-    return { child: spawn(command, args, { env, stdio: ['ignore', 'pipe', 'pipe'] }), checkLeaks: async () => {} }
-  }
-  const child = spawn(command, args, {
-    env: { ...env, PROCONSUL_RESOURCES_FD: String(REPORT_FD) },
-    stdio: ['ignore', 'pipe', 'pipe', 'pipe'],
+/** @param flags the arguments after `agent` */
+export function launchTestAgent(command: string, flags: string[], options: TestAgentOptions): CheckedProcess {
+  const { within, outputCharsMax } = options
+  const checked = options.checked && CHECKS_ENABLED
+  const defaults = command === process.env.REAL_CONSUL_1_16 ? [`-config-file=${CONSUL_1_16_DEFAULTS}`] : []
+  const launched = launchAgent(command, [...defaults, ...flags], {
+    env: { ...process.env, ...options.env, ...(checked && { PROCONSUL_RESOURCES_FD: String(REPORT_FD) }) },
+    channel: checked ? 'pipe' : undefined,
+    within,
+    outputCharsMax,
   })
-  const name = `the agent (${args.join(' ')})`
+  if (!checked) return { launched, checkLeaks: async () => {} }
+  const { child } = launched
+  const name = `the agent (${child.spawnargs.slice(1).join(' ')})`
   const output = ['', '']
   for (const [n, stream] of [child.stdout!, child.stderr!].entries()) stream.on('data', (data) => (output[n] += data))
   const requestReport = openReports(child)
@@ -56,7 +61,7 @@ export function spawnAgent(command: string, args: string[], options: SpawnOption
 
   let checking: Promise<void> | undefined
   return {
-    child,
+    launched,
     checkLeaks() {
       checking ??= persistent(inspect, options).then((findings) => failTest(name, findings, options))
       return checking

@@ -3,7 +3,6 @@
  * that survives restarts, so it can be killed, paused, partitioned and restarted. Also provides clients that record
  * histories for the checkers in src/sim.
  */
-import type { ChildProcess } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { Agent, request } from 'node:http'
@@ -11,8 +10,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import type { Action, History, OperationResult, Value } from '../../src/sim/history.ts'
-import { type SpawnOptions, spawnAgent } from './checked-process.ts'
+import { type CheckedProcess, launchTestAgent } from './checked-process.ts'
+import type { Launched } from './launch.ts'
 import type { LeakOptions } from './leaks.ts'
+import { portFlags } from './ports.ts'
 import { CONSUL, realConsul } from './process.ts'
 import { isFrozen } from './sockets.ts'
 
@@ -84,15 +85,16 @@ const DEFAULTS = {
   autopilot: { cleanup_dead_servers: false },
 }
 
-const PORTS = { http: 24_000, dns: 24_001, server: 24_002, lan: 24_003, wan: 24_004 }
+const PORTS = { http: 24_000, dns: 24_001, server: 24_002, serfLan: 24_003, serfWan: 24_004 }
 export const HTTP_PORT = PORTS.http
 export const SERVER_PORT = PORTS.server
-export const LAN_PORT = PORTS.lan
+export const LAN_PORT = PORTS.serfLan
 const WAIT_MS = 120_000
 const POLL_MS = 20
 /** Request timeout, far above any normal response time. Requests that time out are retried. */
 export const RESPONSE_TIMEOUT_MS = 5_000
 const EXPECTED = 3
+const OUTPUT_CHARS_MAX = 200_000
 /** The last octet of the first client agent's address. */
 const CLIENTS_FROM = 101
 
@@ -107,28 +109,29 @@ export async function startQuorum(kinds: Kind[], options: QuorumOptions = {}): P
 
   function makeAgent(kind: Kind, name: string, host: string, flags: string[]): QuorumServer {
     const args = [
-      'agent',
       ...flags,
       `-data-dir=${join(folder, name)}`,
       `-config-file=${settings}`,
       `-node=${name}`,
       `-bind=${host}`,
       `-client=${host}`,
-      `-http-port=${PORTS.http}`,
-      `-dns-port=${PORTS.dns}`,
-      `-server-port=${PORTS.server}`,
-      `-serf-lan-port=${PORTS.lan}`,
-      `-serf-wan-port=${PORTS.wan}`,
+      ...portFlags(PORTS),
       '-grpc-port=-1',
       '-retry-interval=1s',
       ...Array.from(
         { length: Math.max(EXPECTED, servers.length) },
-        (_, n) => `-retry-join=${network}.${n + 1}:${PORTS.lan}`,
+        (_, n) => `-retry-join=${network}.${n + 1}:${PORTS.serfLan}`,
       ),
     ]
     const binary = kind === 'ours' ? CONSUL : (options.real ?? realConsul()!)
-    const program = options.within?.(host, binary, args) ?? { command: binary, args }
-    return makeServer(kind, name, host, program, { checked: kind === 'ours', provokes: options.provokes })
+    return makeServer(kind, name, host, () =>
+      launchTestAgent(binary, args, {
+        checked: kind === 'ours',
+        provokes: options.provokes,
+        within: options.within?.bind(options, host),
+        outputCharsMax: OUTPUT_CHARS_MAX,
+      }),
+    )
   }
 
   function add(kind: Kind, name: string): QuorumServer {
@@ -207,69 +210,52 @@ async function takesWrite(agent: QuorumServer): Promise<boolean> {
   return body.trim() === 'true'
 }
 
-function makeServer(
-  kind: Kind,
-  name: string,
-  host: string,
-  { command, args }: { command: string; args: string[] },
-  options: SpawnOptions,
-): QuorumServer {
-  let checkLeaks = async () => {}
-  let child: ChildProcess | undefined
-  let exited: Promise<void> = Promise.resolve()
-  let output = ''
+function makeServer(kind: Kind, name: string, host: string, launch: () => CheckedProcess): QuorumServer {
+  let latest: CheckedProcess | undefined
+  /** The latest process, until it exits. */
+  let running: Launched | undefined
+  let earlierOutput = ''
   let starts = 0
   let agent = new Agent({ keepAlive: true })
-  const end = () => void child?.kill('SIGKILL')
+  const output = () => (earlierOutput + (latest?.launched.output() ?? '')).slice(-OUTPUT_CHARS_MAX)
   return {
     name,
     kind,
     host,
     get up() {
-      return child !== undefined
+      return running !== undefined
     },
     get starts() {
       return starts
     },
     start() {
       starts++
-      const spawned = spawnAgent(command, args, options)
-      const started = spawned.child
-      checkLeaks = spawned.checkLeaks
-      child = started
-      process.once('exit', end)
-      for (const stream of [started.stdout!, started.stderr!]) {
-        stream.on('data', (data: Buffer) => {
-          output = (output + data.toString()).slice(-200_000)
-        })
-      }
-      exited = new Promise((done) =>
-        started.once('close', () => {
-          if (child === started) child = undefined
-          process.off('exit', end)
-          done()
-        }),
-      )
+      earlierOutput = output()
+      latest = launch()
+      const { launched } = latest
+      running = launched
+      launched.child.once('close', () => {
+        if (running === launched) running = undefined
+      })
     },
-    signal: (signal) => void child?.kill(signal),
+    signal: (signal) => void running?.child.kill(signal),
     async freeze() {
-      child?.kill('SIGSTOP')
-      while (child !== undefined && !isFrozen(child.pid!)) await new Promise((done) => setTimeout(done, 1))
+      running?.child.kill('SIGSTOP')
+      while (running !== undefined && !isFrozen(running.child.pid!)) await new Promise((done) => setTimeout(done, 1))
     },
     async kill() {
-      child?.kill('SIGKILL')
-      await exited
+      await running?.kill()
       agent.destroy()
       agent = new Agent({ keepAlive: true })
     },
-    checkLeaks() {
+    async checkLeaks() {
       agent.destroy()
-      return checkLeaks()
+      await latest?.checkLeaks()
     },
     async leave() {
       // The response may be lost if the server closes the connection first.
       await this.ask('PUT', '/v1/agent/leave', undefined, 30_000).catch(() => {})
-      await exited
+      await running?.exited
     },
     ask: (method, path, body, timeoutMs = 10_000) =>
       new Promise((done, fail) => {
@@ -299,7 +285,7 @@ function makeServer(
         call.on('close', () => fail(new Error('the connection was closed')))
         call.end(body)
       }),
-    output: () => output,
+    output,
   }
 }
 
