@@ -92,6 +92,18 @@ export class BoundedCache<V> {
     for (const key of this.#entries.keys()) this.delete(key)
   }
 
+  /** The size that was given to `set`; undefined if the key is absent. */
+  bytesOf(key: string): number | undefined {
+    return this.#entries.get(key)?.bytes
+  }
+
+  /** Evicts one entry that is not in use, other than that of `spared`. @returns false if there is none */
+  evictOne(spared: string): boolean {
+    const { isInUse } = this.#options
+    const kept = this.#entries.get(spared)?.value
+    return this.#evict(1, (value) => value === kept || isInUse?.(value) === true)
+  }
+
   /** The entries at the time of the call. Visiting them does not count as reading them. */
   entries(): [key: string, value: V][] {
     return Array.from(this.#entries.values(), ({ key, value }) => [key, value])
