@@ -8,7 +8,7 @@ import { allowAll } from '../core/acl/authorizer.ts'
 import type { AclToken } from '../model/acl/acl.ts'
 import { ConsulError } from '../model/errors.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from './acl/resolved-token.ts'
-import { makeCache } from './cache.ts'
+import { AgentCache } from './cache.ts'
 
 /** Creates a cache with a fake clock and RPCs that the test completes. */
 function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
@@ -16,15 +16,16 @@ function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
   const timers: { at: number; run: () => void }[] = []
   const calls: { args: Record<string, unknown>; answer(reply: unknown): void; fail(error: Error): void }[] = []
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
-  const cache = makeCache(
+  const cache = new AgentCache(
     {
       metrics,
       log: silentLog,
       now: () => now,
+      soon: queueMicrotask,
       wake(at, run) {
         const timer = { at, run }
         timers.push(timer)
-        return () => void timers.splice(timers.indexOf(timer), 1)
+        return () => void (timers.includes(timer) && timers.splice(timers.indexOf(timer), 1))
       },
     },
     {

@@ -1,32 +1,45 @@
 /**
  * Assembles a client agent: gossip, RPC to the servers of its datacenter, and the node's own services and checks. It
  * has no replicated state. Components stop in reverse start order.
+ *
+ * A call from a listener crosses three layers:
+ *
+ * 1. views/views.ts serves repeated stale reads, and holds back the views that a write may change;
+ * 2. dispatch/client.ts chooses a server, and fails over to the next;
+ * 3. the connection pool sends it (rpc/pool.ts; rpc/grpc-calls.ts for the methods that Consul has only over gRPC).
+ *
+ * Writes cross nothing else. Between 1 and 2, a blocking or cached read passes subscribe/streamed-health.ts and
+ * acl/revocable-reads.ts. Between 2 and 3, identical reads are merged (rpc/shared-reads.ts).
  */
-
 import { stop } from '../base/disposables.ts'
 import { hasConsulServer } from '../core/gossip/older-server.ts'
 import { isServer } from '../core/gossip/pools.ts'
+import type { SerfMember } from '../core/gossip/roster.ts'
 import { serverInfo } from '../core/gossip/servers.ts'
-import type { WatchChanges } from './acl/remote-resolver.ts'
+import type { Caller } from '../model/rpc.ts'
+import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
 import { revocableReads } from './acl/revocable-reads.ts'
-import { watchAclChanges } from './dispatch/acl-watcher.ts'
+import { type AclChangeListener, watchAclChanges } from './dispatch/acl-watcher.ts'
 import { clientDispatch } from './dispatch/client.ts'
-import { type FeatureGate, makeFeatureGate } from './dispatch/feature-gate.ts'
+import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { reloadableLimit } from './dispatch/rate-limit.ts'
-import { runRouter } from './dispatch/router.ts'
-import { openPools } from './gossip/pools.ts'
+import { type Router, runRouter } from './dispatch/router.ts'
+import { openPools, type Pools } from './gossip/pools.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { withGrpcMethods } from './rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './rpc/pool.ts'
 import { withSharedReads } from './rpc/shared-reads.ts'
-import { streamedHealth } from './subscribe/streamed-health.ts'
+import { HealthStreams } from './subscribe/health-streams.ts'
+import { makePeers } from './subscribe/peers.ts'
+import { StreamedHealth } from './subscribe/streamed-health.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { peersHost } from './tls/dial.ts'
-import { makeViews } from './views/views.ts'
+import { Views } from './views/views.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
-  const { tokens, tls, reloads, introduction: bootstrap, disposables } = deps
+  const { tokens, tls, introduction: bootstrap, disposables } = deps
+  const { onReload } = deps.reloads
   const { datacenter } = deps.config
   const host = peersHost({ host: deps.host, tls, datacenter })
   const log = host.log.named('client')
@@ -35,90 +48,68 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
   const router = disposables.adopt(runRouter({ host, pools, area: 'lan', pool, log: log.named('manager') }), stop)
-  const { onReload } = reloads
   disposables.adopt(watchMemory({ host, config, onReload, log }), stop)
   const limit = reloadableLimit(config, host, onReload)
-  const features: FeatureGate = makeFeatureGate({ datacenter, pools, resolveToken: (secret) => resolveToken(secret) })
+  const sharedReads = withSharedReads(pool, host)
   const dispatch = disposables.adopt(
-    clientDispatch({ config, host, pool: withSharedReads(pool, host), router, limit, features, onReload, log }),
+    clientDispatch({ config, host, pool, sharedReads, router, limit, onReload, log }),
     stop,
   )
-  const acl = { host, log: log.named('acl') }
-  /**
-   * Called when the feed of ACL changes is reset, which servers do when they restore a snapshot. Set below to expire
-   * the agent cache.
-   */
-  let onReset = () => {}
-  const watchChanges: WatchChanges = (onChanges) =>
+
+  const aclLog = log.named('acl')
+  const aclListeners: AclChangeListener[] = []
+  const watchChanges = (listener: AclChangeListener) => void aclListeners.push(listener)
+  const resolveToken = clientResolver({ host, config, tokens, caller: dispatch.ungated, watchChanges, log: aclLog })
+  if (config.acl.enabled) {
     disposables.defer(
-      watchAclChanges({ ...acl, datacenter, area: 'lan', pool, pools, router }, (changes) => {
-        onChanges(changes)
-        if (changes.Reset) onReset()
+      watchAclChanges({ host, datacenter, area: 'lan', pool, pools, router, log: aclLog }, (changes) => {
+        for (const listener of aclListeners) listener(changes)
       }),
     )
-  const resolveToken = clientResolver({ ...acl, config, tokens, caller: dispatch.caller, watchChanges })
-  /** Whether any server is not Proconsul. Cached; reset to undefined when a server's membership changes. */
-  let foreign: boolean | undefined
-  const needed = () => {
-    foreign ??= config.acl.enabled && hasConsulServer(pools.lanMembers())
-    return foreign
   }
-  const revocableCaller = revocableReads({ caller: dispatch.caller, resolveToken, needed })
-  const streams = config.streamingBackend
-    ? disposables.adopt(
-        streamedHealth({ host, config, caller: revocableCaller, router, log: log.named('streams') }),
-        stop,
-      )
-    : undefined
-  /** Cached like `foreign`. */
-  let enforced: boolean | undefined
-  const serversEnforceAcls = () => {
-    enforced ??= pools.lanMembers().some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0')
-    return enforced
-  }
-  const views = disposables.adopt(
-    makeViews({
-      host,
-      datacenter,
-      pool,
-      router,
-      limit,
-      streams,
-      resolveToken,
-      serversEnforceAcls,
-      caller: streams?.caller ?? revocableCaller,
-      snapshot: dispatch.snapshot,
-      log: log.named('views'),
-    }),
-    stop,
+  const features = makeFeatureGate({ datacenter, pools, resolveToken })
+  const direct = dispatch.gatedBy(features)
+  const { streams, watched, stopWatched } = startWatchedReads(agent, { host, pools, router, direct, resolveToken })
+  const serversEnforceAcls = ofServers(pools, (members) =>
+    members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
   )
-  const { caller, snapshot } = views
+  const views = new Views({
+    host,
+    datacenter,
+    pool,
+    router,
+    limit,
+    streams,
+    direct,
+    watched,
+    snapshot: dispatch.snapshot,
+    resolveToken,
+    serversEnforceAcls,
+    log: log.named('views'),
+  })
+  disposables.adopt(views, stop)
+
   const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
     pools,
-    caller,
-    snapshot,
+    caller: views,
+    snapshot: views.snapshot,
     resolveToken,
     features,
-    roleInfo: () => ({ kind: 'client', servers: router.of(config.datacenter).length }),
+    roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
-  onReset = cache.expire
+  // Servers reset the feed of ACL changes when they restore a snapshot.
+  watchChanges(({ Reset }) => Reset && cache.expire())
+  // A server that joins may unblock a failed anti-entropy sync.
+  pools.onMember('lan', (event, { tags }) => event === 'join' && tags.role === 'consul' && local.leaderChanged())
   if (bootstrap?.certificate !== undefined) {
     const { startCertificateRenewal } = await import('./auto-config/renewal.ts')
-    const servers = () => router.of(config.datacenter).map(({ address }) => address)
+    const servers = () => router.of(datacenter).map(({ address }) => address)
     const initial = bootstrap.certificate
     disposables.adopt(
       startCertificateRenewal({ config, host, leaves: leafCerts, cache, tokens, bootstrap, initial, servers }),
       stop,
     )
   }
-  // A server that joins may unblock a failed anti-entropy sync.
-  pools.onMember('lan', (event, member) => {
-    const { tags } = member
-    if (tags.role === 'consul') [foreign, enforced] = [undefined, undefined]
-    if (event === 'join' && tags.role === 'consul') local.leaderChanged()
-    const server = serverInfo(member)
-    if (server !== undefined) streams?.onServerEvent(server, event !== 'join' && event !== 'update')
-  })
 
   return {
     backend,
@@ -128,9 +119,49 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     rejectRequests() {
       dispatch.stop()
       views.stop()
-      streams?.stop()
+      stopWatched()
       rejectRequests()
       pool.stop()
     },
+  }
+}
+
+interface WatchedReadsDeps {
+  host: NodeDeps['host']
+  pools: Pools
+  router: Router
+  direct: Pick<Caller, 'call'>
+  resolveToken: ResolveToken
+}
+
+/** The path of blocking and cached reads: streams if they are enabled, and else RPCs that end with their token. */
+function startWatchedReads({ config, disposables }: NodeDeps, deps: WatchedReadsDeps) {
+  const { host, pools, router, direct, resolveToken } = deps
+  const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
+  const caller = revocableReads({ caller: direct, resolveToken, needed })
+  if (!config.streamingBackend) return { streams: undefined, watched: caller, stopWatched() {} }
+  const log = host.log.named('client').named('streams')
+  const peers = disposables.adopt(makePeers(host), stop)
+  const streams = new HealthStreams({ host, datacenter: config.datacenter, peers, router, log })
+  const health = disposables.adopt(new StreamedHealth({ host, config, caller, streams, log }), stop)
+  pools.onMember('lan', (event, member) => {
+    const server = serverInfo(member)
+    if (server === undefined) return
+    const gone = event !== 'join' && event !== 'update'
+    streams.onServerEvent(server, gone)
+    if (!gone) health.retry()
+  })
+  return { streams, watched: health, stopWatched: () => health.stop() }
+}
+
+/** Caches a fact about the servers until one's membership changes, since the LAN may have thousands of members. */
+function ofServers(pools: Pools, compute: (members: readonly SerfMember[]) => boolean): () => boolean {
+  let fact: boolean | undefined
+  pools.onMember('lan', (_, { tags }) => {
+    if (tags.role === 'consul') fact = undefined
+  })
+  return () => {
+    fact ??= compute(pools.lanMembers())
+    return fact
   }
 }

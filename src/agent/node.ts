@@ -16,7 +16,7 @@ import type { Backend, Self } from '../serve/backend.ts'
 import { accessorOf, authorizeWith, type ResolveToken } from './acl/resolved-token.ts'
 import type { AgentTokens } from './acl/tokens.ts'
 import type { Bootstrap } from './auto-config/bootstrap.ts'
-import { type AgentCache, makeCache } from './cache.ts'
+import { AgentCache } from './cache.ts'
 import type { Reloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
 import { rpcCertFile } from './config/tls.ts'
@@ -155,7 +155,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
       }),
     )
   }
-  const cache = disposables.adopt(makeCache(host, caller, resolveToken), stop)
+  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken), stop)
   cache.limit(config.cacheLimit)
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })

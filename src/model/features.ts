@@ -19,7 +19,9 @@ export interface FeatureInfo {
 /** The Serf tag in which a Proconsul server advertises `FEATURE_LEVEL`. Earlier releases lack it: their level is 0. */
 export const FEATURE_TAG = 'proconsul_ft'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 2
+export const FEATURE_LEVEL = 3
+/** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
+export const EXACT_WATCHES_LEVEL = 3
 
 export const FEATURES = {
   'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },

@@ -7,13 +7,13 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import type { ResolvedToken, ResolveToken } from './resolved-token.ts'
 
 export interface RevocableReadsDeps {
-  caller: Caller
+  caller: Pick<Caller, 'call'>
   resolveToken: ResolveToken
   /** Whether any server may be a Consul server, which does not interrupt such queries. */
   needed(): boolean
 }
 
-export function revocableReads({ caller, resolveToken, needed }: RevocableReadsDeps): Caller {
+export function revocableReads({ caller, resolveToken, needed }: RevocableReadsDeps): Pick<Caller, 'call'> {
   async function read<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     let resolved: ResolvedToken
     try {
@@ -44,7 +44,6 @@ export function revocableReads({ caller, resolveToken, needed }: RevocableReadsD
   }
 
   return {
-    peek: (method, args) => caller.peek(method, args),
     call(method, args, context = {}) {
       return (args as QueryOptions).MinQueryIndex && needed()
         ? read(method, args, context)

@@ -7,6 +7,7 @@
 import { type BackoffPolicy, backoffMs } from '../../base/backoff.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import type { Host } from '../../host/host.ts'
 import { untilAborted } from '../../host/net/dial.ts'
 import { sleep } from '../../host/sleep.ts'
@@ -17,7 +18,7 @@ import type { AgentTokens } from '../acl/tokens.ts'
 import type { AgentCache } from '../cache.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { LeafCerts } from '../leaf-certs.ts'
-import { watchBlocking } from '../rpc/blocking-watch.ts'
+import { watchQuery } from '../live/watch.ts'
 import type { AgentCertificate, Bootstrap } from './bootstrap.ts'
 
 /** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
@@ -59,8 +60,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
     while (servers().length === 0 && !stopped.signal.aborted) await sleep(host, SERVERS_POLL_MS, waits.signal)
   }
 
-  const rootsWatch = watchBlocking({
-    host,
+  const rootsWatch = watchQuery(host, POLICIES.background, {
     async read(blocking, signal) {
       await waitForServers()
       const { reply } = await cache.get('ConnectCA.Roots', { Datacenter: config.datacenter, ...blocking }, { signal })

@@ -12,6 +12,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
 import type { Millis } from '../../base/units.ts'
 import { initialConfiguration as firstConfiguration, pruneRootsCommand, stateOf } from '../../core/leader/ca.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { CertSigner } from '../../host/x509/signer.ts'
@@ -21,7 +22,7 @@ import type { CaConfiguration, CaRoot } from '../../model/mesh/connect-ca.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 import type { UnusedAuthorities } from './aws-pca.ts'
 import { builtInProvider } from './built-in.ts'
 import { initializePrimary, isSameConfiguration, maintainSigningCert, reconfigurePrimary } from './primary.ts'
@@ -78,7 +79,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
   let primaryRoot: CaRoot | undefined
   let cancelRetry: Cancel = () => {}
   let cancelRenewal: Cancel = () => {}
-  let rootsWatch: BlockingWatch | undefined
+  let rootsWatch: Watch | undefined
   /** Serializes changes to the root and the configuration. */
   let queue: Promise<unknown> = Promise.resolve()
 
@@ -223,9 +224,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
       scheduleRenewal(startedTerm)
       void initialize(startedTerm)
       if (isPrimary) return
-      rootsWatch = watchBlocking({
-        host,
-        consistent: true,
+      rootsWatch = watchQuery(host, POLICIES.replication, {
         read: (blocking, signal) =>
           caller.call('ConnectCA.Roots', { ...blocking, Datacenter: primaryDatacenter }, { signal }),
         async onReply({ Roots, ActiveRootID }) {
@@ -297,7 +296,7 @@ export function makeCaManager(deps: CaManagerDeps): CaManager {
         }
         install(startedTerm, created)
         // The previous configuration may be why the watch is backing off.
-        rootsWatch?.retryNow()
+        rootsWatch?.readNow()
       }),
   }
 }

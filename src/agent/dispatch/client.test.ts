@@ -6,7 +6,7 @@ import { type ClientDispatchDeps, clientDispatch } from './client.ts'
 test('keyring operations are sent to a server', async () => {
   const calls: unknown[] = []
   const reply = { Responses: [] }
-  const { caller } = clientDispatch({
+  const { ungated: caller } = clientDispatch({
     config: { datacenter: 'dc1', rpcHoldTimeout: 7_000, rpcClientTimeout: 60_000 },
     onReload() {},
     host: { now: () => 0, metrics: { counter: () => ({ add() {} }) } },

@@ -14,6 +14,7 @@ import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
 import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'
+import { isRevalidated } from '../../wire/rpc/revalidation.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { ConnectionLost, type Pool } from '../rpc/pool.ts'
@@ -26,6 +27,7 @@ import type { Router } from './router.ts'
 /** Timeout of the ping to a server that gossip has marked as failed. */
 const FAILED_PING_MS = 1_000
 
+type Gate = Pick<FeatureGate, 'check'>
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
 export interface ClientDispatchDeps {
@@ -33,22 +35,26 @@ export interface ClientDispatchDeps {
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
   pool: Pick<Pool, 'call'>
+  /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
+  sharedReads: Pick<Pool, 'call'>
   router: Pick<Router, 'of' | 'failed'>
   /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
-  features: Pick<FeatureGate, 'check'>
   log: Log
 }
 
 export interface ClientDispatch {
-  caller: Caller
+  /** For the token resolver, which only reads, and on which the feature gate depends. */
+  ungated: Pick<Caller, 'call'>
+  /** A caller whose writes the gate may refuse. */
+  gatedBy(features: Gate): Pick<Caller, 'call'>
   snapshot: SnapshotCaller
   /** Fails all further calls. */
   stop(): void
 }
 
 export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
-  const { config, host, pool, router, limit, features, log } = deps
+  const { config, host, pool, sharedReads, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   let stopped = false
   let { rpcClientTimeout } = config
@@ -62,23 +68,29 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     throw new ConsulError('rate-limited')
   }
 
-  async function call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
+  async function call<M extends Method>(
+    features: Gate | undefined,
+    method: M,
+    args: Args<M>,
+    context: CallContext = {},
+  ): Promise<Reply<M>> {
     const hold = new Hold(host.now(), config.rpcHoldTimeout)
     const request = inDatacenter(args, config.datacenter)
     const use = requestUse(method, args)
+    const transport = isRevalidated(method) ? sharedReads : pool
     for (let tries = 1; ; tries++) {
       if (stopped) throw new ConsulError('shutting-down')
       const servers = router.of(config.datacenter)
       const server = servers[0]
       if (server === undefined) throw new ConsulError('no-servers')
-      const refusal = use && features.check(use, request as ToDatacenter)
+      const refusal = use && features?.check(use, request as ToDatacenter)
       if (refusal !== undefined) return refusal
       checkRateLimit()
       const start = host.now()
       const timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? rpcClientTimeout
       try {
         if (server.failed) await ping(server.address)
-        return await pool.call(server.address, method, request, { ...context, timeoutMs })
+        return await transport.call(server.address, method, request, { ...context, timeoutMs })
       } catch (error) {
         if (context.signal?.aborted) throw forwarded(error)
         const failure = forwarded(error) as Error
@@ -113,7 +125,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 
   return {
-    caller: { call, peek: () => undefined },
+    ungated: { call: (method, args, context) => call(undefined, method, args, context) },
+    gatedBy: (features) => ({ call: (method, args, context) => call(features, method, args, context) }),
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {

@@ -38,10 +38,11 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
   }
   const servers = ['a', 'b', 'c'].map((name) => ({ name, address: name, failed: false }))
   const router = { of: () => servers, failed: () => servers.push(servers.shift()!) }
-  const { caller } = clientDispatch({
+  const { ungated: caller } = clientDispatch({
     config,
     host,
     pool,
+    sharedReads: pool,
     router,
     log: silentLog,
     onReload() {},

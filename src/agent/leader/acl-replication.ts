@@ -6,6 +6,8 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { policyUpserts, roleUpserts, tokenUpserts } from '../../core/leader/acl-upserts.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import { CONSISTENT } from '../../core/live/query.ts'
 import { HIDDEN } from '../../core/methods/acl/token.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -15,13 +17,12 @@ import type { AclReplicationStatus } from '../../model/acl/methods.ts'
 import type { Command } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
-import type { Caller } from '../../model/rpc.ts'
+import type { Caller, CancelSignal } from '../../model/rpc.ts'
 import { type GoTime, timeOf, ZERO_TIME } from '../../model/time.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 import type { Replica } from '../raft/replica.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
-import { CONSISTENT } from '../rpc/rollback.ts'
 import type { Duty } from './leadership.ts'
 
 /** Maximum number of rows per command. */
@@ -56,7 +57,7 @@ interface Kind<Row> {
   noun: string
   plural: string
   index: 'ReplicatedIndex' | 'ReplicatedRoleIndex' | 'ReplicatedTokenIndex'
-  list(options: QueryOptions, signal: AbortSignal): Promise<{ Index: number; rows: Listed[] }>
+  list(options: QueryOptions, signal: CancelSignal): Promise<{ Index: number; rows: Listed[] }>
   listLocal(txn: ReadTxn): Iterable<Listed>
   fetch(ids: string[]): Promise<Row[]>
   upsert(txn: ReadTxn, rows: Row[]): Command[]
@@ -67,7 +68,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
   const { config, host, store, caller, replica, tokens, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
-  let watches: BlockingWatch[] = []
+  let watches: Watch[] = []
   let status: AclReplicationStatus = {
     Enabled: enabled,
     Running: false,
@@ -176,10 +177,8 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     }
   }
 
-  function watch<Row>(kind: Kind<Row>): BlockingWatch {
-    return watchBlocking({
-      host,
-      consistent: true,
+  function watch<Row>(kind: Kind<Row>): Watch {
+    return watchQuery(host, POLICIES.replication, {
       read: (options, signal) =>
         kind.list(options, signal).catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`)),
       async onReply({ Index, rows }) {

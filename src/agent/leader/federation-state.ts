@@ -7,6 +7,7 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { federationReplication, sameGateways } from '../../core/leader/federation-state.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import { federationState, federationStates } from '../../core/store/mesh/federation-state.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
@@ -17,7 +18,7 @@ import type { FederationState } from '../../model/mesh/federation-state.ts'
 import type { QueryOptions } from '../../model/query.ts'
 import type { Caller } from '../../model/rpc.ts'
 import { timeOf } from '../../model/time.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 import type { Duty } from './leadership.ts'
 
 /** Interval of pruning stale datacenters. */
@@ -46,7 +47,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
   const { datacenter, primaryDatacenter } = config
   const isPrimary = datacenter === primaryDatacenter
   const progress = { status: 0, index: 0 }
-  let watches: BlockingWatch[] = []
+  let watches: Watch[] = []
   let cancelPruning: Cancel = () => {}
   if (!isPrimary) {
     host.metrics.gauge('leader.replication.federation-state.status', () => progress.status)
@@ -106,8 +107,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
   }
 
   const watchGateways = () =>
-    watchBlocking({
-      host,
+    watchQuery(host, POLICIES.background, {
       read: (blocking, signal) => {
         const ofKind = { UseServiceKind: true, ServiceKind: 'mesh-gateway' } as const
         return caller.call(
@@ -125,8 +125,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
 
   /** Watches this datacenter's own federation state, to republish it if someone else changes or deletes it. */
   const watchOwnState = () =>
-    watchBlocking({
-      host,
+    watchQuery(host, POLICIES.background, {
       read: (blocking, signal) =>
         caller.call('FederationState.Get', { ...blocking, Datacenter: datacenter, Token }, { signal }),
       onReply: publishGateways,
@@ -134,9 +133,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
     })
 
   const watchPrimary = () =>
-    watchBlocking({
-      host,
-      consistent: true,
+    watchQuery(host, POLICIES.replication, {
       read: (blocking: QueryOptions, signal) =>
         caller.call('FederationState.List', { ...blocking, Datacenter: primaryDatacenter, Token: token() }, { signal }),
       async onReply({ Index, States }) {

@@ -6,6 +6,8 @@ import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { configReplication, intentionReplication } from '../../core/leader/replication.ts'
 import { orderWithRewrites } from '../../core/leader/replication-order.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import { CONSISTENT } from '../../core/live/query.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../core/store/engine/rows.ts'
 import { configEntries } from '../../core/store/mesh/config-entry.ts'
@@ -16,9 +18,8 @@ import type { Command, Result } from '../../model/command.ts'
 import { CONFIG_KINDS, type ConfigEntry, FIRST_KINDS } from '../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { QueryOptions } from '../../model/query.ts'
-import type { Caller, Reply } from '../../model/rpc.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
-import { CONSISTENT } from '../rpc/rollback.ts'
+import type { Caller, CancelSignal, Reply } from '../../model/rpc.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 import type { Duty } from './leadership.ts'
 
 export interface ReplicationDeps {
@@ -62,7 +63,7 @@ export interface ConfigReplicationDuty extends ReplicationDuty {
 export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   const { config, host, store, caller, propose, token, olderServer, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
-  let watches: BlockingWatch[] = []
+  let watches: Watch[] = []
   const entries = { status: 0, index: 0 }
   /** The primary's index up to which all entries are replicated; 0 if unknown. */
   let since = 0
@@ -138,7 +139,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
     )
   }
 
-  const readEntries = (blocking: QueryOptions, signal?: AbortSignal) =>
+  const readEntries = (blocking: QueryOptions, signal?: CancelSignal) =>
     caller.call(
       'ConfigEntry.ListAll',
       { ...blocking, Datacenter, Token: globalToken(), Kinds: [...KINDS] },
@@ -152,9 +153,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
     start() {
       if (Datacenter === datacenter) return
       watches = [
-        watchBlocking({
-          host,
-          consistent: true,
+        watchQuery(host, POLICIES.replication, {
           read: readEntries,
           async onReply(reply) {
             await writeEntries(reply)
@@ -170,9 +169,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
             failed('config entries')(error)
           },
         }),
-        watchBlocking({
-          host,
-          consistent: true,
+        watchQuery(host, POLICIES.replication, {
           read: (blocking, signal) =>
             caller.call('Intention.List', { ...blocking, Datacenter, Token: globalToken(), Legacy: true }, { signal }),
           async onReply({ Intentions, ResultsFilteredByACLs }) {

@@ -1,10 +1,11 @@
 /** Watches on what the agent itself holds: its registrations and its leaf certificates. */
+import { POLICIES } from '../../core/live/policies.ts'
 import type { ProxyQueries } from '../../core/xds/reader.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { IssuedCert } from '../../model/mesh/connect-ca.ts'
 import type { Backend, Self } from '../../serve/backend.ts'
 import type { Source } from './graph.ts'
-import type { Loops } from './retries.ts'
+import type { ProxyWatches } from './rpc-watch.ts'
 
 const WAIT_MS = 600_000
 
@@ -30,30 +31,25 @@ export function localSource<T>(self: Pick<Self, 'nextChange'>, key: string, read
  * @returns a function that stops the watch
  */
 export function watchLeaf(
-  { backend, loops }: { backend: Pick<Backend, 'leaf'>; loops: Loops },
+  { backend, watches }: { backend: Pick<Backend, 'leaf'>; watches: ProxyWatches },
   { service, meshGateway, dnsNames = [] }: ProxyQueries['leaf']['args'],
   token: string,
   publish: (leaf: IssuedCert | null) => void,
 ): () => void {
   const names = dnsNames.map((value) => ({ type: 'dns' as const, value }))
   let index = 0
-  return loops.run({
-    describe: () => `leaf certificate of ${meshGateway ? 'the mesh gateway' : service}`,
-    async step(signal) {
-      try {
-        const { issued } = await backend.leaf(
-          { service, meshGateway: meshGateway === true, names, token, index, waitMs: WAIT_MS },
-          { signal },
-        )
-        index = issued.ModifyIndex
-        publish(issued)
-        return undefined
-      } catch (error) {
-        if (index === 0 && !signal.aborted && isRefusedForService(error)) publish(null)
-        throw error
-      }
+  const request = { service, meshGateway: meshGateway === true, names, token, waitMs: WAIT_MS }
+  const describe = () => `leaf certificate of ${meshGateway ? 'the mesh gateway' : service}`
+  return watches.start(describe, POLICIES.proxyUnindexed, {
+    read: (_, signal) => backend.leaf({ ...request, index }, { signal }),
+    onReply({ issued }) {
+      index = issued.ModifyIndex
+      publish(issued)
     },
-  }).stop
+    onError(error) {
+      if (index === 0 && isRefusedForService(error)) publish(null)
+    },
+  })
 }
 
 /** Unlike an outage of the CA, which must not take services from a gateway. The leader's errors arrive as text. */

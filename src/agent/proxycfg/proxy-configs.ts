@@ -19,8 +19,7 @@ import { identityOf, type ProxyConfigs, type ProxyListener, type ProxyRequest } 
 import { makeReaders } from './readers.ts'
 import { type Recording, recorded, replay } from './replay.ts'
 import { makePlan, type Plan, resolvePlan } from './resources.ts'
-import { makeLoops } from './retries.ts'
-import { rpcWatches } from './rpc-watch.ts'
+import { ProxyWatches } from './rpc-watch.ts'
 import { CatalogScope, type TokenScope, tokenScopes } from './scopes.ts'
 
 export interface ProxyConfigsDeps {
@@ -49,11 +48,10 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
   const { datacenter, domain, altDomain = '', advertiseAddress } = self
   const contain = containment(host, log)
   const graph = new Graph(host, (error) => contain('proxy', error))
-  const loops = makeLoops(host, log, backend.stopping)
+  const watches = new ProxyWatches({ host, caller: backend, datacenter, stopping: backend.stopping, log })
   const catalog = new CatalogScope()
-  const scopeOf = tokenScopes(resolveToken, loops, catalog)
-  const watchRpc = rpcWatches({ host, caller: backend, datacenter, loops })
-  const readers = makeReaders({ graph, backend, catalog, loops, watchRpc, log })
+  const scopeOf = tokenScopes(host, resolveToken, catalog, (reason) => watches.warn('token', reason))
+  const readers = makeReaders({ graph, backend, catalog, watches, log })
   const localProxies = localSource(self, 'local proxies', () => {
     const proxies = self.services().filter(({ service }) => service.Kind !== '')
     return new Map(proxies.map((each) => [each.service.ID, each]))

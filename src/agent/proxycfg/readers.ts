@@ -9,8 +9,7 @@ import type { Backend } from '../../serve/backend.ts'
 import { type Cell, type Graph, PENDING } from './graph.ts'
 import { localSource, watchLeaf } from './local-watches.ts'
 import { RPC_QUERIES, type Rpc, type RpcQueries } from './queries.ts'
-import type { Loops } from './retries.ts'
-import type { WatchRpc } from './rpc-watch.ts'
+import type { ProxyWatches } from './rpc-watch.ts'
 import type { CatalogScope, Scope, TokenScope } from './scopes.ts'
 
 /** Thrown in the catalog scope by a read whose result depends on the token. */
@@ -35,13 +34,12 @@ export interface ReadersDeps {
   graph: Graph
   backend: Pick<Backend, 'leaf' | 'self'>
   catalog: CatalogScope
-  loops: Loops
-  watchRpc: WatchRpc
+  watches: ProxyWatches
   log: Log
 }
 
 export function makeReaders(deps: ReadersDeps): Readers {
-  const { graph, backend, catalog, watchRpc, log } = deps
+  const { graph, backend, catalog, watches, log } = deps
   const functionIds = new WeakMap<object, number>()
   let functionCount = 0
 
@@ -59,7 +57,7 @@ export function makeReaders(deps: ReadersDeps): Readers {
     if (scope === undefined) throw NEEDS_TOKEN
     return graph.get({
       key: `${scope.id} ${name} ${rpc.method} ${keyOf(rpc.args)}`,
-      start: (publish) => watchRpc(rpc, scope, publish),
+      start: (publish) => watches.rpc(rpc, scope, publish),
     })
   }
 

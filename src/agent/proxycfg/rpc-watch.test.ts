@@ -7,8 +7,7 @@ import { Cancellation } from '../../model/cancellation.ts'
 import { ConsulError, type ErrorCode } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
 import { RPC_QUERIES, type Rpc } from './queries.ts'
-import { makeLoops } from './retries.ts'
-import { rpcWatches, SETTLE_MS } from './rpc-watch.ts'
+import { ProxyWatches, SETTLE_MS } from './rpc-watch.ts'
 import { CatalogScope, type Scope } from './scopes.ts'
 
 const OWN: Scope = { id: 'own', token: () => 'own' }
@@ -39,11 +38,12 @@ function setUp() {
       calls.set(method, { args, resolve, reject })
       signal?.addEventListener('abort', () => reject(new ConsulError('shutting-down')))
     })
-  const watchRpc = rpcWatches({
+  const watches = new ProxyWatches({
     host,
     datacenter: 'dc1',
     caller: { call },
-    loops: makeLoops(host, silentLog, new Cancellation()),
+    stopping: new Cancellation(),
+    log: silentLog,
   })
 
   async function advance(ms: number) {
@@ -55,7 +55,7 @@ function setUp() {
 
   function watch(rpc: Rpc<unknown>, scope = OWN) {
     const published: unknown[] = []
-    const stop = watchRpc(rpc, scope, (value) =>
+    const stop = watches.rpc(rpc, scope, (value) =>
       published.push(Array.isArray(value) ? value.map((each) => each.Node.Node).join() : value),
     )
     const take = () => {

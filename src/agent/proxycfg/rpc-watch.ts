@@ -1,22 +1,24 @@
 /**
- * Follows the result of an RPC. The first result, and the first after any doubt, comes from the leader, so that a
- * server that has just restarted or lags behind cannot take a proxy back to an older state. Changes are then awaited on
- * any server. After an error the last result stays in force.
+ * The live queries behind proxies' configuration. After an error the last result stays in force, unless the query has a
+ * fallback and the error is final.
  */
-
-import { type Instant, NANOS_PER_MS } from '../../base/units.ts'
-import type { Host } from '../../host/host.ts'
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Instant } from '../../base/units.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import type { Policy } from '../../core/live/query.ts'
+import type { Cancel, Host } from '../../host/host.ts'
 import { runInSlices } from '../../host/run-slices.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import { ConsulError, type ErrorCode, isAclError } from '../../model/errors.ts'
+import { ConsulError, type ErrorCode, isAclError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../model/rpc.ts'
-import { CONSISTENT, mayBeOlder } from '../rpc/rollback.ts'
+import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
 import { patternValidation } from './patterns.ts'
 import type { Rpc } from './queries.ts'
-import type { Loops } from './retries.ts'
 import { CatalogScope, type Scope } from './scopes.ts'
 
-const WAIT_NANOS = 600_000 * NANOS_PER_MS
+/** When the servers are down, all watches fail at once. */
+const LOG_INTERVAL_MS = 10_000
 /**
  * How long the local servers must have been available before a failing query gets its fallback. A restarted server
  * needs this time to rejoin the WAN, and proxies must not lose their remote upstreams meanwhile.
@@ -34,95 +36,118 @@ const TRANSIENT: readonly (ErrorCode | undefined)[] = [
 
 type AnyReply = Partial<IndexedCheckServiceNodes>
 
-export interface RpcWatchDeps {
-  host: Pick<Host, 'now' | 'soon'>
+export interface ProxyWatchesDeps {
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'random'>
   caller: Pick<Caller, 'call'>
   datacenter: string
-  loops: Loops
+  stopping: CancelSignal
+  log: Log
 }
 
-export type WatchRpc = <T>(rpc: Rpc<T>, scope: Scope, publish: (value: T) => void) => () => void
-
-export function rpcWatches({ host, caller, datacenter, loops }: RpcWatchDeps): WatchRpc {
+export class ProxyWatches {
+  readonly #deps: ProxyWatchesDeps
+  readonly #watches = new Set<Watch>()
+  #loggedAt: Instant = Number.NEGATIVE_INFINITY
   /** The start, or the last failure of a query that any working server answers. */
-  let unsettledAt: Instant = host.now()
-  let isDown = false
+  #unsettledAt: Instant
+  #isDown = false
 
-  return <T>(rpc: Rpc<T>, scope: Scope, publish: (value: T) => void) => {
+  constructor(deps: ProxyWatchesDeps) {
+    this.#deps = deps
+    this.#unsettledAt = deps.host.now()
+    deps.stopping.addEventListener('abort', () => {
+      for (const watch of this.#watches) watch.stop()
+    })
+  }
+
+  /** Follows the result of an RPC. */
+  rpc<T>(rpc: Rpc<T>, scope: Scope, publish: (value: T) => void): Cancel {
+    const { host, caller, datacenter } = this.#deps
     const catalog = scope instanceof CatalogScope ? scope : undefined
     const probesServers = rpc.method === 'ConnectCA.Roots'
+    const policy = rpc.pollMs === undefined ? POLICIES.proxy : { ...POLICIES.proxyUnindexed, intervalMs: rpc.pollMs }
+    let Token = ''
     let hasResult = false
-    let askLeader = true
-    let index = 0
     let instances = 0
-
-    function call(Token: string, signal: CancelSignal): Promise<AnyReply> {
-      const blocking = rpc.pollMs === undefined && { MinQueryIndex: index, MaxQueryTime: WAIT_NANOS }
-      const options = askLeader ? (hasResult ? CONSISTENT : {}) : { AllowStale: true, ...blocking }
-      const args = { ...rpc.args, Datacenter: rpc.args.Datacenter || datacenter, Token, ...options }
-      return caller.call(rpc.method, args as never, { signal }) as Promise<AnyReply>
-    }
-
-    /** Whether a reply may be wrong: from a lagging server, or a stream that does not say if ACLs have filtered it. */
-    function isDoubtful(reply: AnyReply): boolean {
-      // A polled result has no index to compare.
-      if (rpc.pollMs !== undefined) return hasResult && reply.KnownLeader === false
-      if (mayBeOlder(reply, index)) return true
-      return catalog !== undefined && reply.streamed === true && (reply.Nodes?.length ?? 0) < instances
-    }
-
-    function onError(error: unknown, token: string): void {
-      const code = error instanceof ConsulError ? error.code : undefined
-      // A server with an old state may not know the query or the token's permissions yet.
-      const isConfirmed = askLeader || !hasResult
-      // Without a leader, any server's state is better than none.
-      askLeader = !(askLeader && code === 'no-leader')
-      if (probesServers) [unsettledAt, isDown] = [host.now(), true]
-      if (catalog !== undefined && code !== undefined && isAclError(code)) return catalog.demote(token)
-      if (rpc.fallback === undefined || TRANSIENT.includes(code) || !isConfirmed) return
-      const isSettled = !isDown && host.now() - unsettledAt >= SETTLE_MS
-      const isLasting = isSettled && !hasResult && code !== 'no-leader'
-      if (FINAL.includes(code) || UNSUPPORTED.test(String(error)) || isLasting) publish(rpc.fallback)
-    }
-
     if (rpc.initial !== undefined) publish(rpc.initial)
-    const loop = loops.run({
-      describe: () => `${rpc.method} ${JSON.stringify(rpc.args)}`,
-      async step(signal) {
-        const token = scope.token()
-        let reply: AnyReply
-        try {
-          reply = await call(token, signal)
-          if (catalog !== undefined && reply.ResultsFilteredByACLs) throw new ConsulError('permission-denied')
-        } catch (error) {
-          if (!signal.aborted) onError(error, token)
-          throw error
-        }
-        if (signal.aborted) return
-        askLeader = !askLeader && isDoubtful(reply)
-        if (askLeader) return
-        if (probesServers && isDown) {
-          isDown = false
-          loops.retryAll()
-        }
+    const watcher: Watcher<AnyReply> = {
+      async read(options, signal) {
+        Token = scope.token()
+        const args = { ...rpc.args, Datacenter: rpc.args.Datacenter || datacenter, Token, ...options }
+        const reply = (await caller.call(rpc.method, args as never, { signal })) as AnyReply
+        if (catalog !== undefined && reply.ResultsFilteredByACLs) throw new ConsulError('permission-denied')
+        return reply
+      },
+      doubts(reply) {
+        // A polled result has no index to compare, and a stream does not say whether ACLs have filtered it.
+        if (rpc.pollMs !== undefined) return hasResult && reply.KnownLeader === false
+        return catalog !== undefined && reply.streamed === true && (reply.Nodes?.length ?? 0) < instances
+      },
+      onReply: async (reply, _, signal) => {
+        if (probesServers) this.#onServersUp()
         const result = rpc.result(reply as never)
         const patterns = rpc.patterns?.(result) ?? []
         if (patterns.length > 0) await runInSlices(host, patternValidation(patterns), signal)
         if (signal.aborted) return
         hasResult = true
-        index = rpc.pollMs === undefined ? Math.max(1, reply.Index ?? 0) : 0
         instances = reply.Nodes?.length ?? 0
         publish(result)
-        return rpc.pollMs
+      },
+      onError: (error, { askedLeader }) => {
+        const code = error instanceof ConsulError ? error.code : undefined
+        if (probesServers) [this.#unsettledAt, this.#isDown] = [host.now(), true]
+        if (catalog !== undefined && code !== undefined && isAclError(code)) return catalog.demote(Token)
+        // A server with an old state may not know the query or the token's permissions yet.
+        if (rpc.fallback === undefined || TRANSIENT.includes(code) || (hasResult && !askedLeader)) return
+        const isSettled = !this.#isDown && host.now() - this.#unsettledAt >= SETTLE_MS
+        const isLasting = isSettled && !hasResult && code !== 'no-leader'
+        if (FINAL.includes(code) || UNSUPPORTED.test(String(error)) || isLasting) publish(rpc.fallback)
+      },
+    }
+    return this.start(() => `${rpc.method} ${JSON.stringify(rpc.args)}`, policy, watcher, catalog)
+  }
+
+  /**
+   * Starts a watch whose failures are logged.
+   * @param catalog restarts it when its token changes
+   */
+  start<R extends object>(describe: () => string, policy: Policy, watcher: Watcher<R>, catalog?: CatalogScope): Cancel {
+    const { host, stopping } = this.#deps
+    if (stopping.aborted) return () => {}
+    const watch = watchQuery(host, policy, {
+      ...watcher,
+      onError: (error, attempt) => {
+        // A refusal concerns this watch alone, so it is always logged, but only once.
+        if (attempt.failure === 'refused') {
+          if (attempt.failures === 1) this.#log(describe(), messageOf(error))
+        } else if (!isShuttingDown(error)) this.warn(describe(), messageOf(error))
+        watcher.onError?.(error, attempt)
       },
     })
-    const unsubscribe = catalog?.onTokenChange(() => {
-      askLeader = true
-      loop.restart()
-    })
+    this.#watches.add(watch)
+    const unsubscribe = catalog?.onTokenChange(() => watch.restart())
     return () => {
       unsubscribe?.()
-      loop.stop()
+      this.#watches.delete(watch)
+      watch.stop()
     }
+  }
+
+  /** Logs a failure, unless another was logged recently. */
+  warn(watch: string, error: string): void {
+    const { host, stopping } = this.#deps
+    if (stopping.aborted || host.now() - this.#loggedAt < LOG_INTERVAL_MS) return
+    this.#loggedAt = host.now()
+    this.#log(watch, error)
+  }
+
+  #log(watch: string, error: string): void {
+    this.#deps.log.warn('failed to watch proxy configuration; retrying', { watch, error })
+  }
+
+  #onServersUp(): void {
+    if (!this.#isDown) return
+    this.#isDown = false
+    for (const watch of this.#watches) watch.readNow()
   }
 }

@@ -3,10 +3,10 @@
  * node, as those with a service identity may, also share the *catalog scope*, whose queries run with any one of them.
  */
 import type { Authorizer } from '../../core/acl/authorizer.ts'
-import { ConsulError } from '../../model/errors.ts'
-import { isDownPolicy, type ResolvedToken, type ResolveToken } from '../acl/resolved-token.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
+import { watchToken } from '../live/token.ts'
+import type { WatchHost } from '../live/watch.ts'
 import type { Source } from './graph.ts'
-import type { Loops } from './retries.ts'
 
 export interface Scope {
   /** Part of the keys of the scope's cells. */
@@ -62,14 +62,15 @@ export class CatalogScope implements Scope {
   }
 }
 
-/** How often an unknown or unresolved token is looked up again. It may be new, and not have reached this agent's server yet. */
-const UNKNOWN_TOKEN_RETRY_MS = 2_000
-
-/** @returns a function that gives the source of a token's scope, which is null while the token does not exist */
+/**
+ * @param warn reports that a token cannot be resolved for now
+ * @returns a function that gives the source of a token's scope, which is null while the token does not exist
+ */
 export function tokenScopes(
+  host: WatchHost,
   resolveToken: ResolveToken,
-  loops: Loops,
   catalog: CatalogScope,
+  warn: (reason: string) => void,
 ): (token: string) => Source<TokenScope | null> {
   let count = 0
 
@@ -81,48 +82,23 @@ export function tokenScopes(
       else catalog.delete(token)
       publish(scope)
     }
-    const loop = loops.run({
-      describe: () => 'token',
-      async step(signal) {
-        const resolved = await resolveIfExists(resolveToken, token)
-        if (signal.aborted) return undefined
-        if (resolved === undefined) {
-          set(null)
-          return UNKNOWN_TOKEN_RETRY_MS
-        }
-        const { authorizer } = resolved
+    const stop = watchToken(host, resolveToken, token, {
+      resolved(authorizer, provisional) {
         // An outage says nothing about the token's permissions, and must not take services from a gateway.
-        const provisional = isDownPolicy(resolved)
-        if (scope === null || !(provisional || sameRules(scope.authorizer, authorizer))) {
-          set({ id: `token ${++count}`, token: () => token, authorizer, readsCatalog: readsCatalog(token, authorizer) })
-        }
-        if (provisional) return UNKNOWN_TOKEN_RETRY_MS
-        await new Promise<void>((done) => {
-          const unsubscribe = resolved.onRevoke(done)
-          signal.addEventListener('abort', () => {
-            unsubscribe()
-            done()
-          })
-        })
-        return undefined
+        if (scope !== null && (provisional || sameRules(scope.authorizer, authorizer))) return
+        set({ id: `token ${++count}`, token: () => token, authorizer, readsCatalog: readsCatalog(token, authorizer) })
       },
+      suspended() {},
+      unavailable: warn,
+      refused: (error) => (error.code === 'acl-not-found' ? set(null) : warn(error.message)),
     })
     return () => {
-      loop.stop()
+      stop()
       catalog.delete(token)
     }
   }
 
   return (token) => ({ key: `token ${token}`, start: (publish) => start(token, publish) })
-}
-
-async function resolveIfExists(resolveToken: ResolveToken, token: string): Promise<ResolvedToken | undefined> {
-  try {
-    return await resolveToken(token)
-  } catch (error) {
-    if (error instanceof ConsulError && error.code === 'acl-not-found') return undefined
-    throw error
-  }
 }
 
 function sameRules(one: Authorizer, other: Authorizer): boolean {

@@ -3,27 +3,27 @@
  * result is never served on its own. It is returned only in place of a response that says it is unchanged, and keeps
  * its identity, so that encoded HTTP bodies are reused too.
  */
-import { BoundedCache, type CacheLimits } from '../../base/bounded-cache.ts'
+import { RETENTIONS } from '../../core/live/policies.ts'
+import { Results, type Retention } from '../../core/live/results.ts'
 import { NO_VALIDATOR } from '../../wire/rpc/revalidation.ts'
 import type { Condition } from './pool.ts'
 
-/** Bytes are those of the keys and the encoded results. */
-const LIMITS: CacheLimits = { entriesMax: 2048, bytesMax: 8 << 20 }
 /** Number of recent reads that the admission filter remembers; a power of two. */
 const RECENT_SLOTS = 4096
 
 interface CachedResult {
+  key: string
   validator: string
   data: object
 }
 
 export class ResultCache {
-  readonly #results: BoundedCache<CachedResult>
+  readonly #results: Results<CachedResult>
   /** Hashes of recent keys, each in the slot of its low bits. */
   readonly #recent = new Int32Array(RECENT_SLOTS)
 
-  constructor(limits = LIMITS) {
-    this.#results = new BoundedCache(limits)
+  constructor(retention: Retention = RETENTIONS.conditional) {
+    this.#results = new Results(retention)
   }
 
   /**
@@ -39,8 +39,10 @@ export class ResultCache {
       unchangedReply: ({ Validator, Meta }) =>
         cached !== undefined && Validator === cached.validator ? { ...cached.data, ...Meta } : undefined,
       replyOf: ({ Validator: validator = NO_VALIDATOR, Meta }, data, bytes) => {
-        if (validator === NO_VALIDATOR) this.#results.delete(key)
-        else this.#results.set(key, { validator, data: freezeFields(data) }, key.length + bytes)
+        const stored =
+          validator !== NO_VALIDATOR &&
+          this.#results.set({ key, validator, data: freezeFields(data) }, key.length + bytes)
+        if (!stored && cached !== undefined) this.#results.drop(cached)
         return { ...data, ...Meta }
       },
     }

@@ -193,7 +193,7 @@ test('a server does not encode a result that it remembers', (t) => {
 })
 
 test('one-time keys are not admitted, and displace nothing', () => {
-  const cache = new ResultCache({ entriesMax: 2, bytesMax: 1000 })
+  const cache = new ResultCache({ entriesMax: 2, bytesMax: 1000, entryBytes: 0, whenFull: 'evict' })
   assert.equal(cache.conditionFor('hot'), undefined)
   const header = { Error: '', Seq: 1, ServiceMethod: 'KVS.ListKeys', Validator: 'v' }
   cache.conditionFor('hot')!.replyOf(header, {}, 1)

@@ -1,13 +1,14 @@
 /**
- * Watches the central configuration (config entries) of this node's proxies and gateways, with one blocking query loop
- * each and a delay after errors. core/local applies the results.
+ * Watches the central configuration (config entries) of this node's proxies and gateways, with one live query
+ * each. core/local applies the results.
  */
 import { messageOf } from '../../base/message-of.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../core/local/local.ts'
 import type { Host } from '../../host/host.ts'
 import { ConsulError, isAclError, isShuttingDown } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 
 export interface Central {
   follow(id: string, request: CentralConfigRequest): void
@@ -24,10 +25,10 @@ export interface Central {
   stop(): void
 }
 
-interface Watch {
+interface Followed {
   request: CentralConfigRequest
   /** Undefined until `start`. */
-  reading: BlockingWatch | undefined
+  reading: Watch | undefined
 }
 
 export function followCentral(deps: {
@@ -38,12 +39,11 @@ export function followCentral(deps: {
   onDenied(id: string): void
 }): Central {
   const { host, caller, onDefaults, onDenied } = deps
-  const watches = new Map<string, Watch>()
+  const watches = new Map<string, Followed>()
   let started = false
 
-  function startWatch(id: string, watch: Watch): void {
-    watch.reading = watchBlocking({
-      host,
+  function startWatch(id: string, watch: Followed): void {
+    watch.reading = watchQuery(host, POLICIES.background, {
       read: (blocking, signal) =>
         caller.call('ConfigEntry.ResolveServiceConfig', { ...watch.request, ...blocking }, { signal }),
       onReply: (reply) => onDefaults(id, reply),
@@ -62,7 +62,7 @@ export function followCentral(deps: {
       const before = watches.get(id)
       if (before !== undefined && JSON.stringify(before.request) === JSON.stringify(request)) return
       before?.reading?.stop()
-      const watch: Watch = { request, reading: undefined }
+      const watch: Followed = { request, reading: undefined }
       watches.set(id, watch)
       if (started) startWatch(id, watch)
     },
@@ -85,7 +85,7 @@ export function followCentral(deps: {
       for (const [id, watch] of watches) startWatch(id, watch)
     },
     retryNow() {
-      for (const { reading } of watches.values()) reading?.retryNow()
+      for (const { reading } of watches.values()) reading?.readNow()
     },
     stop() {
       for (const { reading } of watches.values()) reading?.stop()

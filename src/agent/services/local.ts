@@ -31,7 +31,8 @@ import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
 import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
-import { nodeHealth } from './alias.ts'
+import type { Watch } from '../live/watch.ts'
+import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localDefinitions } from './definitions.ts'
 import { localFiles } from './files.ts'
@@ -142,7 +143,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     onDefaults: (id, defaults) => sendAndNotify({ kind: 'central-defaults', id, defaults }),
     onDenied: (id) => sendAndNotify({ kind: 'central-denied', id }),
   })
-  const aliasQueries = new Map<number, AbortController>()
+  const aliasWatches = new Map<number, Watch>()
   let nextTicket = 1
   const files = localFiles(disk, host.log)
   const contain = containment(host, host.log)
@@ -204,19 +205,12 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       case 'abandon':
         abandon(attempts, effect.attempt)
         return
-      case 'query-alias': {
-        const { request } = effect
-        nodeHealth(dispatch, effect, track(aliasQueries, request)).then(
-          (health) => aliasQueries.delete(request) && driven.send({ kind: 'alias-answer', request, health }),
-          (error: unknown) => {
-            if (!aliasQueries.delete(request)) return
-            driven.send({ kind: 'alias-failed', request, message: messageOf(error) })
-          },
-        )
+      case 'watch-alias':
+        aliasWatches.set(effect.request, watchAlias(host, dispatch, effect, driven.send))
         return
-      }
       case 'abandon-alias':
-        abandon(aliasQueries, effect.request)
+        aliasWatches.get(effect.request)?.stop()
+        aliasWatches.delete(effect.request)
         return
       case 'done': {
         const { ticket } = effect
@@ -311,7 +305,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     driven.stop()
     central.stop()
     for (const id of [...attempts.keys()]) abandon(attempts, id)
-    for (const id of [...aliasQueries.keys()]) abandon(aliasQueries, id)
+    for (const watch of aliasWatches.values()) watch.stop()
   })
   tokens.onChange((kind) => {
     if (kind === 'agent' || kind === 'default' || kind === 'config_file_service_registration') {

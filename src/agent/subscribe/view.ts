@@ -3,6 +3,7 @@
  * list is copy-on-write, and its items are shared by all readers. Source: Consul's agent/submatview (handler.go),
  * agent/rpcclient/health (view.go).
  */
+import { sizeOf } from '../../base/heap-size.ts'
 import type { Index } from '../../base/units.ts'
 import { serviceKey } from '../../core/store/engine/tables.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
@@ -13,6 +14,8 @@ export class View {
   index: Index = 0
   /** True after an event that did not raise the index: servers split a large change and index only its last part. */
   partial = false
+  /** The estimated size of the instances. */
+  bytes = 0
   /** Sorted, and parallel to `#instances`. */
   #keys: string[] = []
   #instances: CheckServiceNode[] = []
@@ -46,6 +49,7 @@ export class View {
     const at = this.#indexOf(key)
     const exists = this.#keys[at] === key
     if (Op === DEREGISTER && !exists) return
+    this.bytes += (Op === DEREGISTER ? 0 : sizeOf(instance)) - (exists ? sizeOf(this.#instances[at]) : 0)
     if (this.#shared) {
       this.#instances = this.#instances.slice()
       this.#shared = false

@@ -1,8 +1,11 @@
 /** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
+import { deepEqual } from '../../base/deep-equal.ts'
 import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
-import type { KeyRequest, KVSRequest } from '../../model/kv/kv.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import type { KeyRequest } from '../../model/kv/kv.ts'
 import type { QueryMeta } from '../../model/query.ts'
 import type { Method, Reply } from '../../model/rpc.ts'
+import { checkServiceNodesJson } from '../../wire/json/rows.ts'
 
 export type ViewMethod = 'Health.ServiceNodes' | 'Catalog.ServiceNodes' | 'Catalog.NodeServices' | 'KVS.Get'
 /** The arguments of any of these methods. */
@@ -87,6 +90,14 @@ export const WRITE_SCOPES: Partial<Record<Method, WriteScope>> = {
   'ACL.Logout': 'acl',
 }
 
-export function writesKey({ Op, DirEnt }: KVSRequest, { args: { Key } }: Query): boolean {
-  return Key !== undefined && (Op === 'delete-tree' ? Key.startsWith(DirEnt.Key) : Key === DirEnt.Key)
+/** Whether clients cannot tell two results apart, other than by their indexes. */
+export function sameResult(one: Result, other: Result): boolean {
+  if ((one.ResultsFilteredByACLs === true) !== (other.ResultsFilteredByACLs === true)) return false
+  if (!('Nodes' in one)) return deepEqual({ ...one, ...NO_META }, { ...other, ...NO_META })
+  // Protobuf does not distinguish null from empty as msgpack does, so the rows are compared as they are encoded.
+  const [ours, theirs] = [one, other].map((each) => (each as Reply<'Health.ServiceNodes'>).Nodes ?? [])
+  const json = (instance: CheckServiceNode) => checkServiceNodesJson([instance], -1)
+  return ours!.length === theirs!.length && ours!.every((instance, i) => json(instance) === json(theirs![i]!))
 }
+
+const NO_META = { Index: 0, LastContact: 0, KnownLeader: true, ResultsFilteredByACLs: false }

@@ -1,146 +1,158 @@
 /**
- * The view of one query with one token. It decides whether the result of its source may be served, which requires that:
+ * The view of one query with one token: the newest result that its source or an RPC has returned. It is served only if:
  *
- * - an RPC has confirmed the source since it was opened, and since the last write through this agent;
- * - an RPC has recently returned the same result, because a source can miss changes: some do not raise the index of a
- *   blocking query, and Consul's streams omit others;
+ * - its source is open, on a server that is alive and in contact with the leader (heartbeat.ts);
+ * - an RPC has confirmed it since the last write through this agent;
  * - its index is at least the highest that an RPC has returned for the query;
- * - the token is unchanged;
- * - the source's server is alive and in contact with the leader (heartbeat.ts).
+ * - an RPC has recently returned the same result, if the server's watches can miss changes (`exactWatches`).
  *
- * Otherwise the read is sent as an RPC, whose reply opens or confirms a source. The view never acts between reads.
+ * Otherwise the read is sent as an RPC, whose reply confirms the result or opens a source.
  */
+import { sizeOf } from '../../base/heap-size.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../base/units.ts'
+import { POLICIES } from '../../core/live/policies.ts'
+import type { Retained } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { UNKNOWN_AGE } from '../../model/query.ts'
-import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
+import { type QueryOptions, UNKNOWN_AGE } from '../../model/query.ts'
+import type { CancelSignal } from '../../model/rpc.ts'
+import type { ResolvedToken } from '../acl/resolved-token.ts'
+import { type Watch, type Watcher, watchQuery } from '../live/watch.ts'
+import type { StreamedInstances } from '../subscribe/health-streams.ts'
+import { READS_MIN } from './admission.ts'
 import { STALENESS_MS_MAX } from './heartbeat.ts'
-import type { Query, Result } from './queries.ts'
-import type { Source } from './sources.ts'
+import { type Query, type Result, sameResult } from './queries.ts'
+import type { Source, Sources } from './sources.ts'
 
 /** Pause before a new source is opened, if the last one ended without serving a read. */
 export const REOPEN_MS: Millis = 5_000
-/** A source that stays unconfirmed or behind the RPCs for this long is replaced. */
-export const CATCH_UP_MS: Millis = 15_000
-/** This often, one read is sent as an RPC, to compare its result with the source's. */
+/** If the server can miss changes, one read in this time is sent as an RPC, to compare the results. */
 export const COMPARE_MS: Millis = 1_000
+/** A view is evicted if it has fewer than `READS_MIN` reads in this time. */
+export const EVICTION_MS: Millis = 30_000
+/** Maximum number of consecutive changes that blocking queries fetch without a read in between. */
+const UNREAD_CHANGES_MAX = 4
+
+/** Numbers the writes through this agent, so that one write holds back all views without visiting them. */
+export interface Writes {
+  count: number
+  /** The number of the last write that may have changed any result, and of the last one that may have changed ACLs. */
+  data: number
+  acl: number
+}
 
 export interface ReadViewDeps {
-  host: Pick<Host, 'now'>
-  resolveToken: ResolveToken
-  /**
-   * @param seed the query's current result
-   * @param mayStream false if a stream has proved unsuitable for this query
-   * @returns undefined if no source can be opened now
-   */
-  open(query: Query, token: ResolvedToken, seed: Result, mayStream: boolean): Source | undefined
-  /** Whether RPCs go to the source's server. */
-  isPreferred(source: Source): boolean
+  host: Pick<Host, 'now' | 'wake'>
+  sources: Sources
+  writes: Readonly<Writes>
+  /** Records the size of a view's result. @returns false if it does not fit */
+  resize(view: ReadView, bytes: number): boolean
+  drop(view: ReadView): void
+  onClose(view: ReadView): void
 }
 
 /** The state of a view when an RPC was sent. */
 export interface Ticket {
   sentAt: Instant
-  epoch: number
-  source: Source | undefined
-  /** The source's index; infinite if it had no result. */
-  sourceIndex: Index
-  /** The highest index that the view had served. */
-  servedIndex: Index
+  writes: number
   /** The index that a reply must not go back from. */
-  latestIndex: Index
-  indexMin: Index
+  index: Index
 }
 
-export class ReadView {
+export class ReadView implements Retained, Watcher<Result> {
+  readonly key: string
   readonly query: Query
+  /** The number of the last write to the query's key. */
+  written = 0
   readonly #deps: ReadViewDeps
-  /** Undefined until the token is resolved, and after it is revoked. */
-  #token: ResolvedToken | undefined
-  #resolving = false
-  #unwatchToken: Cancel | undefined
+  readonly #token: ResolvedToken
+  readonly #unwatchToken: Cancel
+  /** It outlives its source, for `latestInsteadOf`. */
+  #result: Result | undefined
+  /** When the result was last known to be current. */
+  #currentAt: Instant = 0
   #source: Source | undefined
-  /** Whether the source has served a read, and whether one of its results is known to equal an RPC's. */
+  #watch: Watch | undefined
+  /** A stream's state that has not been filtered yet. That waits for a read, since changes may be more frequent. */
+  #unfiltered: StreamedInstances | undefined
+  #awaitsSnapshot = false
   #sourceUsed = false
-  #sourceVerified = false
-  /** When the latest RPC was sent, and the latest one whose result was equal to the source's. */
-  #sentAt: Instant = 0
-  #equalAt: Instant = 0
+  /** Each change costs a credit and each read earns one, so that a view never costs more RPCs than it saves. */
+  #credit = 0
   #mayStream = true
   #openAt: Instant = 0
-  /** Incremented by every event that makes the replies to earlier RPCs unfit to confirm a source. */
-  #epoch = 0
-  #confirmed = false
-  /** The highest index that an RPC has returned since the source was opened. */
+  /** The number of writes before the last RPC that confirmed the result, and before the last that equaled it. */
+  #confirmed = -1
+  #verified = -1
+  /** When the last RPC was sent, and the last one that equaled the result. */
+  #sentAt: Instant = 0
+  #equalAt: Instant = 0
+  /** The highest index that a caller has got for the query. */
   #indexMin: Index = 0
-  #servedIndex: Index = 0
-  /** The last result that a caller got while there was a source, and the time at which it was current. */
-  #latest: { result: Result; at: Instant } | undefined
-  /** A result of the source that RPCs return under another index. */
-  #reindexed: { result: Result; index: Index } | undefined
-  #behindSince: Instant | undefined
-  #stopped = false
+  #reads = 0
+  #countedFrom: Instant
+  #closed = false
 
-  constructor(query: Query, deps: ReadViewDeps) {
+  constructor(key: string, query: Query, token: ResolvedToken, deps: ReadViewDeps) {
+    this.key = key
     this.query = query
     this.#deps = deps
+    this.#token = token
+    this.#countedFrom = deps.host.now()
+    this.#unwatchToken = token.onRevoke(() => deps.drop(this))
   }
 
   /**
    * @param maxStale the caller's bound for `LastContact`, in nanoseconds; 0 for none
    * @returns undefined if the read must be sent as an RPC
    */
-  read(maxStale: number): Result | undefined {
+  serve(maxStale: number): Result | undefined {
+    const result = this.#current()
     const source = this.#source
-    const result = source?.current()
-    if (source === undefined || result === undefined) return undefined
+    if (source === undefined || result === undefined || this.#awaitsSnapshot) return undefined
+    const { host, writes } = this.#deps
     const stalenessMs = source.heartbeat.stalenessMs()
-    const Index = this.#indexOf(result)
-    if (stalenessMs === undefined || !this.#confirmed || Index < this.#indexMin) return undefined
-    const now = this.#deps.host.now()
-    if (now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX) return undefined
+    if (stalenessMs === undefined || result.Index < this.#indexMin) return undefined
+    if (this.#confirmed < writes.data || this.#confirmed < this.written || !this.#isVerified()) return undefined
+    const now = host.now()
+    const isDue = now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX
     const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
-    if (maxStale > 0 && LastContact > maxStale) return undefined
-    source.used()
+    if ((isDue && !source.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
+    if (this.#credit < UNREAD_CHANGES_MAX) this.#credit += 1
+    this.#reads += 1
     this.#sourceUsed = true
-    this.#behindSince = undefined
-    this.#servedIndex = Index
-    const served = { ...result, Index, LastContact, KnownLeader: true }
-    this.#latest = { result: served, at: now - stalenessMs }
-    return served
-  }
-
-  /** The result for a caller whose reply may be older than the view, when no leader can settle that. */
-  latestInsteadOf(reply: Result): Result {
-    if (this.#latest === undefined) return reply
-    const { result, at } = this.#latest
-    // Followers that have lost their leader can still be ahead of the view.
-    if (reply.Index > result.Index && reply.LastContact < UNKNOWN_AGE) return reply
-    return { ...result, LastContact: Math.ceil((this.#deps.host.now() - at) * NANOS_PER_MS), KnownLeader: false }
+    this.#indexMin = result.Index
+    this.#currentAt = now - stalenessMs
+    return { ...result, LastContact, KnownLeader: true }
   }
 
   /** Call before a stale read is sent as an RPC. */
   begin(): Ticket {
-    if (this.#token === undefined && !this.#resolving) void this.#watchToken()
-    const result = this.#source?.current()
-    const sourceIndex = result === undefined ? Number.POSITIVE_INFINITY : this.#indexOf(result)
-    const [servedIndex, indexMin] = [this.#servedIndex, this.#indexMin]
+    const result = this.#current()
+    this.#reads += 1
     this.#sentAt = this.#deps.host.now()
-    const latestIndex = Math.max(servedIndex, this.#latest?.result.Index ?? 0)
-    const [sentAt, epoch, source] = [this.#sentAt, this.#epoch, this.#source]
-    return { sentAt, epoch, source, sourceIndex, servedIndex, latestIndex, indexMin }
+    const index = Math.max(this.#indexMin, result !== undefined && this.#isVerified() ? result.Index : 0)
+    return { sentAt: this.#sentAt, writes: this.#deps.writes.count, index }
   }
 
   /** Reports the reply to the stale read that `ticket` was taken for. */
   finish(ticket: Ticket, reply: Result): void {
-    if (this.#source?.ended || (this.#source !== undefined && !this.#deps.isPreferred(this.#source))) this.#close()
-    // An index from before a restore must not hold back the next source.
-    if (this.#source === undefined && this.#indexMin === ticket.indexMin) this.#indexMin = 0
+    if (this.#closed) return
+    const result = this.#current()
+    const source = this.#source
+    if (source === undefined || result === undefined || !this.#deps.sources.isPreferred(source))
+      this.#open(ticket, reply)
+    else if (this.#awaitsSnapshot || (source.server.exactWatches && this.#isVerified())) {
+      if (reply.Index <= result.Index || this.#adopt(ticket, reply)) this.#confirm(ticket)
+    } else if (sameResult(result, reply)) {
+      // Indexes can move without the result, and a stream's snapshot can have a higher one than the RPC.
+      this.#result = { ...result, Index: Math.max(reply.Index, this.#indexMin) }
+      this.#verify(ticket)
+    } else if (reply.Index === result.Index || ticket.sentAt - this.#equalAt > STALENESS_MS_MAX) {
+      // The source has missed a change. With other indexes, it may just be a moment behind or ahead.
+      if (!this.#sourceUsed && reply.Index === result.Index) this.#mayStream = false
+      this.#open(ticket, reply)
+    } else if (this.#isVerified()) this.#confirm(ticket)
     this.observe(reply.Index)
-    if (ticket.epoch !== this.#epoch || this.#token === undefined) return
-    if (this.#source === undefined) this.#open(this.#token, ticket, reply)
-    else if (ticket.source === this.#source) this.#confirm(this.#source, ticket, reply)
-    this.#remember(ticket, reply)
   }
 
   /** Reports the index that any RPC has returned for the query. */
@@ -148,129 +160,131 @@ export class ReadView {
     if (index > this.#indexMin) this.#indexMin = index
   }
 
-  /** Sends reads as RPCs until one has confirmed the source. */
-  invalidate(): void {
-    this.#epoch += 1
-    this.#confirmed = false
+  /** The result for a caller whose reply may be older than the view, when no leader can settle that. */
+  latestInsteadOf(reply: Result): Result {
+    const result = this.#current()
+    if (result === undefined || !this.#isVerified()) return reply
+    // Followers that have lost their leader can still be ahead of the view.
+    if (reply.Index > result.Index && reply.LastContact < UNKNOWN_AGE) return reply
+    const LastContact = Math.ceil((this.#deps.host.now() - this.#currentAt) * NANOS_PER_MS)
+    return { ...result, LastContact, KnownLeader: false }
   }
 
-  /** Like `invalidate`, after a change that may alter the result but not its index: the RPC's result must be equal. */
-  distrust(): void {
-    this.invalidate()
-    this.#sourceVerified = false
-    this.#latest = undefined
+  isIdle(now: Instant): boolean {
+    if (now - this.#countedFrom < EVICTION_MS) return false
+    const isIdle = this.#reads < READS_MIN
+    this.#reads = 0
+    this.#countedFrom = now
+    return isIdle
   }
 
-  /** Discards the source, because its result may be wrong whatever its index. */
-  reset(): void {
-    this.invalidate()
-    this.#close()
-    this.#latest = undefined
+  close(): void {
+    this.#closed = true
+    this.#closeSource()
+    this.#result = undefined
+    this.#unwatchToken()
+    this.#deps.onClose(this)
   }
 
-  /** Like `reset`, after a restore: indexes may be lower. */
-  rewind(): void {
-    this.reset()
-    this.#servedIndex = 0
+  read(options: QueryOptions, signal: CancelSignal): Promise<Result> {
+    return this.#deps.sources.read(this.#source!, this.query, options, signal)
   }
 
-  /** Accounts for the growth of a result that is not being read, and frees one whose source has ended. */
-  trim(): void {
-    this.#source?.current()
-    if (this.#source?.ended) this.#close()
-  }
-
-  stop(): void {
-    this.#stopped = true
-    this.#unwatchToken?.()
-    this.#token = undefined
-    this.reset()
-  }
-
-  /** Without a source, the memory budget does not cover the result. */
-  #remember({ sentAt, latestIndex }: Ticket, reply: Result): void {
-    const latest = this.#latest?.result.Index ?? 0
-    if (this.#source === undefined) this.#latest = undefined
-    // A later read may have overtaken this one.
-    else if (reply.Index >= latest || latest === latestIndex) {
-      this.#latest = { result: reply, at: sentAt - reply.LastContact / NANOS_PER_MS }
+  onReply(reply: Result): void {
+    const stream = this.#source!.streamed?.stream
+    if (!this.#resize(stream?.view?.bytes ?? sizeOf(reply))) return
+    if (stream !== undefined) this.#unfiltered = reply as StreamedInstances
+    else {
+      if (reply.Index >= this.#result!.Index) this.#result = reply
+      if (--this.#credit === 0) this.#closeSource()
     }
   }
 
-  #indexOf(result: Result): Index {
-    return result === this.#reindexed?.result ? this.#reindexed.index : result.Index
+  onEnd(): void {
+    this.#current()
+    this.#closeSource()
   }
 
-  async #watchToken(): Promise<void> {
-    const { host, resolveToken } = this.#deps
-    if (this.#stopped || host.now() < this.#openAt) return
-    this.#resolving = true
-    try {
-      const token = await resolveToken(this.query.args.Token ?? '')
-      if (this.#stopped) return
-      this.#token = token
-      this.#unwatchToken = token.onRevoke(() => {
-        this.#token = undefined
-        this.reset()
-      })
-      // An RPC that is in flight may have been authorized with older permissions.
-      this.invalidate()
-    } catch {
-      // The servers report the token's error to the caller.
-      this.#openAt = host.now() + REOPEN_MS
-    } finally {
-      this.#resolving = false
-    }
+  #current(): Result | undefined {
+    const unfiltered = this.#unfiltered
+    if (unfiltered === undefined) return this.#result
+    this.#unfiltered = undefined
+    const Nodes = this.#source!.streamed!.selection.selectNow(unfiltered.Nodes)
+    if (Nodes === undefined) return this.#discard()
+    const [held, next] = [this.#result!, { ...unfiltered, Nodes: Nodes.length > 0 ? Nodes : null }]
+    if (this.#awaitsSnapshot) {
+      // A stream is trusted once one of its states has equaled an RPC's reply.
+      if (sameResult(next, held)) next.Index = held.Index
+      else this.#verified = -1
+    } else if (next.Index < held.Index) return held
+    this.#awaitsSnapshot = false
+    this.#result = next
+    return next
   }
 
-  #open(token: ResolvedToken, ticket: Ticket, seed: Result): void {
-    const now = this.#deps.host.now()
-    if (now < this.#openAt || seed.Index < this.#servedIndex) return
-    const source = this.#deps.open(this.query, token, seed, this.#mayStream)
-    if (source === undefined) return
+  #isVerified(): boolean {
+    return this.#verified >= this.#deps.writes.acl
+  }
+
+  #confirm({ writes }: Ticket): void {
+    this.#confirmed = Math.max(this.#confirmed, writes)
+  }
+
+  #verify(ticket: Ticket): void {
+    this.#confirm(ticket)
+    this.#verified = Math.max(this.#verified, ticket.writes)
+    this.#equalAt = Math.max(this.#equalAt, ticket.sentAt)
+  }
+
+  /** Makes an RPC's reply the result. @returns false if it does not fit */
+  #adopt({ sentAt }: Ticket, reply: Result): boolean {
+    if (!this.#resize(sizeOf(reply) + (this.#source?.streamed?.stream.view?.bytes ?? 0))) return false
+    this.#result = reply
+    this.#currentAt = sentAt - reply.LastContact / NANOS_PER_MS
+    return true
+  }
+
+  /** Replaces the source with one that continues from this reply. */
+  #open(ticket: Ticket, reply: Result): void {
+    const { host, sources } = this.#deps
+    // A later read has overtaken this one.
+    if (reply.Index < this.#indexMin) return
+    this.#closeSource()
+    const source = host.now() < this.#openAt ? undefined : sources.open(this.query, this.#token, this.#mayStream)
     this.#source = source
     this.#sourceUsed = false
-    this.#sourceVerified = source.seeded
-    this.#confirmed = source.seeded
+    if (source === undefined) return void this.#release()
+    if (!this.#adopt(ticket, reply)) return
+    this.#confirmed = this.#verified = ticket.writes
     this.#equalAt = ticket.sentAt
-    this.#behindSince = undefined
+    this.#credit = UNREAD_CHANGES_MAX
+    this.#awaitsSnapshot = source.streamed !== undefined
+    this.#watch = watchQuery(host, POLICIES.view, this, this.#awaitsSnapshot ? 0 : Math.max(1, reply.Index))
   }
 
-  #confirm(source: Source, ticket: Ticket, reply: Result): void {
-    const result = source.current()
-    if (result !== undefined) {
-      const index = this.#indexOf(result)
-      const compares = !this.#sourceVerified || index !== reply.Index || ticket.sentAt - this.#equalAt >= COMPARE_MS / 2
-      if (compares && source.matches(reply)) {
-        // Indexes can move without the result, and a stream's snapshot can have a higher one than the RPC.
-        this.#reindexed = { result, index: Math.max(reply.Index, this.#servedIndex) }
-        this.#sourceVerified = true
-        this.#confirmed = true
-        this.#equalAt = Math.max(this.#equalAt, ticket.sentAt)
-      } else if (compares && index === reply.Index) {
-        if (!this.#sourceUsed) this.#mayStream = false
-        this.#close()
-        return
-      } else if (this.#sourceVerified) this.#confirmed ||= reply.Index >= ticket.sourceIndex
-      const isRecent = ticket.sentAt - this.#equalAt <= STALENESS_MS_MAX
-      if (this.#confirmed && isRecent && this.#indexOf(result) >= this.#indexMin) {
-        this.#behindSince = undefined
-        return
-      }
-    }
-    const now = this.#deps.host.now()
-    this.#behindSince ??= now
-    if (now - this.#behindSince >= CATCH_UP_MS) this.#close()
+  #resize(bytes: number): boolean {
+    if (this.#deps.resize(this, bytes)) return true
+    this.#discard()
+    return false
   }
 
-  #close(): void {
-    const source = this.#source
-    if (source === undefined) return
-    source.stop()
-    if (source.oversized) this.#mayStream = false
+  /** Gives up a result that exceeds the memory budget, or whose filter exceeds the match budget. */
+  #discard(): undefined {
+    this.#mayStream = false
+    this.#closeSource()
+    this.#release()
+  }
+
+  #release(): void {
+    if (this.#result !== undefined) this.#deps.resize(this, 0)
+    this.#result = undefined
+  }
+
+  #closeSource(): void {
+    if (this.#source === undefined) return
+    this.#watch?.stop()
+    this.#source.streamed?.stream.close()
     if (!this.#sourceUsed) this.#openAt = this.#deps.host.now() + REOPEN_MS
-    this.#source = undefined
-    this.#reindexed = undefined
-    this.#confirmed = false
+    this.#source = this.#watch = this.#unfiltered = undefined
   }
 }

@@ -1,168 +1,125 @@
-/**
- * The two ways to keep a query's result current: an event stream, and a loop of blocking queries. A source is bound to
- * one server and never retries. It ends at any discontinuity, such as a lost connection, a restore or an ACL change, and
- * its view then opens another (read-view.ts).
- */
-
-import { deepEqual } from '../../base/deep-equal.ts'
-import { sizeOf } from '../../base/heap-size.ts'
-import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
+/** Chooses and opens the source of a view, on the server that RPCs go to: an event stream, or blocking queries. */
+import { TokenBucket } from '../../base/token-bucket.ts'
+import type { Millis } from '../../base/units.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import type { Selection } from '../../core/methods/catalog/health.ts'
-import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
-import { checkServiceNodesJson } from '../../wire/json/rows.ts'
-import type { CallOptions } from '../rpc/pool.ts'
-import type { Materializer } from '../subscribe/materializer.ts'
-import type { Heartbeat } from './heartbeat.ts'
-import type { Result, ViewArgs } from './queries.ts'
-import type { Budget } from './size.ts'
+import type { Host } from '../../host/host.ts'
+import { ANONYMOUS_SECRET, isAuthenticated } from '../../model/acl/acl.ts'
+import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { QueryOptions } from '../../model/query.ts'
+import type { CancelSignal } from '../../model/rpc.ts'
+import type { ResolvedToken } from '../acl/resolved-token.ts'
+import type { Router } from '../dispatch/router.ts'
+import type { Pool } from '../rpc/pool.ts'
+import type { HealthStream, HealthStreams } from '../subscribe/health-streams.ts'
+import { filterOf } from '../subscribe/streamed-health.ts'
+import { Heartbeat } from './heartbeat.ts'
+import type { Query, Result } from './queries.ts'
+
+/** Rate and burst of new subscriptions. Each costs a server a snapshot. */
+const SUBSCRIPTIONS_PER_SECOND = 20
+const SUBSCRIPTIONS_BURST = 100
+/** Timeout of a probe, and of a blocking query beyond its wait. */
+const TIMEOUT_MS: Millis = 15_000
 
 export interface Source {
   readonly server: ServerInfo
   readonly heartbeat: Heartbeat
-  /** Whether it was started from an RPC's reply. Otherwise its first result must be compared with one. */
-  readonly seeded: boolean
-  readonly ended: boolean
-  /** Whether it ended because its result exceeded the memory budget, or its filter the match budget. */
-  readonly oversized: boolean
-  /** The same object until the result changes; undefined while there is no complete result. */
-  current(): Result | undefined
-  /** Whether clients cannot tell the current result from this reply, apart from the index. */
-  matches(reply: Result): boolean
-  /** Reports that a read was served from the result. */
-  used(): void
-  stop(): void
+  /** Absent for blocking queries. A stream has all instances, to which the view applies the query's filters. */
+  readonly streamed?: { stream: HealthStream; selection: Selection }
 }
 
-interface SourceDeps {
-  server: ServerInfo
-  heartbeat: Heartbeat
-  budget: Budget
+export interface SourcesDeps {
+  host: Pick<Host, 'now'>
+  datacenter: string
+  pool: Pick<Pool, 'call'>
+  router: Pick<Router, 'of'>
+  /** The agent's RPC rate limit, which blocking queries and probes count against. */
+  limit: Pick<TokenBucket, 'take'>
+  /** Undefined if streaming is disabled. */
+  streams: Pick<HealthStreams, 'accepts' | 'open' | 'ping'> | undefined
+  /** Whether any server has ACLs enabled. */
+  serversEnforceAcls(): boolean
 }
 
-/** Consul's servers do not abort a blocking query that its caller has abandoned, so the wait is short. */
-const WAIT_MS: Millis = 30_000
-const TIMEOUT_MS: Millis = WAIT_MS + 15_000
-/** Maximum number of consecutive changes that are fetched without a read in between. */
-const UNREAD_CHANGES_MAX = 4
+export class Sources {
+  readonly #deps: SourcesDeps
+  readonly #subscriptions: TokenBucket
+  /** By connection: a server's streams and its RPCs use different ones. */
+  readonly #heartbeats = new Map<string, Heartbeat>()
 
-/** @param call sends the query, with these additional arguments, to the source's server */
-export function blockingSource(
-  { server, heartbeat, budget }: SourceDeps,
-  seed: Result,
-  call: (blocking: ViewArgs, options: CallOptions) => Promise<Result>,
-): Source {
-  const controller = new AbortController()
-  const options = { signal: controller.signal, timeoutMs: TIMEOUT_MS }
-  let result: Result | undefined
-  /** Each change costs a credit and each read earns one, so that a view never costs more RPCs than it saves. */
-  let credit = UNREAD_CHANGES_MAX
-  const source = {
-    server,
-    heartbeat,
-    seeded: true,
-    ended: false,
-    oversized: false,
-    current: () => result,
-    matches: (reply: Result) => result !== undefined && deepEqual(contentOf(result), contentOf(reply)),
-    used() {
-      if (credit < UNREAD_CHANGES_MAX) credit += 1
-    },
-    stop() {
-      source.ended = true
-      result = undefined
-      budget.release(source)
-      controller.abort()
-    },
+  constructor(deps: SourcesDeps) {
+    this.#deps = deps
+    this.#subscriptions = new TokenBucket(SUBSCRIPTIONS_PER_SECOND, SUBSCRIPTIONS_BURST, deps.host.now())
   }
 
-  async function run(): Promise<void> {
-    for (let reply = seed; credit > 0 && !source.ended; credit -= 1) {
-      source.oversized = !budget.reserve(source, sizeOf(reply))
-      if (source.oversized) return
-      result = reply
-      const MinQueryIndex = Math.max(1, reply.Index)
-      reply = await call({ MinQueryIndex, MaxQueryTime: WAIT_MS * NANOS_PER_MS }, options)
-      // A timeout, an ACL change or a restore. After a restore, Consul returns the result from before it.
-      if (reply.Index <= MinQueryIndex) return
+  /**
+   * @param mayStream false if a stream has proved unsuitable for this query
+   * @returns undefined if no source can be opened now
+   */
+  open(query: Query, token: ResolvedToken, mayStream: boolean): Source | undefined {
+    const { host, datacenter, router, streams, serversEnforceAcls } = this.#deps
+    const [server] = router.of(datacenter)
+    if (server === undefined || server.failed) return undefined
+    const enforced = serversEnforceAcls()
+    // Without the stored token, this agent knows neither its expiry nor its permissions.
+    if (enforced && token.token === undefined) return undefined
+    if (mayStream && streams?.accepts(server) && isStreamable(query, token)) {
+      const args = query.args as ServiceSpecificRequest
+      const selection = filterOf(args)
+      if (selection === undefined || !this.#subscriptions.take(host.now())) return undefined
+      // Consul finds the subscriptions that an ACL change affects by their secret, so the anonymous one is spelled out.
+      const stream = streams.open(server, { ...args, Token: args.Token || ANONYMOUS_SECRET })
+      return { server, heartbeat: this.#heartbeatOf(server, streams), streamed: { stream, selection } }
     }
+    // Consul's servers do not end a blocking query when its token is revoked, and do not raise the index of a Connect
+    // query on every change.
+    if (!server.proconsul && (enforced || query.args.Connect)) return undefined
+    return { server, heartbeat: this.#heartbeatOf(server, undefined) }
   }
 
-  run().then(source.stop, source.stop)
-  return source
-}
-
-function contentOf(result: Result): object {
-  const ResultsFilteredByACLs = result.ResultsFilteredByACLs === true
-  return { ...result, Index: 0, LastContact: 0, KnownLeader: true, ResultsFilteredByACLs }
-}
-
-/**
- * @param stream ends with its first subscription
- * @param selection the query's filters
- */
-export function streamSource(
-  { server, heartbeat, budget }: SourceDeps,
-  stream: Pick<Materializer, 'current' | 'stoppedAt' | 'stop'>,
-  selection: Selection,
-): Source {
-  /** The unfiltered list that `result` was derived from. */
-  let instances: readonly CheckServiceNode[] | undefined
-  let result: IndexedCheckServiceNodes | undefined
-  const source = {
-    server,
-    heartbeat,
-    seeded: false,
-    oversized: false,
-    get ended() {
-      return stream.stoppedAt !== null
-    },
-    current(): Result | undefined {
-      const view = stream.current
-      if (view === undefined) return undefined
-      if (view.instances === instances && view.index === result?.Index) return result
-      instances = view.instances
-      const Nodes = budget.reserve(source, sizeOfInstances(instances)) ? selection.selectNow(instances) : undefined
-      if (Nodes === undefined) {
-        source.oversized = true
-        source.stop()
-        return undefined
-      }
-      result = { Index: view.index, LastContact: 0, KnownLeader: true, Nodes: Nodes.length > 0 ? Nodes : null }
-      return result
-    },
-    // Protobuf does not distinguish null from empty as msgpack does, so the rows are compared as they are encoded.
-    matches: (reply: Result) =>
-      result !== undefined && !reply.ResultsFilteredByACLs && sameInstances(result, reply as IndexedCheckServiceNodes),
-    used() {},
-    stop() {
-      stream.stop()
-      budget.release(source)
-      instances = undefined
-      result = undefined
-    },
+  /** The source's next state. */
+  read({ server, streamed }: Source, query: Query, options: QueryOptions, signal: CancelSignal): Promise<Result> {
+    if (streamed !== undefined) return streamed.stream.next()
+    const args = { ...query.args, Datacenter: this.#deps.datacenter, MaxStaleDuration: 0, ...options }
+    const timeoutMs = POLICIES.view.waitMs + TIMEOUT_MS
+    return this.#call(server.address, query.method, args as never, { signal, timeoutMs })
   }
-  return source
-}
 
-function sameInstances(one: IndexedCheckServiceNodes, other: IndexedCheckServiceNodes): boolean {
-  const [ours, theirs] = [one.Nodes ?? [], other.Nodes ?? []]
-  const json = (instance: CheckServiceNode) => checkServiceNodesJson([instance], -1)
-  return ours.length === theirs.length && ours.every((instance, i) => json(instance) === json(theirs[i]!))
-}
-
-const instanceSizes = new WeakMap<CheckServiceNode, number>()
-
-/** Measures only the instances that are new since the last call. */
-function sizeOfInstances(instances: readonly CheckServiceNode[]): number {
-  let total = 0
-  for (const instance of instances) {
-    let bytes = instanceSizes.get(instance)
-    if (bytes === undefined) {
-      bytes = sizeOf(instance)
-      instanceSizes.set(instance, bytes)
-    }
-    total += bytes
+  /** Whether RPCs go to the source's server. */
+  isPreferred({ server }: Source): boolean {
+    return this.#deps.router.of(this.#deps.datacenter)[0]?.address === server.address
   }
-  return total
+
+  /** Frees the heartbeats. Call when no source is open. */
+  clear(): void {
+    this.#heartbeats.clear()
+  }
+
+  readonly #call: Pool['call'] = (...params) => {
+    const { host, limit, pool } = this.#deps
+    return limit.take(host.now()) ? pool.call(...params) : Promise.reject(new ConsulError('rate-limited'))
+  }
+
+  #heartbeatOf(server: ServerInfo, over: SourcesDeps['streams']): Heartbeat {
+    const key = `${over === undefined ? 'rpc' : 'grpc'} ${server.address}`
+    const heartbeat =
+      this.#heartbeats.get(key) ??
+      new Heartbeat({
+        host: this.#deps.host,
+        call: (method, args) => this.#call(server.address, method, args, { timeoutMs: TIMEOUT_MS }),
+        ping: over && (() => over.ping(server, TIMEOUT_MS)),
+      })
+    this.#heartbeats.set(key, heartbeat)
+    return heartbeat
+  }
+}
+
+/** A stream does not report that ACLs have hidden an instance, so it suits only tokens that never get that flag. */
+function isStreamable({ method, args }: Query, { authorizer }: ResolvedToken): boolean {
+  if (method !== 'Health.ServiceNodes' || args.PeerName) return false
+  if (authorizer.all || !isAuthenticated(args.Token)) return true
+  return authorizer.allowed('node', 'read-all', '') && authorizer.allowed('service', 'read-all', '')
 }

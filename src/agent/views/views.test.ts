@@ -1,25 +1,32 @@
 /** When a view is served and when it is not, and what views may cost. test/e2e/agent/client-views.test.ts uses agents. */
+
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { anEntry } from '../../../test/support/cluster.ts'
-import { IGNORE_LIMITS } from '../../base/limits.ts'
+import { CACHES } from '../../base/cache-budget.ts'
 import { seededRandom } from '../../base/random.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
+import { RETENTIONS } from '../../core/live/policies.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
-import { Admission, CANDIDATES_MAX, EMPTY_VIEWS_BURST, EMPTY_VIEWS_MAX, READS_MIN, VIEWS_MAX } from './admission.ts'
+import { Admission, CANDIDATES_MAX, EMPTY_VIEWS_BURST, EMPTY_VIEWS_MAX, READS_MIN } from './admission.ts'
 import { PROBE_INTERVAL_MS, STALENESS_MS_MAX } from './heartbeat.ts'
 import { keyOf, type ViewArgs } from './queries.ts'
-import { CATCH_UP_MS, COMPARE_MS, REOPEN_MS } from './read-view.ts'
+import { COMPARE_MS, EVICTION_MS, REOPEN_MS } from './read-view.ts'
 import { instances, settled, setup } from './views.testing.ts'
-import { BYTES_MAX, EVICTION_MS, SWEEP_MS } from './views.ts'
 
+const { bytesMax, sweepMs, entryBytes } = RETENTIONS.views
 const REGISTRATION = { Node: 'n', Address: '10.0.0.1' }
 const rowsOf = (reply: object | undefined) => Object.values(reply ?? {}).find(Array.isArray)
 
-for (const streaming of [false, true]) {
-  suite(`a view fed by ${streaming ? 'a stream' : 'blocking queries'}`, () => {
+for (const [streaming, exactWatches] of [
+  [false, true],
+  [true, true],
+  [false, false],
+  [true, false],
+] as const) {
+  suite(`a view fed by ${streaming ? 'a stream' : 'blocking queries'}${exactWatches ? '' : ' that can miss changes'}`, () => {
     async function warmed() {
-      const world = setup({ streaming })
+      const world = setup({ streaming, exactWatches })
       await world.warm()
       assert.equal(world.peek()?.Index, 10)
       return world
@@ -46,7 +53,7 @@ for (const streaming of [false, true]) {
     })
 
     test('adds the age of the last probe to the last contact, and honors max_stale', async () => {
-      const world = setup({ streaming })
+      const world = setup({ streaming, exactWatches })
       world.status.lastContact = '40ms'
       await world.warm()
       world.advance(100)
@@ -69,23 +76,24 @@ for (const streaming of [false, true]) {
       }
     })
 
-    test('does not outlast a change that its source has missed, whatever the index does', async () => {
-      for (const index of [10, 11, 9]) {
-        const world = await warmed()
-        const before = rowsOf(world.peek())
-        world.state = { index, value: 'missed' }
-        for (let ms = 100; ms <= CATCH_UP_MS + 2 * REOPEN_MS; ms += 100) {
-          world.advance(100)
-          const rows = rowsOf(await world.read())
-          await settled()
-          if (ms > STALENESS_MS_MAX) assert.notDeepEqual(rows, before, `index ${index}, after ${ms} ms`)
+    if (!exactWatches)
+      test('does not outlast a change that its source has missed, whatever the index does', async () => {
+        for (const index of [10, 11, 9]) {
+          const world = await warmed()
+          const before = rowsOf(world.peek())
+          world.state = { index, value: 'missed' }
+          for (let ms = 100; ms <= 3 * REOPEN_MS; ms += 100) {
+            world.advance(100)
+            const rows = rowsOf(await world.read())
+            await settled()
+            if (ms > STALENESS_MS_MAX) assert.notDeepEqual(rows, before, `index ${index}, after ${ms} ms`)
+          }
+          const next = async () => world.peek() ?? (await world.read().then(() => world.peek()))
+          assert.equal((await next())?.Index, index, 'a new source serves it')
         }
-        const next = async () => world.peek() ?? (await world.read().then(() => world.peek()))
-        assert.equal((await next())?.Index, index, 'a new source serves it')
-      }
-    })
+      })
 
-    test('sends one read per second to the server', async () => {
+    test(`sends ${exactWatches ? 'no read' : 'one read per second'} to the server`, async () => {
       const world = await warmed()
       let sent = 0
       for (let ms = 0; ms < 10 * COMPARE_MS; ms += 50) {
@@ -93,7 +101,7 @@ for (const streaming of [false, true]) {
         if (world.peek() === undefined) sent += await world.read().then(() => 1)
         await settled()
       }
-      assert.equal(sent, 10)
+      assert.equal(sent, exactWatches ? 0 : 10)
     })
 
     test('is not served while its index is lower than one that an RPC has returned', async () => {
@@ -118,7 +126,7 @@ for (const streaming of [false, true]) {
       const world = await warmed()
       world.state = { index: 12, value: 'c' }
       await world.read('k', { AllowStale: false })
-      for (let ms = 0; ms <= CATCH_UP_MS + 3_000; ms += 1_000) {
+      for (let ms = 0; ms <= 2 * REOPEN_MS; ms += 1_000) {
         world.advance(1_000)
         await world.read()
         await settled()
@@ -139,6 +147,7 @@ for (const streaming of [false, true]) {
       const world = await warmed()
       const before = rowsOf(world.peek())
       world.advance(STALENESS_MS_MAX + 1)
+      world.status.leader = ''
       for (const index of [4, 11]) {
         world.state = { index, value: 'old', restarted: true }
         const reply = await world.read()
@@ -149,7 +158,7 @@ for (const streaming of [false, true]) {
 
     test('waits for a write through this agent, and ignores replies from before it', async () => {
       const world = await warmed()
-      const write = world.views.caller.call('Catalog.Register', REGISTRATION)
+      const write = world.views.call('Catalog.Register', REGISTRATION)
       assert.equal(world.peek(), undefined)
       const { promise, resolve } = Promise.withResolvers<void>()
       world.delay = promise
@@ -161,7 +170,7 @@ for (const streaming of [false, true]) {
       assert.equal((await early).Index, 10)
       assert.equal(world.peek(), undefined)
       assert.equal((await world.read()).Index, 11)
-      assert.equal(world.peek(), undefined)
+      assert.equal(world.peek()?.Index, exactWatches ? 11 : undefined)
       await world.push()
       assert.equal(world.peek()?.Index, 11)
     })
@@ -178,10 +187,10 @@ for (const streaming of [false, true]) {
     test('does not outlive an ACL write through this agent that changes the result', async () => {
       const world = await warmed()
       world.state = { index: 10, value: 'filtered' }
-      await world.views.caller.call('ACL.PolicyDelete', { PolicyID: 'p' })
+      await world.views.call('ACL.PolicyDelete', { PolicyID: 'p' })
       assert.equal(world.peek(), undefined)
       await world.read()
-      assert.equal(world.peek(), undefined)
+      assert.doesNotMatch(JSON.stringify(world.peek() ?? {}), /"a"/)
       await world.warm()
       assert.match(JSON.stringify(world.peek()), /filtered/)
     })
@@ -198,20 +207,21 @@ for (const streaming of [false, true]) {
     test('leaves nothing behind once it is no longer read', async () => {
       const world = await warmed()
       const calls = world.background.length
-      world.advance(2 * EVICTION_MS + SWEEP_MS)
+      world.advance(2 * EVICTION_MS + sweepMs)
       await settled()
       assert.deepEqual([world.gauge('entries'), world.gauge('bytes'), world.timers.size], [0, 0, 0])
       assert.deepEqual([world.background.length, world.blocked.size, world.token.watched], [calls, 0, false])
-      assert.ok(world.streams.every(({ stoppedAt }) => stoppedAt !== null))
+      assert.ok(world.streams.every(({ closed }) => closed))
     })
 
     test('is dropped when it outgrows the memory budget', async () => {
       const world = await warmed()
-      await world.push({ index: 11, value: 'x'.repeat(BYTES_MAX) })
-      world.advance(SWEEP_MS)
-      assert.equal(world.gauge('bytes'), 0)
+      await world.push({ index: 11, value: 'x'.repeat(bytesMax) })
+      world.advance(sweepMs)
+      assert.ok(world.gauge('bytes') < 2 * entryBytes)
+      assert.equal(world.peek(), undefined)
       assert.equal(world.blocked.size, 0)
-      assert.ok(world.streams.every(({ stoppedAt }) => stoppedAt !== null))
+      assert.ok(world.streams.every(({ closed }) => closed))
     })
 
     test('never steps back, whatever the order of writes, reads and updates', async () => {
@@ -223,7 +233,7 @@ for (const streaming of [false, true]) {
         const action = random.int(10)
         if (action < 2) world.state = stateAt(world.state.index + 1)
         if (action === 0) {
-          await world.views.caller.call('Txn.Apply', { Ops: [] })
+          await world.views.call('Txn.Apply', { Ops: [] })
           seen = world.state.index
         } else if (action < 5 && delivered < world.state.index) await world.push(stateAt(++delivered))
         else if (action >= 5) {
@@ -244,16 +254,16 @@ suite('views', () => {
     const world = setup()
     for (const key of ['a/1', 'a/2', 'b']) await world.warm(key)
     const served = () => ['a/1', 'a/2', 'b'].filter((key) => world.peek(key) !== undefined)
-    await world.views.caller.call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key: 'a/1' }) })
+    await world.views.call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key: 'a/1' }) })
     assert.deepEqual(served(), ['a/2', 'b'])
-    await world.views.caller.call('KVS.Apply', { Op: 'delete-tree', DirEnt: anEntry({ Key: 'a/' }) })
+    await world.views.call('KVS.Apply', { Op: 'delete-tree', DirEnt: anEntry({ Key: 'a/' }) })
     assert.deepEqual(served(), ['b'])
   })
 
   test('a KV restore holds back the keys', async () => {
     const world = setup()
     await world.warm('a/1')
-    await world.views.caller.call('KVS.Restore', { Key: 'a/', At: 1, ByTime: false, Recurse: true, DryRun: false })
+    await world.views.call('KVS.Restore', { Key: 'a/', At: 1, ByTime: false, Recurse: true, DryRun: false })
     assert.equal(world.peek('a/1'), undefined)
   })
 
@@ -274,10 +284,9 @@ suite('views', () => {
 
   test('a stream that differs from the RPC at the same index is replaced by blocking queries', async () => {
     const world = setup({ streaming: true })
-    while (world.streams.length === 0) await world.read()
-    world.streams[0]!.current = { index: 10, instances: instances({ index: 10, value: 'wrong' }) }
+    world.streamState = { index: 10, value: 'wrong' }
     await world.warm()
-    world.advance(SWEEP_MS)
+    world.advance(sweepMs)
     await world.warm()
     assert.deepEqual(rowsOf(world.peek()), instances(world.state))
     assert.deepEqual([world.streams.length, world.blocked.size], [1, 1])
@@ -301,7 +310,7 @@ suite('views', () => {
   })
 
   test('admission is bounded, and admits a frequent query among rare ones', () => {
-    const admission = new Admission(0, IGNORE_LIMITS)
+    const admission = new Admission(0)
     let admitted = false
     for (let name = 0; name < 100_000; name++) {
       assert.ok(!admission.admit(String(name), true, 0) && admission.candidates <= CANDIDATES_MAX)
@@ -310,15 +319,31 @@ suite('views', () => {
     assert.ok(admitted)
     let now = 0
     const admits = (key: string, empty: boolean) => {
-      admission.forget()
       now += 1_000
       return Array.from({ length: READS_MIN }, () => admission.admit(key, empty, now)).includes(true)
     }
-    const names = Array.from({ length: 2 * VIEWS_MAX }, (_, i) => i)
+    const names = Array.from({ length: 2_048 }, (_, i) => i)
     assert.equal(names.filter((i) => admits(`empty ${i}`, true)).length, EMPTY_VIEWS_MAX)
-    assert.equal(names.filter((i) => admits(`found ${i}`, false)).length, VIEWS_MAX - EMPTY_VIEWS_MAX - 1)
-    admission.release('hot')
-    assert.ok(admits('late', false))
+    assert.equal(names.filter((i) => admits(`found ${i}`, false)).length, names.length)
+    admission.release('empty 0')
+    assert.ok(admits('late', true))
+  })
+
+  test('thousands of queries have views, until their bytes reach the limit', async (t) => {
+    const budget = CACHES.bytesMax
+    t.after(() => CACHES.resize(budget))
+    CACHES.resize(2 * bytesMax)
+    const world = setup()
+    const add = async (key: string) => {
+      for (let i = 0; i < READS_MIN + 3; i++) await world.read(key)
+    }
+    for (let key = 0; key < 3_000; key++) await add(`small ${key}`)
+    assert.deepEqual([world.gauge('entries'), world.blocked.size, world.timers.size], [3_000, 3_000, 1])
+    world.state = { index: 10, value: 'x'.repeat(1 << 20) }
+    for (let key = 0; key < 100; key++) await add(`large ${key}`)
+    assert.ok(world.gauge('bytes') <= bytesMax)
+    assert.ok(world.peek('small 0') && world.peek('large 0') && !world.peek('large 99'))
+    world.views.stop()
   })
 
   test('a name cannot imitate the key of another query', () => {

@@ -1,5 +1,6 @@
 /** Views on a manual clock, in front of scripted servers, for tests of the orderings that real agents rarely produce. */
 import { aService } from '../../../test/support/cluster.ts'
+import { sizeOf } from '../../base/heap-size.ts'
 import { makeLog } from '../../base/log.ts'
 import { NO_METRICS } from '../../base/metrics.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
@@ -10,10 +11,10 @@ import { UNKNOWN_AGE } from '../../model/query.ts'
 import type { Caller, Method } from '../../model/rpc.ts'
 import { RevocableToken } from '../acl/resolved-token.ts'
 import type { CallOptions, Pool } from '../rpc/pool.ts'
-import type { Materializer, ViewResult } from '../subscribe/materializer.ts'
+import type { HealthStream, StreamedInstances } from '../subscribe/health-streams.ts'
 import { READS_MIN } from './admission.ts'
 import type { ViewArgs, ViewMethod } from './queries.ts'
-import { makeViews } from './views.ts'
+import { Views } from './views.ts'
 
 export const settled = () => new Promise((done) => setImmediate(done))
 
@@ -37,13 +38,30 @@ function replyOf(method: Method, args: ViewArgs, state: State): object {
   return { ...meta, Nodes: exists ? instances(state) : null }
 }
 
-interface FakeStream {
-  current: ViewResult | undefined
-  stoppedAt: number | null
-  stop(): void
+class FakeStream {
+  closed = false
+  view = { bytes: 0 }
+  #next = Promise.withResolvers<StreamedInstances>()
+
+  send(state: State): void {
+    const Nodes = instances(state)
+    this.view.bytes = sizeOf(Nodes)
+    this.#next.resolve({ Index: state.index, LastContact: 0, KnownLeader: true, Nodes })
+  }
+
+  async next(): Promise<StreamedInstances> {
+    const state = await this.#next.promise
+    this.#next = Promise.withResolvers()
+    return state
+  }
+
+  close(): void {
+    this.closed = true
+  }
 }
 
-export function setup({ streaming = false } = {}) {
+/** @param exactWatches false for servers that can miss changes */
+export function setup({ streaming = false, exactWatches = true } = {}) {
   let now = 0
   const timers = new Set<{ at: number; run(): void }>()
   const gauges = new Map<string, () => number>()
@@ -62,6 +80,8 @@ export function setup({ streaming = false } = {}) {
     /** The methods of all calls that the views have made themselves. */
     background: [] as string[],
     streams: [] as FakeStream[],
+    /** What the snapshots of new streams have, if that differs. */
+    streamState: undefined as State | undefined,
   }
 
   const call = async (method: Method, args: ViewArgs) => {
@@ -85,21 +105,15 @@ export function setup({ streaming = false } = {}) {
     })
   }
 
-  function subscribe(): Materializer {
-    const stream: FakeStream = {
-      current: { index: world.state.index, instances: instances(world.state) },
-      stoppedAt: null,
-      stop() {
-        stream.current = undefined
-        stream.stoppedAt = now
-      },
-    }
+  function subscribe(): HealthStream {
+    const stream = new FakeStream()
+    stream.send(world.streamState ?? world.state)
     world.streams.push(stream)
-    return stream as Materializer
+    return stream as unknown as HealthStream
   }
 
   const ping = async () => (world.status.streamsFrozen ? never() : undefined)
-  const views = makeViews({
+  const views = new Views({
     host: {
       now: () => now,
       wake(at, run) {
@@ -110,12 +124,13 @@ export function setup({ streaming = false } = {}) {
       metrics: { ...NO_METRICS, gauge: (name, read) => void gauges.set(name, read) },
     },
     datacenter: 'dc1',
-    caller: { call, peek: () => undefined } as Caller,
+    direct: { call } as Caller,
+    watched: { call } as Caller,
     snapshot: async () => ({ meta: { Index: 0, LastContact: 0, KnownLeader: true }, archive: noArchive() }),
     pool: { call: callServer as Pool['call'] },
-    router: { of: () => [{ ...server, proconsul: true }] },
+    router: { of: () => [{ ...server, proconsul: true, exactWatches }] },
     limit: { take: () => true },
-    streams: streaming ? { supports: () => true, subscribe, ping } : undefined,
+    streams: streaming ? { accepts: () => true, open: subscribe, ping } : undefined,
     resolveToken: () => world.token,
     serversEnforceAcls: () => true,
     log: makeLog(
@@ -128,10 +143,9 @@ export function setup({ streaming = false } = {}) {
   const method: ViewMethod = streaming ? 'Health.ServiceNodes' : 'KVS.Get'
   const argsOf = (name: string, extra: ViewArgs) =>
     ({ [streaming ? 'ServiceName' : 'Key']: name, AllowStale: true, ...extra }) as never
-  const peek = (name = 'k', extra: ViewArgs = {}) => views.caller.peek(method, argsOf(name, extra))
+  const peek = (name = 'k', extra: ViewArgs = {}) => views.peek(method, argsOf(name, extra))
   /** Reads as the listeners do. */
-  const read = async (name = 'k', extra: ViewArgs = {}) =>
-    peek(name, extra) ?? views.caller.call(method, argsOf(name, extra))
+  const read = async (name = 'k', extra: ViewArgs = {}) => peek(name, extra) ?? views.call(method, argsOf(name, extra))
 
   return Object.assign(world, {
     views,
@@ -153,8 +167,7 @@ export function setup({ streaming = false } = {}) {
         blocked.delete(wake)
         wake(state)
       }
-      for (const stream of world.streams)
-        if (stream.stoppedAt === null) stream.current = { index: state.index, instances: instances(state) }
+      for (const stream of world.streams) stream.send(state)
       await settled()
     },
     revoke() {

@@ -5,6 +5,7 @@
 import { type Disposables, stop } from '../../base/disposables.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import { gatewayRoutes, hasHealthyGateway } from '../../core/mesh/gateway-routes.ts'
 import { serverSni } from '../../core/mesh/server-names.ts'
 import { federationState } from '../../core/store/mesh/federation-state.ts'
@@ -15,7 +16,7 @@ import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { DiscoverDeps } from '../discover/discover.ts'
 import type { GossipTunnel } from '../gossip/pool.ts'
-import { type BlockingWatch, watchBlocking } from '../rpc/blocking-watch.ts'
+import { type Watch, watchQuery } from '../live/watch.ts'
 import { GOSSIP_PACKETS, GOSSIP_STREAM, type RpcTunnel } from '../rpc/protocols.ts'
 import type { AgentTls } from '../tls/tls.ts'
 import { type GatewayDialer, makeGatewayDialer, type RemoteServer } from './dialer.ts'
@@ -37,7 +38,7 @@ export interface Federation {
   /** True for the primary until it knows a healthy gateway of this datacenter, which takes an RPC to tell it. */
   isOneWay(datacenter: string): boolean
   /** Follows the local gateways in the catalog. Their federation state cannot change while the primary is unreachable. */
-  watchGateways(caller: Pick<Caller, 'call'>, token: string): BlockingWatch
+  watchGateways(caller: Pick<Caller, 'call'>, token: string): Watch
 }
 
 /** Marks an RPC address whose host is a WAN member's name. It cannot occur in an IP address or host name. */
@@ -95,8 +96,7 @@ export function openFederation(agent: FederationDeps, store: Pick<Store, 'read'>
       to === primaryDatacenter &&
       !(hasHealthyGateway(published(datacenter)) && hasHealthyGateway(registered ?? published(datacenter))),
     watchGateways: (caller, Token) =>
-      watchBlocking({
-        host,
+      watchQuery(host, POLICIES.background, {
         read(blocking, signal) {
           const args = { ...blocking, Datacenter: datacenter, Token, UseServiceKind: true }
           return caller.call('Internal.ServiceDump', { ...args, ServiceKind: 'mesh-gateway' }, { signal })

@@ -21,10 +21,10 @@ import { decodeNode, decodeRequest, encodeResponse } from '../../wire/envoy/disc
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
 import { ProtobufError } from '../../wire/protobuf/reader.ts'
 import type { ResolveToken } from '../acl/resolved-token.ts'
+import { watchToken } from '../live/token.ts'
 import { identityOf, type ProxyConfigs, type ProxyRequest } from '../proxycfg/proxy-watch.ts'
 import type { LimitedStream, StreamLimiter } from './capacity.ts'
 import type { UpdateThrottle } from './throttle.ts'
-import { watchToken } from './token-watch.ts'
 
 /** How long an agentless proxy may be missing from the catalog. This server may lag behind the leader. */
 export const UNREGISTERED_MS_MAX = 10_000

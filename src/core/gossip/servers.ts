@@ -3,11 +3,13 @@
  * used until it fails or a few minutes have passed; the list is then shuffled to spread the load, and the new first
  * server must answer a ping. Source: Consul's agent/router (manager.go, router.go).
  */
+
 import type { Core, Tick } from '../../base/core.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/catalog/coordinate.ts'
+import { EXACT_WATCHES_LEVEL, FEATURE_TAG } from '../../model/features.ts'
 import { distanceSeconds } from './coordinate.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
@@ -26,6 +28,8 @@ export interface ServerInfo {
   failed: boolean
   /** Whether it runs Proconsul rather than Consul. */
   proconsul?: boolean
+  /** Whether its blocking queries and streams report every change. Those of Consul and earlier releases miss some. */
+  exactWatches?: boolean
 }
 
 export type ServersInput =
@@ -171,6 +175,7 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     address: joinHostPort(addr, tags.port ?? ''),
     failed: status === 'failed',
     ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
+    ...(Number(tags[FEATURE_TAG]) >= EXACT_WATCHES_LEVEL && { exactWatches: true }),
   }
 }
 

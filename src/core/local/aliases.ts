@@ -4,7 +4,7 @@
  */
 import { Deadlines } from '../../base/deadlines.ts'
 import { quoteGo } from '../../base/go-flags.ts'
-import type { Instant, Millis } from '../../base/units.ts'
+import type { Instant } from '../../base/units.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { LocalContext, NodeHealth } from './messages.ts'
 import type { LocalState } from './state.ts'
@@ -12,22 +12,14 @@ import type { LocalState } from './state.ts'
 /** A local alias is re-evaluated at this interval even without a change. */
 const REFRESH_MS = 60_000
 const IMMEDIATELY: Instant = 0
-/**
- * Number of consecutive failures that are retried immediately. After that, exponential backoff applies, up to
- * RETRY_MS_MAX.
- */
-const IMMEDIATE_RETRIES = 3
-const RETRY_MS_MAX = 60_000
 
 interface Alias {
   /** "" for the local node. */
   node: string
   service: string
   token: string
-  /** ID of the request in flight; 0 for none. */
+  /** ID of the watch on the servers; 0 for none. */
   request: number
-  /** Index of the last response, for the next blocking query. */
-  index: number
   failures: number
 }
 
@@ -76,28 +68,21 @@ export function makeAliases(
     due.set(id, now + REFRESH_MS)
   }
 
-  function queryServers(id: string, alias: Alias): void {
+  function watchServers(id: string, alias: Alias): void {
     alias.request = nextRequest++
     idByRequest.set(alias.request, id)
-    const { request, node, service, index, token } = alias
-    emit({ kind: 'query-alias', request, node, service, index, token })
+    const { request, node, service, token } = alias
+    emit({ kind: 'watch-alias', request, node, service, token })
   }
 
-  function settle(requestId: number): [string, Alias] | undefined {
-    const id = idByRequest.get(requestId)
-    const alias = id === undefined ? undefined : aliases.get(id)
-    if (id === undefined || alias === undefined) return undefined
-    idByRequest.delete(requestId)
-    alias.request = 0
-    return [id, alias]
+  function start(now: Instant, id: string, { node, service, token }: Pick<Alias, 'node' | 'service' | 'token'>): void {
+    stop(id)
+    aliases.set(id, { node, service, token, request: 0, failures: 0 })
+    due.set(id, now)
   }
 
   return {
-    start(now, id, target) {
-      stop(id)
-      aliases.set(id, { ...target, request: 0, index: 0, failures: 0 })
-      due.set(id, now)
-    },
+    start,
     stop,
     changed(service) {
       for (const [id, alias] of aliases) {
@@ -106,41 +91,29 @@ export function makeAliases(
     },
     resume(now, id) {
       const alias = aliases.get(id)
-      if (alias === undefined) return
-      alias.failures = 0
-      if (alias.request === 0) due.set(id, now)
+      if (alias !== undefined) start(now, id, alias)
     },
-    onResponse(now, requestId, { index, checks, exists }) {
-      const found = settle(requestId)
-      if (found === undefined) return
-      const [id, alias] = found
+    onResponse(now, requestId, { checks, exists }) {
+      const id = idByRequest.get(requestId)
+      if (id === undefined) return
+      const alias = aliases.get(id)!
       alias.failures = 0
-      alias.index = Math.max(1, index)
-      const [status, output] = aggregate(alias, checks, exists)
-      update(now, id, status, output)
-      due.set(id, now)
+      update(now, id, ...aggregate(alias, checks, exists))
     },
     failed(now, requestId, message) {
-      const found = settle(requestId)
-      if (found === undefined) return
-      const [id, alias] = found
-      alias.failures += 1
-      if (alias.failures > 1) update(now, id, 'critical', `Failure checking aliased node or service: ${message}`, true)
-      due.set(id, now + retryAfter(alias.failures))
+      const id = idByRequest.get(requestId)
+      if (id !== undefined && ++aliases.get(id)!.failures > 1)
+        update(now, id, 'critical', `Failure checking aliased node or service: ${message}`, true)
     },
     tick(now) {
       for (let id = due.takeDue(now); id !== undefined; id = due.takeDue(now)) {
         const alias = aliases.get(id)!
         if (alias.node === '') evaluateLocal(now, id, alias)
-        else queryServers(id, alias)
+        else watchServers(id, alias)
       }
     },
     wakeAt: () => due.next(),
   }
-}
-
-function retryAfter(failures: number): Millis {
-  return failures <= IMMEDIATE_RETRIES ? 0 : Math.min(RETRY_MS_MAX, 1000 * 2 ** (failures - IMMEDIATE_RETRIES))
 }
 
 /** The worst status among the node's checks and the service's, with that check's output. */

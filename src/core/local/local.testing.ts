@@ -135,8 +135,8 @@ export function describeEffect(effect: LocalEffect): string {
       return `probe ${effect.attempt} ${effect.check}`
     case 'abandon':
       return `abandon ${effect.attempt}`
-    case 'query-alias':
-      return `ask-alias ${effect.request} ${effect.node} ${effect.service} ${effect.index}`
+    case 'watch-alias':
+      return `watch-alias ${effect.request} ${effect.node} ${effect.service}`
     case 'abandon-alias':
       return `abandon-alias ${effect.request}`
     case 'follow-defaults':

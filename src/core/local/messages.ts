@@ -107,7 +107,6 @@ type LocalRequest = { ticket: number } & (
 
 /** The health of a remote node that an alias check follows. */
 export interface NodeHealth {
-  index: number
   checks: readonly HealthCheck[]
   /** Whether the service is registered, with or without checks. */
   exists: boolean
@@ -166,11 +165,8 @@ export type LocalEffect =
   /** Run a probe. Always report `probed` within its timeout, unless it is abandoned. */
   | { kind: 'probe'; attempt: number; check: string; probe: Probe }
   | { kind: 'abandon'; attempt: number }
-  /**
-   * Run a blocking query for a node's health, from `index` (0 returns at once). Report `alias-answer` or
-   * `alias-failed`, unless it is abandoned.
-   */
-  | { kind: 'query-alias'; request: number; node: string; service: string; index: number; token: string }
+  /** Watch a node's health. Report `alias-answer` now and on each change, or `alias-failed`, until it is abandoned. */
+  | { kind: 'watch-alias'; request: number; node: string; service: string; token: string }
   | { kind: 'abandon-alias'; request: number }
   /**
    * Watch a service's central defaults, and report `central-defaults` now and on each change until `unfollow-defaults`.

@@ -213,30 +213,20 @@ suite('alias checks', () => {
     assert.equal(bench.status('a'), 'critical')
   })
 
-  test('watch another node with blocking queries and back off on errors', () => {
+  test('watch another node, and become critical after repeated errors', () => {
     const bench = new Bench()
     bench.register('a', { AliasNode: 'n2', AliasService: 'web' })
-    const [first] = bench.takeAll('query-alias')
-    assert.deepEqual([first?.node, first?.service, first?.index, first?.token], ['n2', 'web', 0, 'secret'])
+    const { request, node, service, token } = bench.takeAll('watch-alias')[0]!
+    assert.deepEqual([node, service, token], ['n2', 'web', 'secret'])
     // Node names are case-insensitive.
     const checks = [checkRow('w', { Node: 'N2', ServiceID: 'web', Status: 'passing' })]
-    bench.step({ kind: 'alias-answer', request: first!.request, health: { index: 7, checks, exists: true } })
+    bench.step({ kind: 'alias-answer', request, health: { checks, exists: true } })
     assert.deepEqual([bench.status('a'), bench.row('a')?.Output], ['passing', 'All checks passing.'])
-    let [next] = bench.takeAll('query-alias')
-    assert.equal(next?.index, 7)
-    const waits: number[] = []
-    for (let i = 0; i < 6; i++) {
-      const before = bench.now
-      bench.step({ kind: 'alias-failed', request: next!.request, message: 'No cluster leader' })
-      if (i === 0) assert.equal(bench.status('a'), 'passing', 'a single failure is tolerated')
-      for (next = bench.takeAll('query-alias')[0]; next === undefined; next = bench.takeAll('query-alias')[0])
-        bench.wake()
-      waits.push(bench.now - before)
-    }
-    assert.deepEqual(waits, [0, 0, 0, 2_000, 4_000, 8_000])
+    bench.step({ kind: 'alias-failed', request, message: 'No cluster leader' })
+    assert.equal(bench.status('a'), 'passing', 'a single failure is tolerated')
+    bench.step({ kind: 'alias-failed', request, message: 'No cluster leader' })
     assert.equal(bench.row('a')?.Output, 'Failure checking aliased node or service: No cluster leader')
-    const missing = { index: 8, checks: [], exists: false }
-    bench.step({ kind: 'alias-answer', request: next.request, health: missing })
+    bench.step({ kind: 'alias-answer', request, health: { checks: [], exists: false } })
     assert.equal(bench.row('a')?.Output, 'Service web could not be found on node n2')
   })
 

@@ -87,11 +87,11 @@ suite('local: a restored check', () => {
 
   test('keeps its status while the servers are unreachable, also if it needs them itself', () => {
     const agent = running(KINDS['remote alias']!).restart().step({ kind: 'start' }).failAll('no servers')
-    for (let request = 1; request <= 4; request++) agent.step({ kind: 'alias-failed', request, message: 'no servers' })
+    for (let i = 0; i < 4; i++) agent.step({ kind: 'alias-failed', request: 1, message: 'no servers' })
     agent.step({ kind: 'leader-changed' })
     assert.equal(statusOf(agent), 'passing')
-    assert.ok(agent.read().includes('ask-alias 5 n2 db 0'), 'the backoff is cut short')
-    for (const request of [5, 6]) agent.step({ kind: 'alias-failed', request, message: 'denied' })
+    assert.ok(agent.read().includes('watch-alias 2 n2 db'), 'the backoff is cut short')
+    for (const request of [2, 2]) agent.step({ kind: 'alias-failed', request, message: 'denied' })
     assert.equal(statusOf(agent), 'critical')
   })
 

@@ -1,16 +1,22 @@
-/** Tests that a materialized view never goes back in time and is never transiently empty, whatever the servers do. */
+/** Tests that streamed health never goes back in time and is never transiently empty, whatever the servers do. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aService } from '../../../test/support/cluster.ts'
-import { makeLog } from '../../base/log.ts'
+import { silentLog } from '../../base/log.ts'
+import { NO_METRICS } from '../../base/metrics.ts'
 import { seededRandom } from '../../base/random.ts'
 import type { ServerInfo } from '../../core/gossip/servers.ts'
 import type { ResponseHandler } from '../../host/http2/client.ts'
-import { DEREGISTER, REGISTER, SERVICE_HEALTH, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
+import { DEREGISTER, REGISTER, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
+import { ConsulError } from '../../model/errors.ts'
+import type { QueryOptions } from '../../model/query.ts'
+import type { Caller } from '../../model/rpc.ts'
+import { World } from '../../sim/world.ts'
 import { frame, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../wire/protobuf/protobuf.ts'
-import { Materializer } from './materializer.ts'
+import { HealthStreams } from './health-streams.ts'
+import { StreamedHealth } from './streamed-health.ts'
 
 /** A subscription received by a fake server, with functions to respond. */
 interface Subscription {
@@ -24,22 +30,16 @@ interface Subscription {
 const settled = () => new Promise((done) => setImmediate(done))
 
 /** @param greets whether the servers speak HTTP/2 */
-function setup({ names = ['a', 'b', 'c'], greets = true, hasLeader = true } = {}) {
+function setup({ names = ['a', 'b', 'c'], greets = true } = {}) {
   const order = [...names]
   const subscriptions: Subscription[] = []
-  const unsupported: string[] = []
-  const timers = new Set<() => void>()
+  const world = new World()
   const host = {
-    now: () => 0,
-    wake(_at: number, run: () => void) {
-      const timer = () => {
-        timers.delete(timer)
-        run()
-      }
-      timers.add(timer)
-      return () => void timers.delete(timer)
-    },
+    now: () => world.now,
+    wake: (at: number, run: () => void) => world.at(at, run),
+    soon: queueMicrotask,
     random: seededRandom(1),
+    metrics: NO_METRICS,
   }
   const peerOf = (server: string) => ({
     closed: false,
@@ -66,45 +66,39 @@ function setup({ names = ['a', 'b', 'c'], greets = true, hasLeader = true } = {}
       }
     },
   })
-  const upstream = {
-    peers: { at: (address: string) => Promise.resolve(peerOf(address)) },
-    servers: () =>
-      order.filter((name) => !unsupported.includes(name)).map((name) => ({ name, address: name }) as ServerInfo),
+  const router = {
+    of: () => order.map((name) => ({ name, address: name }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
-    hasLeader: async () => hasLeader,
-    unsupported: ({ name }: ServerInfo) => void unsupported.push(name),
   }
-  const log = makeLog(
-    'test',
-    () => {},
-    () => 'error',
-  )
-  const NamedSubject = { Key: 'web', Namespace: '', Partition: '', PeerName: '' }
-  const subject = { Topic: SERVICE_HEALTH, Token: '', Datacenter: 'dc1', WildcardSubject: false, Key: '', PeerName: '' }
-  const begin = (work: Iterator<unknown>) => {
-    while (work.next().done !== true);
+  const peers = { at: async (address: string) => peerOf(address), drop() {}, stop() {} }
+  const streams = new HealthStreams({ host, datacenter: 'dc1', peers, router, log: silentLog })
+  /** The leader's result; undefined while there is no leader. */
+  const leader: { state?: [index: number, node: string] } = {}
+  async function call(_: string, { RequireConsistent }: QueryOptions) {
+    if (!RequireConsistent) return { Index: 0 }
+    if (leader.state === undefined) throw new ConsulError('no-leader')
+    return { Index: leader.state[0], KnownLeader: true, Nodes: [{ Node: { Node: leader.state[1] } }] }
   }
-  const materializer = new Materializer({ host, begin, upstream, subject: { ...subject, NamedSubject }, log })
+  const config = { datacenter: 'dc1', defaultQueryTime: 300e9, maxQueryTime: 600e9 }
+  const health = new StreamedHealth({ host, config, caller: { call } as Caller, streams, log: silentLog })
+  async function shows(MinQueryIndex = 0): Promise<string> {
+    const args = { ServiceName: 'web', UseCache: true, MinQueryIndex }
+    const { Index, Nodes, streamed } = await health.call('Health.ServiceNodes', args)
+    return streamed ? `${Index} ${Nodes!.map(({ Node }) => Node.Node).join(' ')}` : 'nothing'
+  }
   return {
-    following: materializer,
-    refused: unsupported,
+    leader,
+    shows,
+    /** The result of the request that opens the subscription. */
+    opened: shows(),
+    refused: () => names.filter((name) => !streams.accepts({ name } as ServerInfo)),
     /** The most recent subscription. */
     async asked(): Promise<Subscription> {
       await settled()
       return subscriptions.at(-1)!
     },
-    /** Fires all pending timers. */
-    async fireTimers(): Promise<void> {
-      await settled()
-      for (const run of [...timers]) run()
-      await settled()
-    },
-    async shows(above = 0): Promise<string> {
-      const result = await materializer.next(above, 0, undefined)
-      return result === undefined
-        ? 'nothing'
-        : `${result.index} ${result.instances.map(({ Node }) => Node.Node).join(' ')}`
-    },
+    /** Lets any backoff pass. */
+    fireTimers: (ms = 4_000) => world.run(world.now + ms),
   }
 }
 
@@ -130,7 +124,7 @@ const snapshotOf = (Index: number, ...nodes: string[]): SubscribeEvent[] => [
 ]
 const NEW_SNAPSHOT: SubscribeEvent = { Index: 0, NewSnapshotToFollow: true }
 
-suite('Materializer', () => {
+suite('streamed health', () => {
   test('serves the snapshot, then each change', async () => {
     const { asked: subscription, shows } = setup()
     const { send, index } = await subscription()
@@ -154,33 +148,44 @@ suite('Materializer', () => {
     second.send(NEW_SNAPSHOT, event(7, 'y'))
     assert.equal(await shows(), '5 x y')
     second.send({ Index: 7, EndOfSnapshot: true })
+    await settled()
     assert.equal(await shows(), '7 y')
   })
 
-  test('rejects an older snapshot unless all servers send one', async () => {
-    const { asked: subscription, shows, fireTimers } = setup()
+  test('rejects an older snapshot, unless the leader has it too', async () => {
+    const { asked: subscription, shows, fireTimers, leader } = setup()
     const first = await subscription()
+    leader.state = [5, 'x']
     first.send(...snapshotOf(5, 'x'))
     first.end(2, 'this server stops')
     const second = await subscription()
     second.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
-    assert.equal(second.cancelled, true)
-    assert.equal(await shows(), '5 x')
-    await fireTimers()
     const third = await subscription()
-    assert.equal(third.server, 'c')
-    third.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
-    await fireTimers()
-    const fourth = await subscription()
-    fourth.send(NEW_SNAPSHOT, ...snapshotOf(3, 'gone'))
+    assert.deepEqual([second.cancelled, third.server, await shows()], [true, 'c', '5 x'])
+    third.send(...snapshotOf(3, 'gone'))
+    assert.equal(await subscription(), third, 'pauses before the next attempt')
     await fireTimers()
     const waiting = shows(5)
-    ;(await subscription()).send(NEW_SNAPSHOT, ...snapshotOf(3, 'old'))
+    leader.state = [3, 'old']
+    ;(await subscription()).send(...snapshotOf(3, 'old'))
     assert.equal(await waiting, '3 old')
   })
 
+  test('never serves part of a change', async () => {
+    const { asked: subscription, shows } = setup()
+    const { send } = await subscription()
+    send(...snapshotOf(5, 'x'))
+    await settled()
+    send(event(5, 'x', DEREGISTER))
+    await settled()
+    assert.equal(await shows(), '5 x')
+    const next = shows(5)
+    send(event(6, 'y'))
+    assert.equal(await next, '6 y')
+  })
+
   test('never accepts an older snapshot while there is no leader', async () => {
-    const { asked: subscription, shows, fireTimers } = setup({ names: ['a'], hasLeader: false })
+    const { asked: subscription, shows, fireTimers } = setup({ names: ['a'] })
     const first = await subscription()
     first.send(...snapshotOf(5, 'x'))
     first.end(2, 'this server stops')
@@ -195,6 +200,7 @@ suite('Materializer', () => {
     const { asked: subscription, shows } = setup()
     const first = await subscription()
     first.send(...snapshotOf(50, 'x'))
+    await settled()
     const waiting = shows(50)
     first.end(10)
     const second = await subscription()
@@ -212,17 +218,17 @@ suite('Materializer', () => {
       end()
     }
     assert.equal(await old.shows(), 'nothing')
-    assert.deepEqual(old.refused, ['a', 'b', 'c'])
+    assert.deepEqual(old.refused(), ['a', 'b', 'c'])
     const denied = setup()
     const waiting = denied.shows()
     ;(await denied.asked()).end(2, 'ACL not found')
     assert.equal(await waiting, 'nothing')
-    assert.deepEqual(denied.refused, [])
+    assert.deepEqual(denied.refused(), [])
   })
 
   test('gives up after repeated failures, such as servers that send nothing', async () => {
-    const { following: materializer, fireTimers, shows } = setup()
-    for (let i = 0; i < 20 && materializer.stoppedAt === null; i++) await fireTimers()
-    assert.equal(await shows(), 'nothing')
+    const { opened, fireTimers } = setup()
+    await fireTimers(100_000)
+    assert.equal(await opened, 'nothing')
   })
 })

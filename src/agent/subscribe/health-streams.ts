@@ -1,0 +1,247 @@
+/**
+ * A client agent's subscriptions to service health, as sources of live queries. A stream belongs to one server and never
+ * retries. Source: Consul's agent/submatview (rpc_materializer.go, materializer.go).
+ */
+import type { Log } from '../../base/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Instant, Millis } from '../../base/units.ts'
+import type { ServerInfo } from '../../core/gossip/servers.ts'
+import type { Cancel, Host } from '../../host/host.ts'
+import type { Http2ClientCall, Http2Peer } from '../../host/http2/client.ts'
+import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
+import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT } from '../../model/catalog/subscribe.ts'
+import { errorFromText, isAclError } from '../../model/errors.ts'
+import type { QueryMeta } from '../../model/query.ts'
+import { frame, GRPC, GRPC_HEADERS, makeUnframe } from '../../wire/grpc/frames.ts'
+import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../wire/grpc/subscribe.ts'
+import { decode, encode } from '../../wire/protobuf/protobuf.ts'
+import type { Router } from '../dispatch/router.ts'
+import type { Peers } from './peers.ts'
+import { View } from './view.ts'
+
+/** Maximum event size. A Consul server puts all instances of a node into one event. */
+const EVENT_BYTES_MAX = 64 << 20
+/** Timeout for a server's first event. The server may first have to catch up with the requested index. */
+const FIRST_EVENT_MS: Millis = 15_000
+/** A server without streaming is tried again after this long, or sooner if there is a gossip event about it. */
+const UNSUPPORTED_MS: Millis = 60_000
+/** Just below a server's limit per connection, which leaves room for pings. */
+const STREAMS_MAX = 9_900
+const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
+
+/** All instances of a service that the token may read. The list is never modified. */
+export interface StreamedInstances extends QueryMeta {
+  Nodes: readonly CheckServiceNode[]
+}
+
+/**
+ * Why a stream ended. `unserved`: the server does not support streaming. `denied`: it rejected the token. `reset`: it
+ * asked for the view to be discarded. `behind`: its state is older than the result. `closed`: it is no longer needed.
+ * `lost`: any other failure.
+ */
+export type EndReason = 'unserved' | 'denied' | 'reset' | 'behind' | 'closed' | 'lost'
+
+export class StreamEnded extends Error {
+  readonly reason: EndReason
+
+  constructor(reason: EndReason) {
+    super(`event stream ended: ${reason}`)
+    this.reason = reason
+  }
+}
+
+export interface HealthStreamsDeps {
+  host: Pick<Host, 'now' | 'wake'>
+  datacenter: string
+  peers: Peers
+  router: Pick<Router, 'of' | 'failed'>
+  log: Log
+}
+
+export class HealthStreams {
+  readonly #deps: HealthStreamsDeps
+  /** Servers without streaming, by name, with the time until which they are skipped. */
+  readonly #unsupportedUntil = new Map<string, Instant>()
+  #open = 0
+
+  constructor(deps: HealthStreamsDeps) {
+    this.#deps = deps
+  }
+
+  /** False if the server is known to lack streaming, or no further stream fits. */
+  accepts({ name, failed }: ServerInfo): boolean {
+    return !failed && this.#open < STREAMS_MAX && (this.#unsupportedUntil.get(name) ?? 0) <= this.#deps.host.now()
+  }
+
+  /** The first server in the router's order that accepts a stream. */
+  preferred(): ServerInfo | undefined {
+    return this.#deps.router.of(this.#deps.datacenter).find((server) => this.accepts(server))
+  }
+
+  /** @param resumed the view of an earlier stream, which spares the server a snapshot if it has the changes since */
+  open(server: ServerInfo, args: ServiceSpecificRequest, resumed?: View): HealthStream {
+    const { router, log } = this.#deps
+    this.#open += 1
+    return new HealthStream(this.#deps, server, this.#request(args, resumed?.index ?? 0), resumed, (end) => {
+      this.#open -= 1
+      if (end === 'closed' || end === 'denied') return
+      log.debug('event stream ended', { service: args.ServiceName, server: server.name, end })
+      if (end === 'unserved') this.#onUnsupported(server)
+      else if (end !== 'reset') router.failed(server)
+    })
+  }
+
+  /**
+   * Makes a round trip on the connection of the server's streams, and closes that after the timeout. It subscribes
+   * without a service name, which every server rejects at once. HTTP/2 pings will not do: Consul closes a connection
+   * that sends more than one in 15 s.
+   */
+  async ping({ address }: ServerInfo, timeoutMs: Millis): Promise<void> {
+    const { host, peers } = this.#deps
+    const cancel = host.wake(host.now() + timeoutMs, () => peers.drop(address))
+    try {
+      const peer = await peers.at(address)
+      await new Promise<void>((resolve, reject) => {
+        peer.call(SUBSCRIBE_PATH, HEADERS, this.#request({ ServiceName: '' }, 0), {
+          data() {},
+          close: (trailers) => (trailers === undefined ? reject(new Error('gRPC connection lost')) : resolve()),
+        })
+      })
+    } finally {
+      cancel()
+    }
+  }
+
+  /** Reports a gossip event about a server. @param gone whether the server has failed or left */
+  onServerEvent({ name, address }: ServerInfo, gone: boolean): void {
+    this.#unsupportedUntil.delete(name)
+    if (gone) this.#deps.peers.drop(address)
+  }
+
+  #onUnsupported({ name }: ServerInfo): void {
+    const { host, log } = this.#deps
+    if (!this.#unsupportedUntil.has(name))
+      log.info('server does not support streaming, falling back to blocking queries', { server: name })
+    this.#unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
+  }
+
+  #request(args: ServiceSpecificRequest, Index: number): Uint8Array {
+    const { ServiceName, Token = '', Connect, PeerName = '' } = args
+    const Topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
+    const Datacenter = args.Datacenter || this.#deps.datacenter
+    const NamedSubject = { Key: ServiceName, Namespace: '', Partition: '', PeerName }
+    const unused = { WildcardSubject: false, Key: '', PeerName: '' }
+    return frame(encode(subscribeRequest, { Topic, Token, Datacenter, Index, NamedSubject, ...unused }))
+  }
+}
+
+export class HealthStream {
+  /** The last complete snapshot with the changes since. */
+  view: View | undefined
+  ended: EndReason | undefined
+  readonly #onEnd: (reason: EndReason) => void
+  /** The snapshot being received. */
+  #incoming: View | undefined
+  /** Whether the view has changed since `next` last returned it. */
+  #changed = false
+  #reader: PromiseWithResolvers<StreamedInstances> | undefined
+  #call: Http2ClientCall | undefined
+  #cancelTimeout: Cancel | undefined
+
+  constructor(
+    deps: HealthStreamsDeps,
+    server: ServerInfo,
+    request: Uint8Array,
+    resumed: View | undefined,
+    onEnd: (reason: EndReason) => void,
+  ) {
+    this.view = resumed
+    this.#incoming = resumed === undefined ? new View() : undefined
+    this.#onEnd = onEnd
+    deps.peers.at(server.address).then(
+      (peer) => this.#subscribe(deps, server, peer, request),
+      (error: unknown) => {
+        deps.log.debug('failed to connect for streaming', { server: server.name, error: messageOf(error) })
+        this.close('lost')
+      },
+    )
+  }
+
+  /**
+   * Resolves with the next complete state, so never with part of a snapshot or of a change.
+   * @throws StreamEnded
+   */
+  next(): Promise<StreamedInstances> {
+    this.#reader = Promise.withResolvers()
+    const { promise } = this.#reader
+    this.#deliver()
+    return promise
+  }
+
+  close(reason: EndReason = 'closed'): void {
+    if (this.ended !== undefined) return
+    this.ended = reason
+    if (reason !== 'lost' && reason !== 'unserved') this.view = undefined
+    this.#cancelTimeout?.()
+    this.#call?.cancel()
+    this.#onEnd(reason)
+    this.#deliver()
+  }
+
+  #subscribe({ host, log }: HealthStreamsDeps, server: ServerInfo, peer: Http2Peer, request: Uint8Array): void {
+    if (this.ended !== undefined) return
+    const unframe = makeUnframe(EVENT_BYTES_MAX)
+    const onLost = () => this.close(peer.handshakeDone ? 'lost' : 'unserved')
+    const data = (chunk: Uint8Array) => {
+      if (this.ended !== undefined) return
+      this.#cancelTimeout?.()
+      this.#cancelTimeout = undefined
+      try {
+        for (const bytes of unframe(chunk)) this.#apply(bytes)
+        this.#deliver()
+      } catch (error) {
+        log.error('failed to decode event stream', { server: server.name, error: messageOf(error) })
+        this.close('lost')
+      }
+    }
+    this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
+    try {
+      this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request, {
+        data,
+        close: (trailers) => (trailers === undefined ? onLost() : this.close(reasonOf(trailers))),
+      })
+    } catch {
+      // The connection has just been closed.
+      onLost()
+    }
+  }
+
+  #apply(bytes: Uint8Array): void {
+    const event = decode(subscribeEvent, bytes)
+    if (event.NewSnapshotToFollow) this.#incoming = new View()
+    else if ((this.#incoming ?? this.view!).apply(event)) {
+      this.view = this.#incoming ?? this.view
+      this.#incoming = undefined
+      this.#changed = true
+    }
+  }
+
+  #deliver(): void {
+    const [reader, view] = [this.#reader, this.view]
+    if (reader === undefined) return
+    if (this.#changed && view !== undefined && !view.partial) {
+      this.#changed = false
+      reader.resolve({ Index: view.index, LastContact: 0, KnownLeader: true, Nodes: view.instances })
+    } else if (this.ended !== undefined) reader.reject(new StreamEnded(this.ended))
+    else return
+    this.#reader = undefined
+  }
+}
+
+function reasonOf(trailers: Record<string, string>): EndReason {
+  const status = Number(trailers['grpc-status'])
+  if (status === GRPC.unimplemented) return 'unserved'
+  if (status === GRPC.aborted) return 'reset'
+  return isAclError(errorFromText(trailers['grpc-message'] ?? '').code) ? 'denied' : 'lost'
+}
