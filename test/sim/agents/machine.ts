@@ -121,7 +121,7 @@ export class Machine {
   #hostOf(process: Process): Host {
     const network = this.#network
     const { world } = network
-    const wake = (at: number, run: () => void) => world.at(Math.ceil(at), () => process.isAlive && run())
+    const schedule = (at: number, run: () => void) => world.at(at, () => process.isAlive && run())
     const own = (conn: SimConn) => {
       if (process.isAlive) process.onExit.add(() => conn.kill())
       else conn.kill()
@@ -138,8 +138,9 @@ export class Machine {
       now: () => world.now,
       date: () => EPOCH + world.now,
       random: this.#random,
-      wake,
-      soon: (run) => void wake(world.now, run),
+      // As in Node, a timer takes at least 1 ms. Otherwise one that is always due would stop the clock.
+      wake: (at, run) => schedule(Math.max(Math.ceil(at), world.now + 1), run),
+      soon: (run) => void schedule(world.now, run),
       async http(address, _bodyBytesMax, handle) {
         process.http = handle
         const close = async () => {
