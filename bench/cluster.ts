@@ -6,7 +6,7 @@
  *   node bench/cluster.ts [--pairs 1] [--seconds 4] [--kills 3] [--behind 100000] [--keys 0] [--only put,get,kill,lag,keys]
  *                         [--who consul,proconsul] [--command PATH] [--consul PATH]
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { execFileSync, spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { cpus } from 'node:os'
@@ -14,7 +14,8 @@ import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { freePorts } from '../scripts/free-ports.ts'
+import { type Launched, launchAgent } from '../test/support/launch.ts'
+import { pickPorts, portFlags } from '../test/support/ports.ts'
 import { figure } from './figure.ts'
 import { pipeline, put } from './pipeline.ts'
 import { cpuMs, findConsul, hasGrpcTls, residentMb, stagePackage, type TargetName } from './targets.ts'
@@ -73,7 +74,6 @@ const METRICS: Metric[] = [
 interface Node {
   http: number
   server: number
-  child: ChildProcess
   pid: number
   start(): Promise<void>
   kill(): Promise<void>
@@ -85,16 +85,12 @@ async function startCluster(name: TargetName, command: string): Promise<{ nodes:
   const folder = mkdtempSync(join(CACHE, 'cluster-'))
   const settings = join(folder, 'settings.json')
   const noGrpcTls = hasGrpcTls(command) && { ports: { grpc_tls: -1 } }
-  writeFileSync(
-    settings,
-    JSON.stringify({ disable_update_check: true, performance: { raft_multiplier: 1 }, ...noGrpcTls }),
-  )
-  const ports = await freePorts(15)
+  writeFileSync(settings, JSON.stringify({ performance: { raft_multiplier: 1 }, ...noGrpcTls }))
+  const ports = await pickPorts(15)
   const lan = (n: number) => ports[n * 5 + 3]!
   const nodes = [0, 1, 2].map((n): Node => {
     const [http, dns, server, , wan] = ports.slice(n * 5, n * 5 + 5) as [number, number, number, number, number]
     const args = [
-      'agent',
       '-server',
       '-bootstrap-expect=3',
       `-data-dir=${join(folder, String(n))}`,
@@ -102,34 +98,23 @@ async function startCluster(name: TargetName, command: string): Promise<{ nodes:
       '-bind=127.0.0.1',
       `-node=bench-${n}`,
       '-log-level=err',
-      `-http-port=${http}`,
-      `-dns-port=${dns}`,
-      `-server-port=${server}`,
-      `-serf-lan-port=${lan(n)}`,
-      `-serf-wan-port=${wan}`,
+      ...portFlags({ http, dns, server, serfLan: lan(n), serfWan: wan }),
       '-grpc-port=-1',
       ...[0, 1, 2].filter((other) => other !== n).map((other) => `-retry-join=127.0.0.1:${lan(other)}`),
       '-retry-interval=1s',
     ]
+    let launched: Launched | undefined
     const node: Node = {
       http,
       server,
-      child: undefined as unknown as ChildProcess,
       pid: 0,
       async start() {
-        const child = spawn(command, args, { stdio: ['ignore', 'ignore', 'inherit'] })
-        const end = () => child.kill('SIGKILL')
-        process.once('exit', end)
-        child.once('exit', () => process.off('exit', end))
-        node.child = child
-        node.pid = child.pid!
+        launched = launchAgent(command, args)
+        launched.child.stderr!.on('data', (data) => process.stderr.write(data))
+        node.pid = launched.child.pid!
       },
       async kill() {
-        const { child } = node
-        if (child.exitCode !== null || child.signalCode !== null) return
-        const exited = new Promise<void>((done) => child.once('exit', () => done()))
-        child.kill('SIGKILL')
-        await exited
+        await launched?.kill()
       },
     }
     return node

@@ -9,7 +9,7 @@ import { writeFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { freePorts } from '../scripts/free-ports.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { figure } from './figure.ts'
 import { CACHE, median, wrk } from './load.ts'
 import { type StartedAgent, startAgent, type TargetName } from './targets.ts'
@@ -79,7 +79,7 @@ export async function benchConnect(
 }
 
 export async function startMesh(name: TargetName, command: string, source: number, answers: number): Promise<Mesh> {
-  const [streamed, answered, streams, answersAt] = (await freePorts(4)) as [number, number, number, number]
+  const [streamed, answered, streams, answersAt] = (await pickPorts(4)) as [number, number, number, number]
   const children: ChildProcess[] = []
   // Lift the per-client connection limit and the CSR rate limit.
   const limits = `limits { http_max_conns_per_client = 10000 }`

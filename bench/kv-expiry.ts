@@ -5,9 +5,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../scripts/free-ports.ts'
 import type { Consul } from '../src/api/index.ts'
 import { connect } from '../src/client/index.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { CACHE } from './load.ts'
 import { type Agent, start } from './watched-agent.ts'
 
@@ -93,7 +93,7 @@ async function measure(agent: Agent): Promise<void> {
 
 export async function benchKvExpiry(): Promise<void> {
   const folder = mkdtempSync(join(CACHE, 'kv-expiry-'))
-  const agent = await start(folder, await freePorts(5))
+  const agent = await start(folder, await pickPorts(5))
   try {
     await measure(agent)
   } finally {

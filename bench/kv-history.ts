@@ -6,8 +6,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
-import { freePorts } from '../scripts/free-ports.ts'
 import { makeHistoryCluster } from '../test/support/kv-history.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { CACHE, median, requireTool, wrk } from './load.ts'
 import { cpuMs, startTarget } from './targets.ts'
 import { start } from './watched-agent.ts'
@@ -71,7 +71,7 @@ function bytesPerVersion(versionsPerKey: number): number {
 
 async function measureTree(): Promise<void> {
   const folder = mkdtempSync(join(CACHE, 'kv-history-'))
-  const agent = await start(folder, await freePorts(5), ['-log-level=err'])
+  const agent = await start(folder, await pickPorts(5), ['-log-level=err'])
   const url = `http://127.0.0.1:${agent.port}/v1`
   async function timed(what: string, method: string, path: string): Promise<void> {
     await agent.stalls('reset')

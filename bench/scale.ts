@@ -13,7 +13,7 @@ import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { freePorts } from '../scripts/free-ports.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { pipeline, put } from './pipeline.ts'
 import { residentMb } from './targets.ts'
 import { type Agent, start } from './watched-agent.ts'
@@ -193,7 +193,7 @@ process.on('exit', () => {
 })
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => process.exit(1))
 const loaded = existsSync(join(folder, 'raft'))
-const ports = await freePorts(5)
+const ports = await pickPorts(5)
 let agent = await start(folder, ports)
 try {
   if (!loaded) {

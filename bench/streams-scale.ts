@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as wait } from 'node:timers/promises'
-import { freePorts } from '../scripts/free-ports.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { pipeline, put } from './pipeline.ts'
 import { readStream, type StreamReader } from './stream-reader.ts'
 import { type Agent, start } from './watched-agent.ts'
@@ -53,7 +53,7 @@ async function measure(agent: Agent, what: string, work: () => Promise<StreamRea
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-streams-'))
-const ports = await freePorts(5)
+const ports = await pickPorts(5)
 const agent = await start(folder, ports, ['-hcl=limits { rpc_max_conns_per_client = 10000 }'])
 try {
   await write(agent, INSTANCES, (n) => register(`node-${n}`, '10.0.0.1', 'web'))

@@ -2,16 +2,18 @@
  * Starts the benchmark targets, Consul and Proconsul, in the same way: on free ports of 127.0.0.1 and, in durable mode,
  * with a fresh data directory.
  */
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { get } from 'node:http'
 import { join, resolve } from 'node:path'
 import { performance } from 'node:perf_hooks'
-import { freePorts } from '../scripts/free-ports.ts'
+import { type Launched, launchAgent } from '../test/support/launch.ts'
+import { pickPorts, portFlags } from '../test/support/ports.ts'
 import { realConsul } from '../test/support/real-consul.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
-const START_TIMEOUT_MS = 120_000
+/** Polls often, because the start time is measured. */
+const START = { timeoutMs: 120_000, pollMs: 2 }
 
 export type Mode = 'dev' | 'durable'
 export type TargetName = 'consul' | 'proconsul'
@@ -96,8 +98,8 @@ export async function startTarget(name: TargetName, command: string, mode: Mode)
  * @param token a token that can read the catalog, if ACLs are enabled
  */
 export async function startAgent(name: TargetName, command: string, args: string[], token = ''): Promise<StartedAgent> {
-  const ports = await freePorts(5)
-  const { child, startMs } = await launch([command], ['-log-level=err', ...args], ports, token)
+  const ports = await pickPorts(5)
+  const { child, startMs, kill } = await startOnPorts([command], ['-log-level=err', ...args], ports, token)
   const [httpPort, dnsPort, serverPort, serfLanPort] = ports as [number, number, number, number]
   return {
     name,
@@ -108,15 +110,13 @@ export async function startAgent(name: TargetName, command: string, args: string
     serfLanPort,
     pid: child.pid!,
     startMs,
-    stop: () => stopChild(child),
+    stop: async () => void (await kill()),
   }
 }
 
-export interface Launched {
-  child: ChildProcess
+export interface ReadyAgent extends Pick<Launched, 'child' | 'output' | 'kill'> {
   /** Time from process start until a leader served a read. */
   startMs: number
-  output(): string
 }
 
 /**
@@ -124,37 +124,25 @@ export interface Launched {
  * @param program the command line before "agent"; a Node.js program gets an IPC channel
  * @param ports HTTP, DNS, server, LAN and WAN
  */
-export async function launch(
-  [command, ...words]: [string, ...string[]],
+export async function startOnPorts(
+  program: [string, ...string[]],
   args: string[],
   ports: number[],
   token = '',
-): Promise<Launched> {
-  const names = ['http', 'dns', 'server', 'serf-lan', 'serf-wan']
+): Promise<ReadyAgent> {
+  const [http, dns, server, serfLan, serfWan] = ports as [number, number, number, number, number]
   const usual = [
-    ...names.map((name, i) => `-${name}-port=${ports[i]}`),
-    ...['-grpc-port=-1', '-bind=127.0.0.1', '-client=127.0.0.1'],
-    // Outside dev mode, Consul would check for updates over the network.
-    '-hcl=disable_update_check = true',
+    ...portFlags({ http, dns, server, serfLan, serfWan }),
+    '-grpc-port=-1',
+    '-bind=127.0.0.1',
+    '-client=127.0.0.1',
   ]
   const startedAt = performance.now()
-  const child = spawn(command, [...words, 'agent', ...usual, ...args], {
-    stdio: ['ignore', 'pipe', 'pipe', ...(words.length === 0 ? [] : ['ipc' as const])],
+  const { child, output, kill, until } = launchAgent(program, [...usual, ...args], {
+    channel: program.length > 1 ? 'ipc' : undefined,
   })
-  // Kill the agent however the benchmark exits, including on an interrupt or error.
-  const end = () => child.kill('SIGKILL')
-  process.once('exit', end)
-  child.once('exit', () => process.off('exit', end))
-  let output = ''
-  for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (data) => (output += data))
-  while (!(await leaderResponds(`http://127.0.0.1:${ports[0]}`, token))) {
-    if (child.exitCode !== null || performance.now() - startedAt > START_TIMEOUT_MS) {
-      await stopChild(child)
-      throw new Error(`${command} did not start:\n${output}`)
-    }
-    await new Promise((done) => setTimeout(done, 2))
-  }
-  return { child, startMs: performance.now() - startedAt, output: () => output }
+  await until('a leader', () => leaderResponds(`http://127.0.0.1:${http}`, token), START)
+  return { child, output, kill, startMs: performance.now() - startedAt }
 }
 
 function leaderResponds(base: string, token: string): Promise<boolean> {
@@ -169,14 +157,6 @@ function leaderResponds(base: string, token: string): Promise<boolean> {
           .on('end', () => done(response.statusCode === 200 && body.includes('bench')))
       },
     ).on('error', () => done(false))
-  })
-}
-
-export function stopChild(child: ChildProcess): Promise<void> {
-  if (child.exitCode !== null || child.signalCode !== null) return Promise.resolve()
-  return new Promise((done) => {
-    child.once('exit', () => done())
-    child.kill('SIGKILL')
   })
 }
 

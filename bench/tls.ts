@@ -5,8 +5,8 @@
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { freePorts } from '../scripts/free-ports.ts'
 import { makeTestCa, serverNames, writeAll } from '../test/support/certificates.ts'
+import { pickPorts } from '../test/support/ports.ts'
 import { CACHE, wrk } from './load.ts'
 import { cpuMs, hasGrpcTls, type StartedAgent, startAgent, type TargetName } from './targets.ts'
 
@@ -55,7 +55,7 @@ export async function measureTls(
   }
 
   try {
-    const [https] = await freePorts(1)
+    const [https] = await pickPorts(1)
     const one = await start(['-dev'], { limits: { http_max_conns_per_client: 10_000 } }, { https })
     await fetch(`${one.http}/v1/kv/bench/get`, { method: 'PUT', body: 'x'.repeat(100) })
     const secured = { ...one, http: `https://127.0.0.1:${https}` }

@@ -1,8 +1,7 @@
 /** One agent process with the probe in it. It notices a crash, a frozen main thread, and exceptions in the log. */
-import { type ChildProcess, spawn } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
+import { Launched } from '../../test/support/launch.ts'
 import { loggedExceptions } from '../../test/support/leaks.ts'
 import type { ProbeReplies } from './probe.ts'
 
@@ -29,7 +28,7 @@ export class ProbedAgent {
   readonly name: string
   /** Rejects with `AgentLost` when the process has exited. */
   readonly lost: Promise<never>
-  readonly #child: ChildProcess
+  readonly #launched: Launched
   readonly #waiting = new Map<number, (value: unknown) => void>()
   #requests = 0
   #output = ''
@@ -43,12 +42,11 @@ export class ProbedAgent {
     const bundle = join(checkout, '.cache/command/consul.cjs')
     const main = existsSync(bundle) ? bundle : join(checkout, 'src/cli/main.ts')
     const args = [...NODE_FLAGS, ...PROBE_FLAGS, main, 'agent', `-config-file=${configFile}`]
-    this.#child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
-    for (const stream of [this.#child.stdout!, this.#child.stderr!]) stream.on('data', (data) => this.#logged(data))
-    this.#child.on('message', ({ id, value }: { id: number; value: unknown }) => this.#waiting.get(id)?.(value))
-    this.lost = new Promise((_, reject) =>
-      this.#child.once('close', (code, signal) => reject(this.#loss(code ?? signal))),
-    )
+    this.#launched = new Launched(process.execPath, args, { channel: 'ipc', outputCharsMax: OUTPUT_CHARS_MAX })
+    const { child, exited } = this.#launched
+    for (const stream of [child.stdout!, child.stderr!]) stream.on('data', (data) => this.#logged(data))
+    child.on('message', ({ id, value }: { id: number; value: unknown }) => this.#waiting.get(id)?.(value))
+    this.lost = exited.then((status) => Promise.reject(this.#loss(status)))
     this.lost.catch(() => {})
   }
 
@@ -61,12 +59,12 @@ export class ProbedAgent {
   async ask<What extends keyof ProbeReplies>(what: What): Promise<ProbeReplies[What]> {
     const id = ++this.#requests
     const reply = new Promise((resolve) => this.#waiting.set(id, resolve))
-    this.#child.send({ id, what }, () => {})
+    this.#launched.child.send({ id, what }, () => {})
     const from = this.cpuMs()
     const watch = setInterval(() => {
       if (!this.#started || this.cpuMs() - from < FROZEN_MS) return
       this.#frozen = true
-      this.#child.kill('SIGKILL')
+      void this.#launched.kill()
     }, WATCH_MS)
     try {
       return (await Promise.race([reply, this.lost])) as ProbeReplies[What]
@@ -78,7 +76,7 @@ export class ProbedAgent {
 
   /** Of the main thread, read from outside. */
   cpuMs(): number {
-    const { pid } = this.#child
+    const { pid } = this.#launched.child
     try {
       const fields = readFileSync(`/proc/${pid}/task/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ')
       return (Number(fields[11]) + Number(fields[12])) * CLOCK_TICK_MS
@@ -96,9 +94,7 @@ export class ProbedAgent {
   }
 
   async kill(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    // A child process of the agent may keep its pipes open.
-    await Promise.race([this.lost.catch(() => {}), delay(5000, undefined, { ref: false })])
+    await this.#launched.kill()
   }
 
   #logged(data: Buffer): void {
@@ -111,7 +107,7 @@ export class ProbedAgent {
     this.#exception ??= loggedExceptions(text)[0]?.detail.slice(0, 700)
   }
 
-  #loss(status: number | string | null): AgentLost {
+  #loss(status: number | string): AgentLost {
     if (this.#frozen) return new AgentLost('freeze', `the ${this.name} did not respond for ${FROZEN_MS} ms of CPU time`)
     return new AgentLost('crash', `the ${this.name} exited with ${status}: ${this.#exception ?? this.#output}`)
   }

@@ -4,9 +4,9 @@ import { Agent, request } from 'node:http'
 import { join } from 'node:path'
 import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../../scripts/free-ports.ts'
+import { pickPorts } from '../../test/support/ports.ts'
 import { CACHE } from '../load.ts'
-import { type Launched, launch, stopChild } from '../targets.ts'
+import { type ReadyAgent, startOnPorts } from '../targets.ts'
 
 const TOKEN = '11111111-1111-1111-1111-111111111111'
 const POLL_MS = 10
@@ -16,7 +16,7 @@ const connections = new Agent({ keepAlive: true })
 export interface Server {
   /** HTTP, DNS, server, LAN, WAN and gRPC TLS. */
   ports: number[]
-  process: Launched
+  process: ReadyAgent
   restart(): Promise<void>
 }
 
@@ -63,11 +63,11 @@ export async function until(what: string, condition: () => Promise<unknown>): Pr
 
 export async function startCluster(command: string, name: string, size = 1): Promise<Cluster> {
   const folder = mkdtempSync(join(CACHE, 'peering-'))
-  const free = await freePorts(6 * size)
+  const free = await pickPorts(6 * size)
   const portsOf = (i: number) => free.slice(6 * i, 6 * i + 6)
   const servers: Server[] = []
   const stop = async () => {
-    await Promise.all(servers.map(({ process }) => stopChild(process.child)))
+    await Promise.all(servers.map(({ process }) => process.kill()))
     rmSync(folder, { recursive: true, force: true })
   }
 
@@ -89,7 +89,7 @@ export async function startCluster(command: string, name: string, size = 1): Pro
       retry_interval: '500ms',
     }
     writeFileSync(file, JSON.stringify(settings))
-    const run = () => launch([command], [`-config-file=${file}`], ports, TOKEN)
+    const run = () => startOnPorts([command], [`-config-file=${file}`], ports, TOKEN)
     const server: Server = {
       ports,
       process: await run(),

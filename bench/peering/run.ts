@@ -6,7 +6,7 @@ import { performance } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { figure } from '../figure.ts'
 import { median } from '../load.ts'
-import { cpuMs, stopChild, type TargetName } from '../targets.ts'
+import { cpuMs, type TargetName } from '../targets.ts'
 import { type Cluster, call, exportAll, peer, type Server, startCluster, until, withClusters } from './cluster.ts'
 
 const SERVICES = Number(process.env.PEERING_BENCH_SERVICES ?? 1_000)
@@ -163,7 +163,7 @@ function measureKills(commands: Commands, name: TargetName): Promise<Kill[]> {
       const leader = hub.servers.find(({ ports }) => address.endsWith(`:${ports[2]}`))!
       const others = hub.servers.filter((server) => server !== leader)
       const killedAt = performance.now()
-      await stopChild(leader.process.child)
+      await leader.process.kill()
       // A write to a follower would wait for its retry instead of the election.
       let successor: Server | undefined
       const electedAt = await until('another server leads', async () => {

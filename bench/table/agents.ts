@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { type IncomingMessage, request } from 'node:http'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
-import { freePorts } from '../../scripts/free-ports.ts'
 import type { Disposables } from '../../src/base/disposables.ts'
+import { pickPorts } from '../../test/support/ports.ts'
 import { CACHE } from '../load.ts'
 import { type Process, startProcess } from './processes.ts'
 
@@ -52,7 +52,7 @@ export function makeDataFolder(disposables: Disposables): string {
 export async function startAgent(disposables: Disposables, product: Product, options: AgentOptions): Promise<Agent> {
   const { role, server, settings, managementToken } = options
   const folder = makeDataFolder(disposables)
-  const [http = 0, https = 0, dns = 0, rpc = 0, lan = 0, wan = 0, grpc = 0] = await freePorts(7)
+  const [http = 0, https = 0, dns = 0, rpc = 0, lan = 0, wan = 0, grpc = 0] = await pickPorts(7)
   const ports = {
     http,
     https: 'tls' in settings ? https : -1,

@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
-import { freePorts } from '../../scripts/free-ports.ts'
 import type { Disposables } from '../../src/base/disposables.ts'
 import { selfSigned, serverNames, writeAll } from '../../test/support/certificates.ts'
+import { pickPorts } from '../../test/support/ports.ts'
 import { makeDataFolder } from './agents.ts'
 import { KEY, PUT_KEYS, VALUE } from './data.ts'
 import { jsonOf, probe } from './probe.ts'
@@ -36,7 +36,7 @@ export function hasEtcdEquivalent({ operation, at }: LoadRow): boolean {
 export async function startEtcd(disposables: Disposables, command: string, topology: Topology): Promise<EtcdCluster> {
   const size = topology === 'three' ? 3 : 1
   const folder = makeDataFolder(disposables)
-  const ports = await freePorts(2 * size)
+  const ports = await pickPorts(2 * size)
   const peers = ports.slice(size).map((port) => `http://127.0.0.1:${port}`)
   const tls = topology === 'secured' ? writeAll(folder, await selfSigned(serverNames())) : undefined
   const members = peers.map((peer, i): Member => {

@@ -1,12 +1,12 @@
 /** Starts the processes under test, and reads their CPU time and memory from Linux's /proc. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import type { ChildProcess } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Disposables } from '../../src/base/disposables.ts'
-import { residentMb, stopChild } from '../targets.ts'
+import { Launched } from '../../test/support/launch.ts'
+import { residentMb } from '../targets.ts'
 
 const MS_PER_TICK = 10
-const READY_TIMEOUT_MS = 60_000
+const POLL_MS = 50
 const OUTPUT_CHARS_MAX = 4000
 
 export interface Process {
@@ -25,35 +25,13 @@ export function startProcess(
   [command, ...args]: string[],
   ipc = false,
 ): Process {
-  const child = spawn(command!, args, { stdio: ['ignore', 'pipe', 'pipe', ...(ipc ? ['ipc' as const] : [])] })
-  const kill = () => child.kill('SIGKILL')
-  process.once('exit', kill)
-  child.once('exit', () => process.off('exit', kill))
-  let output = ''
-  const record = (data: unknown) => {
-    output = (output + data).slice(-OUTPUT_CHARS_MAX)
-  }
-  for (const stream of [child.stdout, child.stderr]) stream?.on('data', record)
-  child.on('error', record)
+  const { child, kill, until } = new Launched(command!, args, {
+    channel: ipc ? 'ipc' : undefined,
+    outputCharsMax: OUTPUT_CHARS_MAX,
+  })
   if (child.pid === undefined) throw new Error(`cannot start ${command}`)
-  disposables.adopt(child, stopChild)
-
-  async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-    const deadline = performance.now() + READY_TIMEOUT_MS
-    let lastError: unknown = ''
-    for (;;) {
-      try {
-        if (await check()) return
-      } catch (error) {
-        lastError = error
-      }
-      if (child.exitCode !== null || child.signalCode !== null || performance.now() > deadline) {
-        throw new Error(`${role} (${command}): gave up waiting for ${what}: ${lastError}\n${output}`)
-      }
-      await sleep(50)
-    }
-  }
-  return { role, pid: child.pid, child, until }
+  disposables.defer(() => kill())
+  return { role, pid: child.pid, child, until: (what, check) => until(`${what} (${role})`, check, { pollMs: POLL_MS }) }
 }
 
 /** Parses /proc/PID/stat. @returns user and system time, of the process itself and of the children that it has reaped */

@@ -3,16 +3,18 @@
  * ports, and is polled over HTTP.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
 import { randomInt } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { CONSUL, realConsul } from '../../support/process.ts'
+import { CONSUL, launchAgent } from '../../support/launch.ts'
+import { portFlags } from '../../support/ports.ts'
+import { realConsul } from '../../support/real-consul.ts'
 
 export const REAL = realConsul()
-const PORT_BASE = 26_000
+const PORTS = { http: 26_000, dns: 26_001, server: 26_002, serfLan: 26_003 }
+const WAN_PORT = 26_004
 /**
  * Long enough for several push/pull rounds (every 30 s), which repair missed gossip. The first peer may have missed it
  * too.
@@ -74,43 +76,28 @@ export async function start(
   { restart, noWait = false }: StartOptions = {},
 ): Promise<TestAgent> {
   const host = restart?.host ?? `${NETWORK}.${nextHost++}`
-  const ports = { http: PORT_BASE, dns: PORT_BASE + 1, server: PORT_BASE + 2, lan: PORT_BASE + 3, wan: PORT_BASE + 4 }
   const dev = kind === 'ours' || kind === 'real'
   const folder = dev ? '' : (restart?.folder ?? mkdtempSync(join(tmpdir(), 'proconsul-gossip-')))
   // Bootstrapped servers do not add each other as Raft peers, so each keeps leading its own cluster.
-  const server = [`-serf-wan-port=${ports.wan}`, '-bootstrap', ...(dev ? ['-dev', '-grpc-port=-1'] : ['-server'])]
+  const server = [`-serf-wan-port=${WAN_PORT}`, '-bootstrap', ...(dev ? ['-dev', '-grpc-port=-1'] : ['-server'])]
   const args = [
-    'agent',
     ...(kind.endsWith('-client') ? [] : server),
     ...(dev ? [] : [`-data-dir=${folder}`]),
     `-node=${name}`,
     `-bind=${host}`,
     `-client=${host}`,
-    `-http-port=${ports.http}`,
-    `-dns-port=${ports.dns}`,
-    `-server-port=${ports.server}`,
-    `-serf-lan-port=${ports.lan}`,
+    ...portFlags(PORTS),
     '-log-level=debug',
-    // Otherwise Consul would contact HashiCorp's update check service.
-    '-hcl=disable_update_check = true',
     ...(kind.startsWith('ours') ? ['-grpc-tls-port=-1'] : []),
     ...(dev ? SLOW_GOSSIP : []),
     ...extra,
   ]
-  const child: ChildProcess = spawn(kind.startsWith('ours') ? CONSUL : REAL!, args, {
-    stdio: ['ignore', 'pipe', 'pipe'],
-  })
-  let output = ''
-  for (const stream of [child.stdout!, child.stderr!])
-    stream.on('data', (data) => {
-      output += data
-    })
-  const exited = new Promise<void>((done) => child.once('close', () => done()))
+  const { child, output, exited, kill } = launchAgent(kind.startsWith('ours') ? CONSUL : REAL!, args)
   if (folder !== '') folders.add(folder)
   const ask = (method: string, path: string, body?: string) =>
     new Promise<{ status: number; body: string }>((done, fail) => {
       const headers = { 'Content-Length': Buffer.byteLength(body ?? '') }
-      const call = request({ host, port: ports.http, method, path, headers, agent: false }, (response) => {
+      const call = request({ host, port: PORTS.http, method, path, headers, agent: false }, (response) => {
         let text = ''
         response.on('data', (data) => {
           text += data
@@ -124,13 +111,10 @@ export async function start(
     name,
     host,
     folder,
-    lan: `${host}:${ports.lan}`,
-    output: () => output,
+    lan: `${host}:${PORTS.serfLan}`,
+    output,
     exited: () => exited.then(() => child.exitCode),
-    async kill(signal) {
-      if (child.exitCode === null && child.signalCode === null) child.kill(signal)
-      await exited
-    },
+    kill: async (signal) => void (await kill(signal)),
     get: async (path) => JSON.parse((await ask('GET', path)).body),
     request: ask,
     put: (path, body) => ask('PUT', path, body),
@@ -143,7 +127,7 @@ export async function start(
   if (noWait) return agent
   await eventually(`${name} to come up`, async () => 'alive' === (await agent.members())[name])
   // HTTP is served earlier, but until then a signal aborts the start instead of causing a graceful leave.
-  await eventually(`${name} to finish its start`, async () => output.includes('Consul agent running!'))
+  await eventually(`${name} to finish its start`, async () => output().includes('Consul agent running!'))
   return agent
 }
 

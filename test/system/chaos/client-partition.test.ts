@@ -3,14 +3,13 @@
  * directions. The client must use the servers that it can reach, and sync its registrations once it is reconnected.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn } from 'node:child_process'
-import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
+import { CONSUL, type Launched, launchAgent } from '../../support/launch.ts'
 import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
-import { CONSUL } from '../../support/process.ts'
 import { LAN_PORT, type Quorum, startQuorum } from '../../support/quorum.ts'
 
 /**
@@ -28,9 +27,9 @@ suite('a client agent partitioned from its servers', {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-cut-'))
   let namespaces: Namespaces | undefined
   let quorum: Quorum | undefined
-  let client: ChildProcess | undefined
+  let client: Launched | undefined
   after(async () => {
-    client?.kill('SIGKILL')
+    await client?.kill()
     await quorum?.stop()
     namespaces?.remove()
     rmSync(folder, { recursive: true, force: true })
@@ -43,19 +42,16 @@ suite('a client agent partitioned from its servers', {
     quorum = await startQuorum(['ours', 'ours', 'ours'], { network, within: namespaces.within, settings: SETTINGS })
     const settings = join(folder, 'settings.json')
     writeFileSync(settings, JSON.stringify(SETTINGS))
-    const { command, args } = namespaces.within(host, CONSUL, [
-      'agent',
+    const flags = [
       '-node=client',
       `-data-dir=${join(folder, 'data')}`,
       `-config-file=${settings}`,
       `-bind=${host}`,
       `-client=${host}`,
       ...quorum.servers.map((server) => `-retry-join=${server.host}:${LAN_PORT}`),
-    ])
-    const log = join(folder, 'client.log')
-    const output = openSync(log, 'w')
-    client = spawn(command, args, { stdio: ['ignore', output, output] })
-    const hasExited = () => client!.exitCode !== null || client!.signalCode !== null
+    ]
+    client = launchAgent(CONSUL, flags, { within: namespaces.within.bind(namespaces, host) })
+    const { hasExited, output } = client
 
     function callClient(method: string, path: string, body = ''): Promise<{ status: number; body: string }> {
       return new Promise((done, fail) => {
@@ -69,9 +65,7 @@ suite('a client agent partitioned from its servers', {
           },
         )
         call.on('error', (error) => {
-          const message = hasExited()
-            ? `the client agent has exited:\n${readFileSync(log, 'utf8').slice(-5000)}`
-            : `${method} ${path}`
+          const message = hasExited() ? `the client agent has exited:\n${output().slice(-5000)}` : `${method} ${path}`
           fail(new Error(message, { cause: error }))
         })
         call.on('timeout', () => call.destroy(new Error(`${method} ${path}: timed out`)))

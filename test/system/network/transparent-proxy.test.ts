@@ -3,13 +3,14 @@
  * and the clients as `nobody`, whose traffic is redirected. No rule is installed outside these namespaces.
  */
 import assert from 'node:assert/strict'
-import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
+import { type ChildProcess, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { dirname } from 'node:path'
 import { after, before, describe, test } from 'node:test'
 import { type Envoy, envoyBinary, freePort, http, type Mesh, NO_ENVOY, startMesh } from '../../support/envoy.ts'
+import { Launched } from '../../support/launch.ts'
 import { makeNamespaces, type Namespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { CONSUL, runCommand } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -38,7 +39,7 @@ const APP = `require('node:http').createServer((request, response) => {
 
 /** The namespaces of one suite, and the processes in them. */
 function usePods(count: number) {
-  const children: ChildProcess[] = []
+  const started: Launched[] = []
   const pods = {
     namespaces: undefined as unknown as Namespaces,
     prefix(host: string): string[] {
@@ -51,8 +52,8 @@ function usePods(count: number) {
     },
     start(host: string, args: string[], env?: Record<string, string>): ChildProcess {
       const [command, ...rest] = [...pods.prefix(host), ...args]
-      children.push(spawn(command!, rest, { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] }))
-      return children.at(-1)!
+      started.push(new Launched(command!, rest, { env: { ...process.env, ...env } }))
+      return started.at(-1)!.child
     },
     curl: async (host: string, url: string) =>
       (await pods.run(host, [...AS_NOBODY, 'curl', '-q', '-s', '--noproxy', '*', '--max-time', '30', url])).stdout,
@@ -61,7 +62,7 @@ function usePods(count: number) {
     pods.namespaces = makeNamespaces(count)
   })
   after(() => {
-    for (const child of children) child.kill('SIGKILL')
+    for (const each of started) void each.kill()
     pods.namespaces?.remove()
   })
   return pods

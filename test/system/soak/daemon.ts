@@ -1,11 +1,12 @@
 /** A long-running process of the executable under test: an agent or a sidecar. Its output goes to a log file. */
-import { type ChildProcess, spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { appendFileSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { createInterface } from 'node:readline'
+import { Launched } from '../../support/launch.ts'
 
 /** The unit of CPU times in /proc (USER_HZ). */
 const TICKS_PER_SECOND = 100
+/** The log file has all of it. */
+const OUTPUT_CHARS_MAX = 4000
 
 export interface DaemonOptions {
   name: string
@@ -22,7 +23,7 @@ export class Daemon {
   /** Number of times it was started. */
   starts = 0
   private readonly options: DaemonOptions
-  private child: ChildProcess | undefined
+  private launched: Launched | undefined
 
   constructor(options: DaemonOptions) {
     this.name = options.name
@@ -30,37 +31,36 @@ export class Daemon {
   }
 
   get running(): boolean {
-    return this.child !== undefined
+    return this.launched !== undefined
   }
 
   start(): void {
     const { executable, args, env, logFile, onLine, onUnexpectedExit } = this.options
-    const child = spawn(executable, args, { env, stdio: ['ignore', 'pipe', 'pipe'] })
-    this.child = child
+    const launched = new Launched(executable, args, { env, outputCharsMax: OUTPUT_CHARS_MAX })
+    const { child } = launched
+    this.launched = launched
     this.starts += 1
     for (const stream of ['stdout', 'stderr'] as const) {
-      createInterface({ input: child[stream] }).on('line', (line) => {
+      createInterface({ input: child[stream]! }).on('line', (line) => {
         appendFileSync(logFile, `${line}\n`)
         onLine(line, stream)
       })
     }
     child.once('exit', (code, signal) => {
-      if (this.child !== child) return
-      this.child = undefined
+      if (this.launched !== launched) return
+      this.launched = undefined
       onUnexpectedExit(String(code ?? signal))
     })
   }
 
   signal(signal: NodeJS.Signals): void {
-    this.child?.kill(signal)
+    this.launched?.child.kill(signal)
   }
 
   async kill(): Promise<void> {
-    const { child } = this
-    if (child === undefined) return
-    this.child = undefined
-    child.kill('SIGKILL')
-    await once(child, 'exit')
+    const { launched } = this
+    this.launched = undefined
+    await launched?.kill()
   }
 
   /** @returns what each open file descriptor refers to */
@@ -81,8 +81,8 @@ export class Daemon {
   }
 
   private proc(file: string): string {
-    if (this.child === undefined) throw new Error(`${this.name} is not running`)
-    return `/proc/${this.child.pid}/${file}`
+    if (this.launched === undefined) throw new Error(`${this.name} is not running`)
+    return `/proc/${this.launched.child.pid}/${file}`
   }
 }
 
