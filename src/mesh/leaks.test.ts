@@ -24,7 +24,9 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
   let services = 0
   before(async () => {
     agent = await startTestAgent({ config: { connect: { ca_config: { csr_max_per_second: 0 } } } })
-    consul = connectAgent({ address: agent.http })
+    const api = connectAgent({ address: agent.http })
+    // Without the signal of the authorization timeout, which expires on a busy machine.
+    consul = { ...api, connect: { ...api.connect, authorize: (request) => api.connect.authorize(request) } }
     await (await joinMesh('web', { agent: consul })).leave()
     const { CertPEM: cert, PrivateKeyPEM: key } = (await consul.connect.leaf('web')).value
     credentials = { cert, key }
@@ -51,9 +53,13 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
     const service = `service-${++services}`
     const [{ http: outer, dns: upstream }, target] = [await freePorts(), await acceptOne()]
     const errors: string[] = []
+    const failure = Promise.withResolvers<Error>()
     const log = makeLog(
       'proxy',
-      ({ message }) => void errors.push(message),
+      ({ message }) => {
+        errors.push(message)
+        failure.resolve(new Error(`the proxy logged: ${message}`))
+      },
       () => 'error',
     )
     const proxy = makeProxy(client, log)
@@ -64,6 +70,7 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
         host: LOCAL,
         port: outer,
         target: { host: LOCAL, port: target.port },
+        connectMs: timeoutMs,
         handshakeMs: timeoutMs,
       }),
       upstreams: [upstreamTo({ name: service, port: upstream, connectMs: timeoutMs })],
@@ -82,7 +89,9 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
       await peer.run([])
       return peer
     }
-    return { dial, target: target.accepted, errors }
+    /** Rejects if the proxy gives up, since the target would then wait forever. */
+    const relayed = () => Promise.race([target.accepted, failure.promise.then((error) => Promise.reject(error))])
+    return { dial, target: target.accepted, relayed, errors }
   }
 
   /** Closes when its client does, like an ordinary server. */
@@ -117,7 +126,7 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
           const proxy = await startProxy(t)
           const client = await proxy.dial(side)
           await client.run(side === 'public' ? [asClient, 'ping'] : ['ping'])
-          const target = await proxy.target
+          const target = await proxy.relayed()
           await target.run([receive])
           if (ending === 'silence') return (who === 'client' ? client : target).keptAlive()
           const [first, second] = who === 'client' ? [client, target] : [target, client]
@@ -150,7 +159,7 @@ suite('mesh connections free their descriptors', { skip: NO_PROC, concurrency: t
     const proxy = await startProxy(t)
     const client = await proxy.dial('upstream')
     client.end('FIN')
-    const target = await proxy.target
+    const target = await proxy.relayed()
     await target.run([receive])
     target.socket.write('still heard')
     await once(client.socket, 'data')
