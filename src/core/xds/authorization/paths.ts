@@ -25,6 +25,8 @@ const NOT_NORMALIZED = containing(String.raw`//|[;\\]|%(?:2[35d-f]|3[0-9bf]|[46]
 
 /** Bytes of a path per regular expression, to stay below Envoy's limit on program size. */
 const CHUNK_BYTES = 24
+/** The characters of a literal that are followed one by one. Each condition repeats those before it, which is quadratic. */
+const STEM_LENGTH_MAX = 256
 
 export function exactPath(exact: string): Match {
   const certain = path({ exact })
@@ -53,14 +55,15 @@ export function normalizedOnly({ certain, possible }: Match, pattern: string): M
 
 /**
  * Paths that follow the literal up to an escape, a path parameter, a backslash or a repeated slash, and so may spell it.
- * Paths that differ from it before that point are unaffected.
+ * Paths that differ from it before that point, and within `STEM_LENGTH_MAX`, are unaffected.
  */
 function otherSpellings(literal: string, kind: 'exact' | 'prefix'): Permission {
   const decoded = decodePath(literal)
   const ambiguous = isAscii(decoded) ? String.raw`(?:[;\\]|%[0-7])` : String.raw`[;\\%]`
-  const characters = [...decoded]
+  const characters = [...decoded.slice(0, 4 * STEM_LENGTH_MAX)]
   // Whatever follows a complete prefix matches anyway.
-  const stem = kind === 'prefix' ? characters.slice(0, -1) : characters
+  const whole = kind === 'prefix' ? characters.slice(0, -1) : characters
+  const stem = whole.slice(0, STEM_LENGTH_MAX)
   const step = isAscii(decoded) ? CHUNK_BYTES : CHUNK_BYTES / 4
   const spellings = decoded === literal ? [] : [path({ [kind]: decoded })]
   for (let start = 0; start < stem.length; start += step) {
@@ -71,6 +74,7 @@ function otherSpellings(literal: string, kind: 'exact' | 'prefix'): Permission {
   for (const [i, character] of stem.entries()) {
     if (character === '/') spellings.push(path({ prefix: `${stem.slice(0, i).join('')}//` }))
   }
+  if (stem.length < whole.length) spellings.push(and(path({ prefix: stem.join('') }), containing(`//|${ambiguous}`)))
   return or(...spellings)
 }
 

@@ -329,3 +329,16 @@ test('the rules of many alternating permissions stay small and shallow', () => {
   const permissions = Array.from({ length: 256 }, (_, i) => rule(i % 2 ? 'allow' : 'deny', { PathExact: `/${i}` }))
   assert.ok(encodeResource('filters', generated(fromWeb(permissions), false).filter).bytes.length < 100_000)
 })
+
+test('the rules for a long path grow with its length, and deny its other spellings', () => {
+  const rulesFor = (PathPrefix: string) =>
+    generated(fromWeb([rule('deny', { PathPrefix }), rule('allow', { PathPrefix: '/' })]), false).http
+  const sizeFor = (segments: number) => JSON.stringify(rulesFor('/a'.repeat(segments))).length
+  assert.ok(sizeFor(2000) < 10 * sizeFor(200))
+  const head = '/a'.repeat(200)
+  const http = rulesFor(`${head}/admin`)
+  const allows = (path: string) => envoyAllows(http, [], get(path), true)
+  const denied = ['/admin', '/%61dmin', '//admin', ';x/admin'].map((tail) => head + tail)
+  assert.deepEqual([...denied, `${'/a'.repeat(127)}/a//${'a/'.repeat(72)}admin`].filter(allows), [])
+  assert.ok([`${head}/other`, '/b/%61'].every(allows))
+})
