@@ -68,6 +68,8 @@ test('long names of config entries and of destinations are refused', () => {
   assert.throws(() => set(completeEntry({ Kind: 'service-defaults', Name: LONG })), TOO_LONG)
   const Intention = { ...NO_INTENTION, SourceName: 'web', DestinationName: LONG, Action: 'allow' as const }
   assert.throws(() => call('Intention.Apply', { Op: 'create', Intention }), TOO_LONG)
+  const fromLong = { ...Intention, SourceName: LONG, DestinationName: 'web' }
+  assert.throws(() => call('Intention.Apply', { Op: 'create', Intention: fromLong }), TOO_LONG)
   assert.throws(() => call('DiscoveryChain.Get', { Name: 'web', EvaluateInDatacenter: LONG }), TOO_LONG)
 })
 

@@ -327,6 +327,7 @@ function changedEntry(entry: ServiceIntentions, Sources: SourceIntention[], id: 
  */
 function normalizeIntention(requested: Intention, byName = false): Intention {
   const row: Intention = withNamespaces({ ...requested, SourceType: requested.SourceType || CONSUL_SOURCE })
+  limitName('SourceName', row.SourceName)
   limitName('DestinationName', row.DestinationName)
   row.Precedence = precedenceOf(row)
   if (!byName && row.SourcePeer !== '') throw refused('SourcePeer can only be set in a service-intentions entry')
