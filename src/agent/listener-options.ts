@@ -1,7 +1,7 @@
 /** The set-up of the HTTP and DNS handlers that is the same in every thread. */
 import { makeServiceTtls, type Zone } from '../core/dns/zone.ts'
 import type { UdpReceiver } from '../host/net/udp.ts'
-import type { Backend } from '../serve/backend.ts'
+import type { RpcBackend } from '../serve/backend.ts'
 import type { Dns, DnsOptions } from '../serve/dns.ts'
 import type { HttpOptions } from '../serve/http/index.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
@@ -27,13 +27,13 @@ export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
   }
 }
 
-export function dnsOptionsOf(config: RuntimeConfig, backend: Backend): Pick<DnsOptions, 'zone' | 'cache'> {
+export function dnsOptionsOf(config: RuntimeConfig, backend: RpcBackend): Pick<DnsOptions, 'zone' | 'cache'> {
   const { useCache, cacheMaxAge } = config.dns
   return { zone: zoneOf(config, backend), cache: useCache ? { MaxAge: cacheMaxAge } : undefined }
 }
 
 /** DNS queries carry no token, so the agent's current DNS or default token is used. */
-function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig, { tokens }: Backend): Zone {
+function zoneOf({ dns, datacenter, translateWanAddrs, nodeName }: RuntimeConfig, { tokens }: RpcBackend): Zone {
   const { soa } = dns
   return {
     domain: dns.domain,

@@ -4,7 +4,7 @@
  */
 
 import type { Log } from '../base/log.ts'
-import type { Registry } from '../base/metrics.ts'
+import type { Metrics, Registry } from '../base/metrics.ts'
 import type { Random } from '../base/random.ts'
 import type { Index, Instant, Millis, WallMs } from '../base/units.ts'
 import type { Authorizer } from '../core/acl/authorizer.ts'
@@ -192,9 +192,9 @@ export interface ResolvedToken {
   onRevoke(run: () => void): () => void
 }
 
-export interface Backend extends Caller {
-  self: Self
-  snapshot: SnapshotCaller
+/** The part of `Backend` that needs no local state of the agent. It is all that a read worker has. */
+export interface RpcBackend extends Caller {
+  self: Pick<Self, 'nodeName' | 'nodeId' | 'datacenter' | 'dev' | 'domain'>
   now(): Instant
   date(): WallMs
   /** Aborted when the agent stops serving requests, which ends streams and blocking queries. */
@@ -203,14 +203,9 @@ export interface Backend extends Caller {
   soon(run: () => void): void
   random: Random
   log: Log
-  /** The agent's metrics registry. */
-  registry: Registry
-  /** Absent if the host cannot profile. */
-  profiler?: Profiler
+  registry: Metrics
   /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
-  /** Returns a service's leaf certificate, which is cached and renewed automatically. Rejects like `call`. */
-  leaf(request: LeafRequest, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
   /**
@@ -219,5 +214,16 @@ export interface Backend extends Caller {
    */
   resolveToken?(token: string): ResolvedToken | Promise<ResolvedToken>
   /** Absent if the agent has no tokens of its own. */
+  tokens?: Pick<OwnTokens, 'get'>
+}
+
+export interface Backend extends RpcBackend {
+  self: Self
+  snapshot: SnapshotCaller
+  registry: Registry
+  /** Absent if the host cannot profile. */
+  profiler?: Profiler
+  /** Returns a service's leaf certificate, which is cached and renewed automatically. Rejects like `call`. */
+  leaf(request: LeafRequest, context?: CallContext): Promise<{ issued: IssuedCert; hit: boolean }>
   tokens?: OwnTokens
 }

@@ -6,7 +6,7 @@ import { FLAG, type Question, RCODE, type Resource, rcodeOf, typeNumber } from '
 import type { Answer, DnsReply, DnsRequest, Zone } from '../core/dns/resolve.ts'
 import { ConsulError } from '../model/errors.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
-import type { Backend, CachedMethod } from './backend.ts'
+import type { CachedMethod, RpcBackend } from './backend.ts'
 
 export type Network = 'udp' | 'tcp'
 
@@ -38,12 +38,12 @@ const WAITING: Limit = {
 const STALE_NANOS_MIN = 5_000 * NANOS_PER_MS
 
 export class DnsReads {
-  readonly #backend: Backend
+  readonly #backend: RpcBackend
   readonly #options: DnsOptions
   readonly #staleReplies: Instrument
   #waiting = 0
 
-  constructor(backend: Backend, options: DnsOptions) {
+  constructor(backend: RpcBackend, options: DnsOptions) {
     this.#backend = backend
     this.#options = options
     this.#staleReplies = backend.registry.counter('dns.stale_queries')

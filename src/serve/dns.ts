@@ -1,7 +1,7 @@
 /**
  * The DNS handler: takes the bytes of a query and returns the bytes of the response. It rejects unsupported and
  * malformed messages, runs the resolver against the agent's backend (dns-reads.ts), and turns any internal error into
- * SERVFAIL. It responds synchronously if the backend can serve all reads without waiting (`Backend.peek`).
+ * SERVFAIL. It responds synchronously if the backend can serve all reads without waiting (`RpcBackend.peek`).
  */
 
 import { startActivity } from '../base/activity.ts'
@@ -21,7 +21,7 @@ import {
 import { type Answer, type Query, resolve } from '../core/dns/resolve.ts'
 import { ConsulError } from '../model/errors.ts'
 import { type Counts, DnsError, decodeHeader, decodeMessage, encodeMessage, measureMessage } from '../wire/dns/dns.ts'
-import type { Backend } from './backend.ts'
+import type { RpcBackend } from './backend.ts'
 import { type DnsOptions, DnsReads, type Network } from './dns-reads.ts'
 
 export type { DnsOptions, Network }
@@ -43,7 +43,7 @@ const TYPE_PTR = 12
 /** Flags that are cleared when a message is rejected because of its header; the rest are echoed. */
 const CLEARED_ON_REFUSAL = FLAG.authoritative | FLAG.zero | 0xf
 
-export function makeDns(backend: Backend, options: DnsOptions): Dns {
+export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
   const contain = containment({ now: () => backend.now(), metrics: backend.registry }, backend.log)
   const reads = new DnsReads(backend, options)

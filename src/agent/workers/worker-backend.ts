@@ -1,5 +1,4 @@
-/** A worker's copy of the state, and the `Backend` on top of it that the HTTP and DNS handlers use. */
-import type { Registry } from '../../base/metrics.ts'
+/** A worker's copy of the state, and the `RpcBackend` on top of it that the HTTP and DNS handlers use. */
 import type { Index } from '../../base/units.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
@@ -7,7 +6,7 @@ import type { Host } from '../../host/host.ts'
 import { receiveBroadcast } from '../../host/workers/broadcast.ts'
 import type { Channel } from '../../host/workers/channel.ts'
 import type { Caller, Method, Reply } from '../../model/rpc.ts'
-import type { Backend, OwnTokens, Self } from '../../serve/backend.ts'
+import type { RpcBackend } from '../../serve/backend.ts'
 import { Reader } from '../../wire/msgpack/msgpack.ts'
 import { ChunkAssembler } from '../../wire/raft/chunking.ts'
 import { methodCodec } from '../../wire/rpc/methods.ts'
@@ -29,7 +28,7 @@ export interface WorkerBackendDeps {
 }
 
 export interface WorkerBackend {
-  backend: Backend
+  backend: RpcBackend
   /** Applies all that the main thread has published. @returns false if this worker must not serve reads now */
   catchUp(): boolean
   /** Resolves once the first copy of the state is loaded. */
@@ -88,31 +87,31 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
   })
   const stopping = new AbortController()
 
-  const backend = only<Backend>('backend', {
+  const backend: RpcBackend = {
     call: caller.call,
     peek: caller.peek,
     async cached(method, args, context) {
       const cached = await channel.call('cached', { method, args }, context?.signal)
       return { ...cached, reply: decodeReply(method, cached.reply) }
     },
-    self: only<Self>('backend.self', {
+    self: {
       nodeName: config.nodeName,
       nodeId: data.nodeId,
       datacenter: config.datacenter,
       dev: config.dev,
       domain: config.dns.domain,
-    }),
+    },
     now: host.now,
     date: host.date,
     stopping: stopping.signal,
     soon: host.soon,
     random: host.random,
     log: host.log,
-    registry: only<Registry>('backend.registry', host.metrics),
+    registry: host.metrics,
     authorize: authorizeWith(resolveToken),
     resolveToken,
-    tokens: only<OwnTokens>('backend.tokens', tokens),
-  })
+    tokens,
+  }
 
   return {
     backend,
@@ -140,15 +139,4 @@ function oncePerTick(host: Pick<Host, 'soon'>, run: () => Promise<void>): () => 
     })
     return next
   }
-}
-
-/**
- * The part of an interface that exists in a worker. Requests whose handlers need more are relayed to the main thread
- * (requests.ts), so using any other member is a bug, and throws.
- */
-function only<T extends object>(name: string, members: Partial<T>): T {
-  const get = (_: object, key: string | symbol) => {
-    throw new Error(`${name}.${String(key)} is not available in a worker thread`)
-  }
-  return Object.assign(Object.create(new Proxy({}, { get })), members)
 }

@@ -20,7 +20,7 @@ import { openSharedUdp } from '../../host/workers/shared-udp.ts'
 import { adoptSocket } from '../../host/workers/sockets.ts'
 import { busyMeter } from '../../host/workers/thread.ts'
 import { type DnsOptions, makeDns } from '../../serve/dns.ts'
-import { bodyBytesMax, makeHttpHandler } from '../../serve/http/index.ts'
+import { bodyBytesMax, makeWorkerHttpHandler } from '../../serve/http/index.ts'
 import { dnsOptionsOf, httpOptionsOf, udpReceiver } from '../listener-options.ts'
 import { makeHandshakeLog } from '../tls/handshake-log.ts'
 import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
@@ -111,7 +111,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
   })
 
   const httpOptions = httpOptionsOf(config)
-  const serve = makeHttpHandler(backend, httpOptions)
+  const serve = makeWorkerHttpHandler(backend, httpOptions)
   const relay = relayingHandler(channel)
   const handle: HttpHandler = (request) => {
     const isLocal = isLocalRead(request, status, config.datacenter) && catchUp() && logBacklog < LOG_BACKLOG_MAX

@@ -5,6 +5,7 @@
  */
 
 import { startActivity } from '../../base/activity.ts'
+import { assert } from '../../base/assert.ts'
 import type { OnException } from '../../base/containment.ts'
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { canonicalHeaderName } from '../../base/go-header.ts'
@@ -15,7 +16,7 @@ import { type Instant, NANOS_PER_MS, type Nanos } from '../../base/units.ts'
 import type { Host, HttpHandler, HttpRequest, HttpResponse } from '../../host/host.ts'
 import { isShuttingDown } from '../../model/errors.ts'
 import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
-import type { Backend } from '../backend.ts'
+import type { Backend, RpcBackend } from '../backend.ts'
 import type { MetricsProxyConfig } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
@@ -23,7 +24,7 @@ import { compressedBody } from './framework/cached-body.ts'
 import type { Route } from './framework/endpoint.ts'
 import { failureOf, HttpError } from './framework/errors.ts'
 import { exceptionReporter, reportingChunks } from './framework/exceptions.ts'
-import { Exchange, type HttpContext, NO_META, plain, pushMeta } from './framework/exchange.ts'
+import { Exchange, type HttpContext, NO_META, plain, pushMeta, type RpcExchange } from './framework/exchange.ts'
 import { requestToken } from './framework/options.ts'
 import {
   cleanPath,
@@ -123,10 +124,20 @@ export function bodyBytesMax(options: HttpOptions = {}): (method: string, url: s
 const KEY_PAGE = /^(?!\/v1\/).*\/kv\//
 
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
-  return new HttpApi(backend, options).handle
+  return new HttpApi(backend, options, (exchange, route) =>
+    wantsEvents(exchange, route) ? eventStream(exchange, route.handler) : route.handler(exchange),
+  ).handle
 }
 
-function httpContext(backend: Backend, options: HttpOptions, subrequest: HttpHandler): HttpContext {
+/** The handler of a read worker, for the endpoints that declare `readWorkers`. It serves no event streams. */
+export function makeWorkerHttpHandler(backend: RpcBackend, options: HttpOptions): HttpHandler {
+  return new HttpApi(backend, options, (exchange, { endpoint }) => {
+    assert(endpoint.readWorkers, 'the endpoint is not served by read workers')
+    return endpoint.handler(exchange)
+  }).handle
+}
+
+function httpContext<B extends RpcBackend>(backend: B, options: HttpOptions, subrequest: HttpHandler): HttpContext<B> {
   return {
     backend,
     subrequest,
@@ -158,18 +169,21 @@ function httpContext(backend: Backend, options: HttpOptions, subrequest: HttpHan
 }
 
 type Responding = HttpResponse | Promise<HttpResponse>
+type Invoke<B extends RpcBackend> = (exchange: Exchange<B>, route: Route) => Responding
 
-class HttpApi {
-  readonly #backend: Backend
+class HttpApi<B extends RpcBackend> {
+  readonly #backend: B
+  readonly #invoke: Invoke<B>
   readonly #options: HttpOptions
   readonly #log: Log
   readonly #reportException: OnException
   readonly #router = makeRouter(ROUTES)
   readonly #timer: (route: Route, method: string) => Instrument
-  readonly #context: HttpContext
+  readonly #context: HttpContext<B>
 
-  constructor(backend: Backend, options: HttpOptions) {
+  constructor(backend: B, options: HttpOptions, invoke: Invoke<B>) {
     this.#backend = backend
+    this.#invoke = invoke
     this.#options = options
     this.#log = backend.log.named('http')
     this.#reportException = exceptionReporter(backend)
@@ -290,9 +304,9 @@ class HttpApi {
     return plain(500, '')
   }
 
-  #perform(exchange: Exchange, route: Route): Responding {
+  #perform(exchange: Exchange<B>, route: Route): Responding {
     const { blockEndpoints: blocked, mayWrite } = this.#options
-    const { methods, handler } = route
+    const { methods } = route
     const { method } = exchange
     if (blocked !== undefined && blocked.length > 0 && isBlocked(blocked, exchange, route)) {
       throw new HttpError(403, 'Endpoint is blocked by agent configuration')
@@ -308,7 +322,7 @@ class HttpApi {
       throw new HttpError(403, 'Access is restricted')
     }
     if (exchange.request.tooLarge) this.#refuseOversizedBody(exchange.request, route)
-    return wantsEvents(exchange, route) ? eventStream(exchange, handler) : handler(exchange)
+    return this.#invoke(exchange, route)
   }
 
   /** Rejects a request whose body the listener dropped as too large, so that no endpoint takes it for an empty one. */
@@ -320,7 +334,7 @@ class HttpApi {
     if (typeof endpoint.bodyLimit !== 'string') throw bodyTooLarge(request, bytesMax)
   }
 
-  #fail(exchange: Exchange, error: unknown): HttpResponse {
+  #fail(exchange: RpcExchange, error: unknown): HttpResponse {
     const { status, text, unexpected } = failureOf(error)
     // A client disconnect or an agent shutdown is not an error.
     if ((status >= 500 || status === 403) && !exchange.disconnected && !isShuttingDown(error))
@@ -332,7 +346,7 @@ class HttpApi {
     return response
   }
 
-  #logRequestError({ request, method }: Exchange, error: string): void {
+  #logRequestError({ request, method }: RpcExchange, error: string): void {
     const level = error === request.previousError ? 'debug' : 'error'
     this.#log[level]('Request error', { method, url: request.url, from: addressOf(request), error })
   }
@@ -378,7 +392,7 @@ class HttpApi {
   }
 }
 
-function isBlocked(prefixes: readonly string[], { path, rest }: Exchange, { endpoint }: Route): boolean {
+function isBlocked(prefixes: readonly string[], { path, rest }: RpcExchange, { endpoint }: Route): boolean {
   const related = endpoint.blockedWith === undefined ? path : endpoint.blockedWith + rest
   return prefixes.some((prefix) => path.startsWith(prefix) || related.startsWith(prefix))
 }

@@ -28,17 +28,17 @@ import {
 } from '../../../wire/json/decode.ts'
 import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { HttpError } from '../framework/errors.ts'
-import type { Exchange } from '../framework/exchange.ts'
+import type { RpcExchange } from '../framework/exchange.ts'
 import { readJson } from './json-body.ts'
 import { proxy } from './proxy-bodies.ts'
 
 /** @throws HttpError 400, or 413 if the body is too large */
-export function decodeBody<T>(exchange: Exchange, decode: Decode<T>, limits?: BodyLimits): Promise<T | undefined> {
+export function decodeBody<T>(exchange: RpcExchange, decode: Decode<T>, limits?: BodyLimits): Promise<T | undefined> {
   return readJson(exchange, decode, (reason) => new HttpError(400, `Request decode failed: ${reason}`), limits)
 }
 
 /** Like Consul, adds a note about Enterprise to the error for a `Namespace` field. */
-async function decodeNamespaced<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
+async function decodeNamespaced<T>(exchange: RpcExchange, decode: Decode<T>): Promise<T | undefined> {
   try {
     return await decodeBody(exchange, decode)
   } catch (error) {
@@ -94,7 +94,7 @@ const registerRequest = struct<RegisterRequest & RaftIndex>(
   { type: 'structs.RegisterRequest' },
 )
 
-export async function decodeRegister(exchange: Exchange): Promise<RegisterRequest> {
+export async function decodeRegister(exchange: RpcExchange): Promise<RegisterRequest> {
   return {
     ID: '',
     Node: '',
@@ -123,7 +123,7 @@ const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
   { type: 'structs.DeregisterRequest', customUnmarshaler: true },
 )
 
-export async function decodeDeregister(exchange: Exchange): Promise<DeregisterRequest> {
+export async function decodeDeregister(exchange: RpcExchange): Promise<DeregisterRequest> {
   const { Address: _, ...decoded } = (await decodeNamespaced(exchange, deregisterRequest)) ?? {}
   return { Node: '', ServiceID: '', CheckID: '', ...decoded }
 }
@@ -160,7 +160,7 @@ const session = struct<Session>(
 )
 
 /** By default the session is on this node and tied to its serfHealth check. */
-export async function decodeSession(exchange: Exchange): Promise<Session> {
+export async function decodeSession(exchange: RpcExchange): Promise<Session> {
   const { request, backend } = exchange
   const empty = request.body.byteLength === 0
   const decoded = empty ? {} : ((await decodeNamespaced(exchange, session)) ?? {})

@@ -7,7 +7,7 @@ import { Resumable } from '../../../base/resumable.ts'
 import { REQUEST_LIMITS } from '../../../model/request-limits.ts'
 import { type Decode, decodeJson, decodeJsonInSlices, JsonError, JsonTooLarge } from '../../../wire/json/decode.ts'
 import { HttpError } from '../framework/errors.ts'
-import type { Exchange } from '../framework/exchange.ts'
+import type { RpcExchange } from '../framework/exchange.ts'
 import { runSlices, type Slices } from '../framework/slicer.ts'
 
 /** Largest body that is decoded synchronously: about two milliseconds of work. */
@@ -21,7 +21,7 @@ const SLICE_ITERATIONS = 2000
  * @throws HttpError 413 if the body has too many objects or values; the result of `makeError` if it is invalid
  */
 export async function readJson<T>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   decode: Decode<T>,
   makeError: (reason: string) => Error,
   limits = REQUEST_LIMITS,
@@ -42,12 +42,12 @@ export async function readJson<T>(
  * Runs a computation on the decoded body, in time slices. Even a small body can have 20,000 empty structs.
  * @param compute must meet the requirements of `Resumable`
  */
-export async function computeFromBody<T>(exchange: Exchange, compute: () => T): Promise<T> {
+export async function computeFromBody<T>(exchange: RpcExchange, compute: () => T): Promise<T> {
   const slices = inSlices(compute)
   return isSmall(exchange) ? runSlices(exchange, slices) : exchange.context.slicer.run(exchange, slices)
 }
 
-function isSmall({ request }: Exchange): boolean {
+function isSmall({ request }: RpcExchange): boolean {
   return request.body.byteLength <= SYNC_BYTES_MAX
 }
 

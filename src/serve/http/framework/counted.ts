@@ -5,8 +5,9 @@
  */
 import type { Instrument, Metrics } from '../../../base/metrics.ts'
 import type { HttpResponse } from '../../../host/host.ts'
+import type { RpcBackend } from '../../backend.ts'
 import { HttpError } from './errors.ts'
-import type { Exchange, Handler } from './exchange.ts'
+import type { Handler, RpcExchange } from './exchange.ts'
 
 interface Counters {
   requests: Instrument
@@ -15,10 +16,10 @@ interface Counters {
 }
 
 /** @param requestName name of the request counter, if it differs from that of the result counters */
-export function counted(name: string, handler: Handler, requestName = name): Handler {
+export function counted(name: string, handler: Handler<RpcBackend>, requestName = name): Handler<RpcBackend> {
   const cache = new WeakMap<Metrics, Counters>()
 
-  function countersOf({ backend: { registry, self } }: Exchange): Counters {
+  function countersOf({ backend: { registry, self } }: RpcExchange): Counters {
     const cached = cache.get(registry)
     if (cached !== undefined) return cached
     const counter = (of: string) => registry.counter(`client.${of}`, { node: self.nodeName })

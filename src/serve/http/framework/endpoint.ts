@@ -7,17 +7,20 @@
  */
 import type { Permission as AclPermission, RequiredPermissions } from '../../../core/acl/required-permissions.ts'
 import type { Method } from '../../../model/rpc.ts'
+import type { RpcBackend } from '../../backend.ts'
 import type { HeaderName } from '../openapi/components/headers.ts'
 import type { ParameterName } from '../openapi/components/parameters.ts'
 import type { SchemaName } from '../openapi/components/schemas.ts'
 import type { Handler } from './exchange.ts'
 
-export type Endpoint = ReadEndpoint | WriteEndpoint
+export type Endpoint = (ReadEndpoint | WriteEndpoint) & Serving
+
+/** With `readWorkers`, read workers serve the GET requests, so the handler must do with what a worker has. */
+type Serving = { readWorkers: true; handler: Handler<RpcBackend> } | { readWorkers?: never; handler: Handler }
 
 interface EndpointBase {
   /** An exact path, or a prefix followed by `{name}`, which matches the rest of the path, slashes included. */
   path: `/${string}`
-  handler: Handler
   /** The handler receives every method, and responds to OPTIONS and unsupported methods itself. */
   anyMethod?: true
   /**
@@ -32,11 +35,6 @@ interface EndpointBase {
   blockedWith?: `/${string}/`
   /** The response is a stream or an archive, which `/v1/follow` cannot carry. */
   streaming?: true
-  /**
-   * Read workers serve its GET requests. The handler may then use RPCs and the agent cache, but nothing that is local to
-   * the agent (agent/workers/worker-backend.ts).
-   */
-  readWorkers?: true
   /** Operations that the handler distinguishes by a suffix after `{name}`, such as `/execute`. */
   subpaths?: Readonly<Record<`/${string}`, Methods<'GET' | 'DELETE'>>>
 }

@@ -1,9 +1,9 @@
 /** Reports the exceptions of a request (base/containment.ts), also those that occur after its handler has returned. */
 import { containment, type OnException } from '../../../base/containment.ts'
 import type { BodyChunks } from '../../../host/host.ts'
-import type { Backend } from '../../backend.ts'
+import type { RpcBackend } from '../../backend.ts'
 
-export function exceptionReporter(backend: Pick<Backend, 'now' | 'registry' | 'log'>): OnException {
+export function exceptionReporter(backend: Pick<RpcBackend, 'now' | 'registry' | 'log'>): OnException {
   const contain = containment({ now: () => backend.now(), metrics: backend.registry }, backend.log.named('http'))
   return (error) => contain('http', error)
 }

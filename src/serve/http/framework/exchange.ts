@@ -8,15 +8,15 @@ import type { Host, HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { isAuthenticated } from '../../../model/acl/acl.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { COMPACT, type Depth, indentJson } from '../../../wire/json/json.ts'
-import type { Backend } from '../../backend.ts'
+import type { Backend, RpcBackend } from '../../backend.ts'
 import type { MetricsProxyConfig } from '../endpoints/ui/metrics-target.ts'
 import { badRequest } from './errors.ts'
 import { NO_PARAMS, type Params } from './params.ts'
 import type { Slicer } from './slicer.ts'
 
 /** Dependencies and settings shared by all requests. */
-export interface HttpContext {
-  backend: Backend
+export interface HttpContext<B extends RpcBackend = Backend> {
+  backend: B
   /** Handles an internal subrequest of the same client as if it were a separate request. */
   subrequest(request: HttpRequest): HttpResponse | Promise<HttpResponse>
   /** Decodes bodies that are too large to decode in one event loop tick. */
@@ -55,10 +55,13 @@ export interface HttpContext {
   headers: readonly string[]
 }
 
-export type Handler = (exchange: Exchange) => HttpResponse | Promise<HttpResponse>
+export type Handler<B extends RpcBackend = Backend> = (exchange: Exchange<B>) => HttpResponse | Promise<HttpResponse>
 
-export class Exchange {
-  readonly context: HttpContext
+/** The exchange of a handler that uses no local state of the agent, and so can run in a read worker. */
+export type RpcExchange = Exchange<RpcBackend>
+
+export class Exchange<B extends RpcBackend = Backend> {
+  readonly context: HttpContext<B>
   readonly request: HttpRequest
   readonly method: string
   readonly path: string
@@ -76,7 +79,7 @@ export class Exchange {
   /** Set when the client is known to have disconnected, so the response is never delivered. */
   disconnected = false
 
-  constructor(context: HttpContext, request: HttpRequest, path: string, params: Params, rest: string) {
+  constructor(context: HttpContext<B>, request: HttpRequest, path: string, params: Params, rest: string) {
     this.context = context
     this.request = request
     this.method = request.method
@@ -86,13 +89,13 @@ export class Exchange {
     this.depth = context.pretty || params.has('pretty') ? 0 : COMPACT
   }
 
-  get backend(): Backend {
+  get backend(): B {
     return this.context.backend
   }
 }
 
 /** @param body JSON formatted for `exchange.depth` */
-export function json(exchange: Exchange, body: string, status = 200): HttpResponse {
+export function json(exchange: RpcExchange, body: string, status = 200): HttpResponse {
   return {
     status,
     headers: ['Content-Type', 'application/json', 'Vary', 'Accept-Encoding'],
@@ -101,12 +104,12 @@ export function json(exchange: Exchange, body: string, status = 200): HttpRespon
 }
 
 /** @param body compact JSON */
-export function jsonCompact(exchange: Exchange, body: string, status = 200): HttpResponse {
+export function jsonCompact(exchange: RpcExchange, body: string, status = 200): HttpResponse {
   return json(exchange, exchange.depth < 0 ? body : indentJson(body), status)
 }
 
 /** Builds the JSON response of a read, with the query metadata headers. */
-export function jsonWithMeta(exchange: Exchange, meta: QueryMeta, body: string, consistency = ''): HttpResponse {
+export function jsonWithMeta(exchange: RpcExchange, meta: QueryMeta, body: string, consistency = ''): HttpResponse {
   return bodyWithMeta(meta, exchange.depth < 0 ? body : `${body}\n`, consistency)
 }
 
@@ -166,18 +169,18 @@ export function done(): HttpResponse {
 }
 
 /** Namespaces and partitions are Consul Enterprise features: a request for one is rejected, never ignored. */
-export function refuseNamespace(exchange: Exchange): void {
+export function refuseNamespace(exchange: RpcExchange): void {
   refuse(exchange, NAMESPACES)
   refuse(exchange, PARTITIONS)
 }
 
 /** Rejects a partition only, for objects without a namespace, such as nodes. */
-export function refusePartition(exchange: Exchange): void {
+export function refusePartition(exchange: RpcExchange): void {
   refuse(exchange, PARTITIONS)
 }
 
 /** Like `refuseNamespace`, but accepts the "default" namespace. */
-export function refuseOtherNamespace(exchange: Exchange): void {
+export function refuseOtherNamespace(exchange: RpcExchange): void {
   refuse(exchange, NAMESPACES, 'default')
   refuse(exchange, PARTITIONS)
 }
@@ -186,7 +189,7 @@ const NAMESPACES = ['X-Consul-Namespace', 'x-consul-namespace', 'ns', 'Namespace
 const PARTITIONS = ['X-Consul-Partition', 'x-consul-partition', 'partition', 'Partitions'] as const
 
 function refuse(
-  { request, params }: Exchange,
+  { request, params }: RpcExchange,
   [header, name, parameter, what]: typeof NAMESPACES | typeof PARTITIONS,
   allowed = '',
 ): void {

@@ -8,7 +8,7 @@ import type { SizedResponse } from '../../../host/http-server/stream-bytes.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import { type Depth, inside, jsonArray, lineBreak } from '../../../wire/json/json.ts'
 import { BodyCache } from './cached-body.ts'
-import { bodyWithMeta, type Exchange } from './exchange.ts'
+import { bodyWithMeta, type RpcExchange } from './exchange.ts'
 
 /** Longer responses are chunked. Encoding this many characters takes a millisecond or two. */
 const UNCHUNKED_CHARS_MAX = 256 << 10
@@ -21,7 +21,7 @@ const bodyCache = new BodyCache<readonly unknown[], unknown>()
 
 /** @param encode encodes one item for the given depth; must depend on nothing else */
 export function listWithMeta<T>(
-  { depth }: Exchange,
+  { depth }: RpcExchange,
   meta: QueryMeta,
   items: readonly T[],
   encode: (item: T, depth: Depth) => string,

@@ -9,7 +9,7 @@ import { NANOS_PER_SECOND, type Nanos } from '../../../base/units.ts'
 import type { HttpRequest } from '../../../host/host.ts'
 import type { QueryOptions, QuerySource, ToDatacenter } from '../../../model/query.ts'
 import { HttpError } from './errors.ts'
-import type { Exchange } from './exchange.ts'
+import type { RpcExchange } from './exchange.ts'
 import { NO_PARAMS } from './params.ts'
 
 const BEARER = /^bearer \s*(\S[^ ]*)/i
@@ -19,7 +19,7 @@ export { quoteGo }
 export type ReadOptions = QueryOptions & ToDatacenter
 
 /** Throws `HttpError` (400) for an invalid option. */
-export function readOptions(exchange: Exchange): ReadOptions {
+export function readOptions(exchange: RpcExchange): ReadOptions {
   const options: ReadOptions = { Datacenter: datacenter(exchange), Token: token(exchange) }
   if (exchange.params !== NO_PARAMS || exchange.context.discoveryMaxStale > 0) readConsistency(exchange, options)
   const cacheControl = exchange.request.header('cache-control')
@@ -28,13 +28,13 @@ export function readOptions(exchange: Exchange): ReadOptions {
   return options
 }
 
-export function datacenter({ params, backend }: Exchange): string {
+export function datacenter({ params, backend }: RpcExchange): string {
   if (params === NO_PARAMS) return backend.self.datacenter
   return params.get('datacenter') || params.get('dc') || backend.self.datacenter
 }
 
 /** Returns the request's token, or else the agent's default token, which may be "". */
-export function token(exchange: Exchange): string {
+export function token(exchange: RpcExchange): string {
   return requestToken(exchange) || (exchange.backend.tokens?.get('default') ?? '')
 }
 
@@ -42,7 +42,7 @@ export function token(exchange: Exchange): string {
 export function requestToken({
   params,
   request,
-}: Pick<Exchange, 'params'> & { request: Pick<HttpRequest, 'header'> }): string {
+}: Pick<RpcExchange, 'params'> & { request: Pick<HttpRequest, 'header'> }): string {
   return (params !== NO_PARAMS && params.get('token')) || headerToken(request)
 }
 
@@ -53,7 +53,7 @@ export function headerToken(request: Pick<HttpRequest, 'header'>): string {
   return authorization === undefined ? '' : (BEARER.exec(authorization)?.[1] ?? '')
 }
 
-export function readConsistency(exchange: Exchange, options: QueryOptions): void {
+export function readConsistency(exchange: RpcExchange, options: QueryOptions): void {
   const { params } = exchange
   if (params.has('stale')) options.AllowStale = true
   if (params.has('consistent')) options.RequireConsistent = true
@@ -75,7 +75,7 @@ export function readConsistency(exchange: Exchange, options: QueryOptions): void
 }
 
 /** Applies discovery_max_stale to catalog and health reads that specify no consistency mode. */
-function preferStale({ context, params, path }: Exchange, options: QueryOptions): void {
+function preferStale({ context, params, path }: RpcExchange, options: QueryOptions): void {
   if (context.discoveryMaxStale <= 0 || params.has('leader')) return
   if (!path.startsWith('/v1/catalog') && !path.startsWith('/v1/health')) return
   options.AllowStale = true
@@ -108,7 +108,7 @@ function cacheSeconds(text: string): Nanos {
   return Number(BigInt.asIntN(64, seconds * BigInt(NANOS_PER_SECOND)))
 }
 
-export function readWait({ params }: Exchange, options: QueryOptions): void {
+export function readWait({ params }: RpcExchange, options: QueryOptions): void {
   const wait = params.get('wait')
   if (wait !== '') {
     const nanos = parseGoDuration(wait)
@@ -123,7 +123,7 @@ export function readWait({ params }: Exchange, options: QueryOptions): void {
 }
 
 /** Reads the source for distance sorting: `?near=` (`_agent` means this node) and the client's IP address. */
-export function readSource(exchange: Exchange): QuerySource {
+export function readSource(exchange: RpcExchange): QuerySource {
   const near = exchange.params.get('near')
   const source: QuerySource = { Datacenter: datacenter(exchange) }
   if (near === '') return source
@@ -133,13 +133,13 @@ export function readSource(exchange: Exchange): QuerySource {
 }
 
 /** Returns the client's IP address, from X-Forwarded-For if present. */
-export function clientIp({ request }: Exchange): string {
+export function clientIp({ request }: RpcExchange): string {
   const forwarded = (request.header('x-forwarded-for') ?? '').split(',')[0]!.trim()
   return /^(\d{1,3}(\.\d{1,3}){3}|[0-9a-fA-F.]*:[0-9a-fA-F:.]*)$/.test(forwarded) ? forwarded : request.remote.host
 }
 
 /** Reads every `?node-meta=key:value`; null if there is none. */
-export function readMetaFilter({ params }: Exchange): Record<string, string> | null {
+export function readMetaFilter({ params }: RpcExchange): Record<string, string> | null {
   if (params === NO_PARAMS || !params.has('node-meta')) return null
   return Object.fromEntries(
     params.all('node-meta').map((pair) => {
@@ -150,13 +150,13 @@ export function readMetaFilter({ params }: Exchange): Record<string, string> | n
 }
 
 /** Reads `?filter=` for RPCs that support it. */
-export function readFilter({ params }: Exchange): { Filter?: string } {
+export function readFilter({ params }: RpcExchange): { Filter?: string } {
   const filter = params === NO_PARAMS ? '' : params.get('filter')
   return filter === '' ? {} : { Filter: filter }
 }
 
 /** Reads `?merge-central-config` for RPCs that support it. */
-export function readMerging({ params }: Exchange): { MergeCentralConfig?: boolean } {
+export function readMerging({ params }: RpcExchange): { MergeCentralConfig?: boolean } {
   return params !== NO_PARAMS && params.has('merge-central-config') ? { MergeCentralConfig: true } : {}
 }
 

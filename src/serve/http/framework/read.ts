@@ -8,17 +8,17 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { CachedMethod } from '../../backend.ts'
-import type { Exchange } from './exchange.ts'
+import type { RpcExchange } from './exchange.ts'
 
 /** Methods whose replies carry an index. */
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
 
 /** @param finish builds the response, or throws to fail the request */
 export function callRpc<M extends Method>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   method: M,
   args: Args<M>,
-  finish: (exchange: Exchange, reply: Reply<M>) => HttpResponse,
+  finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   const { backend } = exchange
   const reply = backend.peek(method, args)
@@ -34,10 +34,10 @@ export function callRpc<M extends Method>(
  * Error responses also carry index headers.
  */
 export function callCatalog<M extends IndexedMethod>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   method: M,
   args: Args<M> & QueryOptions,
-  finish: (exchange: Exchange, reply: Reply<M>, options: QueryOptions) => HttpResponse,
+  finish: (exchange: RpcExchange, reply: Reply<M>, options: QueryOptions) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
   if (!args.AllowStale || !(args.MaxStaleDuration! > 0)) {
@@ -64,21 +64,21 @@ const SILENT_MISSES: ReadonlySet<CachedMethod> = new Set(['Catalog.ListDatacente
  * http_config.use_cache allows it.
  */
 export function callCached<M extends CachedMethod>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   method: M,
   args: Args<M> & QueryOptions,
   uncached: () => HttpResponse | Promise<HttpResponse>,
-  finish: (exchange: Exchange, reply: Reply<M>) => HttpResponse,
+  finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   return args.UseCache && exchange.context.useCache ? fromCache(exchange, method, args, finish) : uncached()
 }
 
 /** Like `callRpc`, but always uses the agent cache. */
 export function fromCache<M extends CachedMethod>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   method: M,
   args: Args<M> & QueryOptions,
-  finish: (exchange: Exchange, reply: Reply<M>) => HttpResponse,
+  finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse,
 ): Promise<HttpResponse> {
   exchange.metaOnFailure = 'Datacenter' in args
   return exchange.backend.cached(method, args, contextOf(exchange)).then(
@@ -97,7 +97,7 @@ export function fromCache<M extends CachedMethod>(
   )
 }
 
-export function contextOf(exchange: Exchange): CallContext {
+export function contextOf(exchange: RpcExchange): CallContext {
   return { signal: new DisconnectSignal(exchange), activity: exchange.activity }
 }
 
@@ -105,9 +105,9 @@ export function contextOf(exchange: Exchange): CallContext {
 class DisconnectSignal implements CancelSignal {
   aborted = false
   readonly #listeners: (() => void)[] = []
-  readonly #exchange: Exchange
+  readonly #exchange: RpcExchange
 
-  constructor(exchange: Exchange) {
+  constructor(exchange: RpcExchange) {
     this.#exchange = exchange
     exchange.request.onAbort(() => this.#abort())
   }

@@ -4,16 +4,16 @@
  */
 import type { Node, NodeService, ServiceAddress, ServiceNode } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
-import type { Exchange } from './exchange.ts'
+import type { RpcExchange } from './exchange.ts'
 
 /** Whether results from `datacenter` must be translated. */
-function shouldTranslate({ context, backend }: Exchange, datacenter: string | undefined): boolean {
+function shouldTranslate({ context, backend }: RpcExchange, datacenter: string | undefined): boolean {
   return context.translateWanAddrs && datacenter !== undefined && datacenter !== backend.self.datacenter
 }
 
 /** @returns the same array if no translation is needed */
 function translateRows<Row>(
-  exchange: Exchange,
+  exchange: RpcExchange,
   datacenter: string | undefined,
   rows: readonly Row[],
   translate: (row: Row) => Row,
@@ -21,16 +21,16 @@ function translateRows<Row>(
   return shouldTranslate(exchange, datacenter) ? rows.map(translate) : rows
 }
 
-export function translateNodes(exchange: Exchange, datacenter: string | undefined, rows: readonly Node[]) {
+export function translateNodes(exchange: RpcExchange, datacenter: string | undefined, rows: readonly Node[]) {
   return translateRows(exchange, datacenter, rows, wanNode)
 }
 
-export function translateServices(exchange: Exchange, datacenter: string | undefined, rows: readonly NodeService[]) {
+export function translateServices(exchange: RpcExchange, datacenter: string | undefined, rows: readonly NodeService[]) {
   return translateRows(exchange, datacenter, rows, wanService)
 }
 
 export function translateServiceNodes(
-  exchange: Exchange,
+  exchange: RpcExchange,
   datacenter: string | undefined,
   rows: readonly ServiceNode[],
 ) {
@@ -43,7 +43,7 @@ export function translateServiceNodes(
 }
 
 export function translateInstances(
-  exchange: Exchange,
+  exchange: RpcExchange,
   datacenter: string | undefined,
   rows: readonly CheckServiceNode[],
 ) {

@@ -24,10 +24,10 @@ import { BodyCache } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
 import {
   bodyWithMeta,
-  type Exchange,
   json,
   jsonCompact,
   jsonWithMeta,
+  type RpcExchange,
   refuseNamespace,
   refusePartition,
 } from '../../framework/exchange.ts'
@@ -47,7 +47,7 @@ import {
 import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
 import { translateNodes, translateServiceNodes, translateServices } from '../../framework/translate.ts'
 
-export async function register(exchange: Exchange): Promise<HttpResponse> {
+export async function register(exchange: RpcExchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = await decodeRegister(exchange)
   args.Datacenter ||= exchange.backend.self.datacenter
@@ -56,7 +56,7 @@ export async function register(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, 'true')
 }
 
-export async function deregister(exchange: Exchange): Promise<HttpResponse> {
+export async function deregister(exchange: RpcExchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = await decodeDeregister(exchange)
   args.Datacenter ||= exchange.backend.self.datacenter
@@ -65,17 +65,17 @@ export async function deregister(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, 'true')
 }
 
-export function datacenters(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function datacenters(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options: ReadOptions = {}
   readConsistency(exchange, options)
   const cacheControl = exchange.request.header('cache-control')
   if (cacheControl !== undefined) readCacheControl(cacheControl, options)
-  const respond = (_: Exchange, reply: string[]) => jsonCompact(exchange, jsonTexts(reply))
+  const respond = (_: RpcExchange, reply: string[]) => jsonCompact(exchange, jsonTexts(reply))
   const uncached = () => callRpc(exchange, 'Catalog.ListDatacenters', options, respond)
   return callCached(exchange, 'Catalog.ListDatacenters', options, uncached, respond)
 }
 
-export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function nodes(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refusePartition(exchange)
   const args = {
     ...readOptions(exchange),
@@ -89,10 +89,10 @@ export function nodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
   })
 }
 
-export function services(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function services(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), NodeMetaFilters: readMetaFilter(exchange), ...readFilter(exchange) }
-  const respond = (_: Exchange, reply: IndexedServices, options: QueryOptions = args) => {
+  const respond = (_: RpcExchange, reply: IndexedServices, options: QueryOptions = args) => {
     return bodyWithMeta(reply, servicesBody(reply.Services, exchange.depth), consistencyOf(options))
   }
   const uncached = () => callCatalog(exchange, 'Catalog.ListServices', args, respond)
@@ -112,11 +112,11 @@ function servicesBody(services: IndexedServices['Services'], depth: Depth): stri
 }
 
 /** Lists the instances that accept mesh connections for a service. */
-export function connectNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function connectNodes(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return serviceNodes(exchange, true)
 }
 
-export function gatewayServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function gatewayServices(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), ServiceName: exchange.rest }
   if (exchange.rest === '') throw new HttpError(400, 'Missing gateway name')
@@ -125,7 +125,7 @@ export function gatewayServices(exchange: Exchange): HttpResponse | Promise<Http
   })
 }
 
-export function serviceNodes(exchange: Exchange, connect = false): HttpResponse | Promise<HttpResponse> {
+export function serviceNodes(exchange: RpcExchange, connect = false): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params, rest } = exchange
   const args = {
@@ -140,7 +140,7 @@ export function serviceNodes(exchange: Exchange, connect = false): HttpResponse 
     ...readFilter(exchange),
   }
   if (rest === '') throw new HttpError(400, 'Missing service name')
-  const respond = (_: Exchange, reply: IndexedServiceNodes, options: QueryOptions = args) => {
+  const respond = (_: RpcExchange, reply: IndexedServiceNodes, options: QueryOptions = args) => {
     const rows = translateServiceNodes(exchange, args.Datacenter, reply.ServiceNodes ?? [])
     return listWithMeta(exchange, reply, rows, serviceNodeJson, consistencyOf(options))
   }
@@ -148,28 +148,32 @@ export function serviceNodes(exchange: Exchange, connect = false): HttpResponse 
   return callCached(exchange, 'Catalog.ServiceNodes', args, uncached, respond)
 }
 
-export function nodeServices(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function nodeServices(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = nodeArgs(exchange)
   return callCatalog(exchange, 'Catalog.NodeServices', args, (_, reply, options) =>
     jsonWithMeta(exchange, reply, servicesByName(exchange, reply, args.Datacenter), consistencyOf(options)),
   )
 }
 
-export function nodeServiceList(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function nodeServiceList(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...nodeArgs(exchange), ...readMerging(exchange) }
   return callCatalog(exchange, 'Catalog.NodeServiceList', args, (_, reply, options) =>
     jsonWithMeta(exchange, reply, servicesInOrder(exchange, reply, args.Datacenter), consistencyOf(options)),
   )
 }
 
-function nodeArgs(exchange: Exchange): ReadOptions & { Node: string } {
+function nodeArgs(exchange: RpcExchange): ReadOptions & { Node: string } {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange) }
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
   return args
 }
 
-function servicesByName(exchange: Exchange, { NodeServices: found }: IndexedNodeServices, datacenter?: string): string {
+function servicesByName(
+  exchange: RpcExchange,
+  { NodeServices: found }: IndexedNodeServices,
+  datacenter?: string,
+): string {
   if (found === null) return 'null'
   const innerDepth = inside(exchange.depth)
   const ids = sortedKeys(found.Services)
@@ -184,7 +188,7 @@ function servicesByName(exchange: Exchange, { NodeServices: found }: IndexedNode
 }
 
 function servicesInOrder(
-  exchange: Exchange,
+  exchange: RpcExchange,
   { NodeServices: { Node, Services } }: IndexedNodeServiceList,
   datacenter?: string,
 ): string {

@@ -10,7 +10,7 @@ import type {
 import { type Decode, float, list, struct, text } from '../../../../wire/json/decode.ts'
 import { atDepth, jsonText } from '../../../../wire/json/json.ts'
 import { decodeBody } from '../../decode/bodies.ts'
-import { done, type Exchange, jsonCompact, jsonWithMeta, plain, refusePartition } from '../../framework/exchange.ts'
+import { done, jsonCompact, jsonWithMeta, plain, type RpcExchange, refusePartition } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
 
@@ -19,14 +19,14 @@ function disabled(): HttpResponse {
   return plain(401, 'Coordinate support disabled')
 }
 
-export function coordinateDatacenters(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function coordinateDatacenters(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   if (!exchange.context.coordinates) return disabled()
   return callRpc(exchange, 'Coordinate.ListDatacenters', {}, (_, reply) => {
     return jsonCompact(exchange, `[${(reply ?? []).map(mapJson).join(',')}]`)
   })
 }
 
-export function coordinateNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function coordinateNodes(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   const options = readOptions(exchange)
@@ -37,7 +37,7 @@ export function coordinateNodes(exchange: Exchange): HttpResponse | Promise<Http
   })
 }
 
-export function coordinateNode(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function coordinateNode(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   const args = { ...readOptions(exchange), Node: exchange.rest }
@@ -51,7 +51,7 @@ export function coordinateNode(exchange: Exchange): HttpResponse | Promise<HttpR
   })
 }
 
-function inSegment({ params }: Exchange, entries: NodeCoordinate[] | null): NodeCoordinate[] {
+function inSegment({ params }: RpcExchange, entries: NodeCoordinate[] | null): NodeCoordinate[] {
   const all = entries ?? []
   return params.has('segment') ? all.filter(({ Segment }) => Segment === params.get('segment')) : all
 }
@@ -74,14 +74,14 @@ const updateRequest: Decode<Partial<UpdateBody>> = struct<UpdateBody>(
   { type: 'structs.CoordinateUpdateRequest' },
 )
 
-export async function coordinateUpdate(exchange: Exchange): Promise<HttpResponse> {
+export async function coordinateUpdate(exchange: RpcExchange): Promise<HttpResponse> {
   if (!exchange.context.coordinates) return disabled()
   refusePartition(exchange)
   await exchange.backend.call('Coordinate.Update', await decode(exchange))
   return done()
 }
 
-async function decode(exchange: Exchange): Promise<CoordinateUpdateRequest> {
+async function decode(exchange: RpcExchange): Promise<CoordinateUpdateRequest> {
   const { Node = '', Segment = '', Coord } = (await decodeBody(exchange, updateRequest)) ?? {}
   const entry = Coord === undefined ? null : { Vec: null, Error: 0, Adjustment: 0, Height: 0, ...Coord }
   return { Datacenter: datacenter(exchange), Token: token(exchange), Node, Segment, Coord: entry }

@@ -12,7 +12,7 @@ import type { Depth } from '../../../../wire/json/json.ts'
 import { checkServiceNodesChunks, checkServiceNodesJson, healthCheckJson } from '../../../../wire/json/rows.ts'
 import { BodyCache } from '../../framework/cached-body.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { bodyWithMeta, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
+import { bodyWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import {
   consistencyOf,
@@ -26,39 +26,39 @@ import { NO_PARAMS, type Params } from '../../framework/params.ts'
 import { callCached, callCatalog } from '../../framework/read.ts'
 import { translateInstances } from '../../framework/translate.ts'
 
-export function nodeChecks(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function nodeChecks(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange) }
   requireRest(exchange, 'Missing node name')
   return callCatalog(exchange, 'Health.NodeChecks', args, checkList)
 }
 
-export function serviceChecks(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function serviceChecks(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...filteredOptions(exchange), ServiceName: exchange.rest }
   requireRest(exchange, 'Missing service name')
   return callCatalog(exchange, 'Health.ServiceChecks', args, checkList)
 }
 
-export function checksInState(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function checksInState(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...filteredOptions(exchange), State: exchange.rest }
   requireRest(exchange, 'Missing check state')
   return callCatalog(exchange, 'Health.ChecksInState', args, checkList)
 }
 
-export function serviceHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function serviceHealth(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return instances(exchange, {})
 }
 
-export function connectHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function connectHealth(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return instances(exchange, { Connect: true })
 }
 
-export function ingressHealth(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function ingressHealth(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return instances(exchange, { Ingress: true })
 }
 
 function instances(
-  exchange: Exchange,
+  exchange: RpcExchange,
   kind: { Connect?: boolean; Ingress?: boolean },
 ): HttpResponse | Promise<HttpResponse> {
   const { params, rest } = exchange
@@ -81,7 +81,7 @@ function instances(
     !args.Ingress &&
     !args.MergeCentralConfig &&
     args.Source.Node === undefined
-  const respond = (_: Exchange, reply: IndexedCheckServiceNodes, options: QueryOptions = args) => {
+  const respond = (_: RpcExchange, reply: IndexedCheckServiceNodes, options: QueryOptions = args) => {
     const passingOnly = wantsPassing(params)
     if (passingOnly === undefined) {
       exchange.metaOnFailure = false
@@ -137,7 +137,7 @@ function sameItems<T>(a: readonly T[], b: readonly T[]): boolean {
   return true
 }
 
-function filteredOptions(exchange: Exchange) {
+function filteredOptions(exchange: RpcExchange) {
   refuseNamespace(exchange)
   return {
     ...readOptions(exchange),
@@ -147,11 +147,11 @@ function filteredOptions(exchange: Exchange) {
   }
 }
 
-function requireRest({ rest }: Exchange, message: string): void {
+function requireRest({ rest }: RpcExchange, message: string): void {
   if (rest === '') throw new HttpError(400, message)
 }
 
-function checkList(exchange: Exchange, reply: IndexedHealthChecks, options: QueryOptions): HttpResponse {
+function checkList(exchange: RpcExchange, reply: IndexedHealthChecks, options: QueryOptions): HttpResponse {
   return listWithMeta(exchange, reply, reply.HealthChecks ?? [], healthCheckJson, consistencyOf(options))
 }
 

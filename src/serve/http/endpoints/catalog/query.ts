@@ -33,7 +33,7 @@ import { atDepth, jsonText, jsonTextMap, jsonTexts } from '../../../../wire/json
 import { bareInstanceJson } from '../../../../wire/json/rows.ts'
 import { decodeBody } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { done, type Exchange, jsonCompact, jsonWithMeta, metaFields, plain } from '../../framework/exchange.ts'
+import { done, jsonCompact, jsonWithMeta, metaFields, plain, type RpcExchange } from '../../framework/exchange.ts'
 import {
   clientIp,
   consistencyOf,
@@ -50,12 +50,12 @@ const EXECUTE = '/execute'
 const EXPLAIN = '/explain'
 
 /** `/v1/query` itself. */
-export function queries(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function queries(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return exchange.method === 'POST' ? create(exchange) : listQueries(exchange)
 }
 
 /** Routes `/v1/query/…`. The allowed methods depend on the subpath. */
-export function query(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function query(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const { method, rest } = exchange
   // `/v1/query/execute`, with no ID before the suffix, executes a query named "execute". The same goes for "explain".
   const isExecute = `/${rest}`.endsWith(EXECUTE)
@@ -84,7 +84,7 @@ function withAllow(response: HttpResponse, methods: string[], first = 'OPTIONS,'
   return response
 }
 
-async function create(exchange: Exchange): Promise<HttpResponse> {
+async function create(exchange: RpcExchange): Promise<HttpResponse> {
   const Query = await decode(exchange)
   const id = await exchange.backend.call('PreparedQuery.Apply', {
     Datacenter: datacenter(exchange),
@@ -95,7 +95,7 @@ async function create(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, `{"ID":${jsonText(id)}}`)
 }
 
-async function update(exchange: Exchange): Promise<HttpResponse> {
+async function update(exchange: RpcExchange): Promise<HttpResponse> {
   const { request } = exchange
   const input = request.body.byteLength > 0 ? await decode(exchange) : NO_QUERY
   await exchange.backend.call('PreparedQuery.Apply', {
@@ -108,7 +108,7 @@ async function update(exchange: Exchange): Promise<HttpResponse> {
   return done()
 }
 
-async function remove(exchange: Exchange): Promise<HttpResponse> {
+async function remove(exchange: RpcExchange): Promise<HttpResponse> {
   await exchange.backend.call('PreparedQuery.Apply', {
     Datacenter: datacenter(exchange),
     Token: token(exchange),
@@ -118,29 +118,29 @@ async function remove(exchange: Exchange): Promise<HttpResponse> {
   return done()
 }
 
-function listQueries(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+function listQueries(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return callCatalog(exchange, 'PreparedQuery.List', readOptions(exchange), (_, reply, options) =>
     queriesResponse(exchange, reply, options),
   )
 }
 
-function getQuery(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+function getQuery(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = { ...readOptions(exchange), QueryID: exchange.rest }
   return orNotFound(() =>
     callCatalog(exchange, 'PreparedQuery.Get', args, (_, reply, options) => queriesResponse(exchange, reply, options)),
   )
 }
 
-function queriesResponse(exchange: Exchange, reply: IndexedPreparedQueries, options: QueryOptions): HttpResponse {
+function queriesResponse(exchange: RpcExchange, reply: IndexedPreparedQueries, options: QueryOptions): HttpResponse {
   const body = `[${(reply.Queries ?? []).map(queryJson).join(',')}]`
   return jsonWithMeta(exchange, reply, atDepth(body, exchange.depth), consistencyOf(options))
 }
 
-function execute(exchange: Exchange, id: string): HttpResponse | Promise<HttpResponse> {
+function execute(exchange: RpcExchange, id: string): HttpResponse | Promise<HttpResponse> {
   const args = executeArgs(exchange, id)
   const connect = exchange.params.get('connect')
   if (connect !== '') args.Connect = requireBool(connect)
-  const respond = (_: Exchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
+  const respond = (_: RpcExchange, reply: PreparedQueryExecuteResponse, options: QueryOptions = args) => {
     // Translate addresses for the datacenter of the results, which may be a failover target.
     const instances = translateInstances(exchange, reply.Datacenter, reply.Nodes ?? [])
     const body = executeJson(reply, instances, consistencyOf(options))
@@ -151,7 +151,7 @@ function execute(exchange: Exchange, id: string): HttpResponse | Promise<HttpRes
   return args.UseCache && response instanceof Promise ? response.catch(rethrowAs500) : response
 }
 
-function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpResponse> {
+function explain(exchange: RpcExchange, id: string): HttpResponse | Promise<HttpResponse> {
   const args = executeArgs(exchange, id)
   return orNotFound(() =>
     callCatalog(exchange, 'PreparedQuery.Explain', args, (_, reply, options) => {
@@ -161,7 +161,7 @@ function explain(exchange: Exchange, id: string): HttpResponse | Promise<HttpRes
   )
 }
 
-function executeArgs(exchange: Exchange, id: string): PreparedQueryExecuteRequest {
+function executeArgs(exchange: RpcExchange, id: string): PreparedQueryExecuteRequest {
   const { nodeName, datacenter: own } = exchange.backend.self
   const Source = readSource(exchange)
   Source.Ip = clientIp(exchange)
@@ -264,7 +264,7 @@ const preparedQuery: Decode<Partial<QueryBody>> = struct<QueryBody>(
   { type: 'structs.PreparedQuery' },
 )
 
-async function decode(exchange: Exchange): Promise<PreparedQuery> {
+async function decode(exchange: RpcExchange): Promise<PreparedQuery> {
   const { Template, Service, DNS, ...rest } = (await decodeBody(exchange, preparedQuery)) ?? {}
   return {
     ...NO_QUERY,

@@ -21,7 +21,7 @@ import { atDepth, COMPACT, type Depth, jsonText } from '../../../../wire/json/js
 import { kvJson } from '../../../../wire/json/rows.ts'
 import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest } from '../../framework/errors.ts'
-import { type Exchange, json, jsonCompact, plain, refuseNamespace } from '../../framework/exchange.ts'
+import { json, jsonCompact, plain, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, type ReadOptions, readOptions } from '../../framework/options.ts'
 import type { Params } from '../../framework/params.ts'
@@ -32,9 +32,9 @@ type Response = HttpResponse | Promise<HttpResponse>
 
 /** The responses of the ordinary reads. */
 export interface KvResponses {
-  entries(exchange: Exchange, reply: IndexedDirEntries): HttpResponse
-  raw(exchange: Exchange, reply: IndexedDirEntries): HttpResponse
-  keys(exchange: Exchange, reply: IndexedKeyList): HttpResponse
+  entries(exchange: RpcExchange, reply: IndexedDirEntries): HttpResponse
+  raw(exchange: RpcExchange, reply: IndexedDirEntries): HttpResponse
+  keys(exchange: RpcExchange, reply: IndexedKeyList): HttpResponse
 }
 
 const confirm = (response: HttpResponse) => confirmFeature(response, 'kv-history')
@@ -42,10 +42,10 @@ const confirm = (response: HttpResponse) => confirmFeature(response, 'kv-history
 export const isHistoryRead = (params: Params): boolean =>
   params.has('history') || params.has('deleted') || params.has('at')
 
-export function readHistory(exchange: Exchange, options: ReadOptions, respond: KvResponses): Response {
+export function readHistory(exchange: RpcExchange, options: ReadOptions, respond: KvResponses): Response {
   const { params, rest: Key } = exchange
   refuseNamespace(exchange)
-  const versions = (_: Exchange, reply: IndexedKeyVersions) =>
+  const versions = (_: RpcExchange, reply: IndexedKeyVersions) =>
     confirm(
       reply.Versions === null
         ? respond.entries(exchange, { ...reply, Entries: null })
@@ -74,7 +74,7 @@ export function readHistory(exchange: Exchange, options: ReadOptions, respond: K
   })
 }
 
-export async function restoreKeys(exchange: Exchange): Promise<HttpResponse> {
+export async function restoreKeys(exchange: RpcExchange): Promise<HttpResponse> {
   const { params, rest: Key } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
@@ -92,7 +92,7 @@ export async function restoreKeys(exchange: Exchange): Promise<HttpResponse> {
   return confirm(jsonCompact(exchange, `{"Index":${Index},${counts},"Changes":[${changes.join(',')}]${skipped}}`))
 }
 
-export async function purgeHistory(exchange: Exchange): Promise<HttpResponse> {
+export async function purgeHistory(exchange: RpcExchange): Promise<HttpResponse> {
   const { params, rest: Key } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
@@ -103,13 +103,13 @@ export async function purgeHistory(exchange: Exchange): Promise<HttpResponse> {
   return confirm(jsonCompact(exchange, `{"Purged":${purged}}`))
 }
 
-export function listRetention(exchange: Exchange): Response {
+export function listRetention(exchange: RpcExchange): Response {
   return callRpc(exchange, 'KVS.RetentionList', readOptions(exchange), (_, reply) =>
     confirm(listWithMeta(exchange, reply, reply.Rules ?? [], retentionJson)),
   )
 }
 
-export async function changeRetention(exchange: Exchange): Promise<HttpResponse> {
+export async function changeRetention(exchange: RpcExchange): Promise<HttpResponse> {
   const { params, method, rest: Prefix } = exchange
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)

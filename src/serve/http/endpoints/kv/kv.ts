@@ -6,7 +6,7 @@ import type { DirEntry, IndexedDirEntries, IndexedKeyList, KVOp } from '../../..
 import { jsonText, lineBreak } from '../../../../wire/json/json.ts'
 import { kvJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, json, jsonWithMeta, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
+import { json, jsonWithMeta, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
 import { NO_PARAMS } from '../../framework/params.ts'
@@ -19,7 +19,7 @@ import { isPaged, readPage } from './pages.ts'
 
 const NO_BYTES = new Uint8Array(0)
 
-export function kv(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function kv(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   switch (exchange.method) {
     case 'GET':
@@ -36,7 +36,7 @@ export function kv(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   }
 }
 
-function get(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
+function get(exchange: RpcExchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
   const { params, rest } = exchange
   const recurse = params !== NO_PARAMS && params.has('recurse')
   if (!recurse) requireKey(exchange)
@@ -46,7 +46,7 @@ function get(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<H
   return callRpc(exchange, 'KVS.Get', args, params !== NO_PARAMS && params.has('raw') ? raw : entries)
 }
 
-function entries(exchange: Exchange, reply: IndexedDirEntries): HttpResponse {
+function entries(exchange: RpcExchange, reply: IndexedDirEntries): HttpResponse {
   const found = reply.Entries
   if (found === null || found.length === 0) return notFound(reply)
   // A frozen list may have a cached body.
@@ -57,7 +57,7 @@ function entries(exchange: Exchange, reply: IndexedDirEntries): HttpResponse {
 }
 
 /** Returns the raw value. The headers keep browsers from rendering it as a page. */
-function raw(_: Exchange, reply: IndexedDirEntries): HttpResponse {
+function raw(_: RpcExchange, reply: IndexedDirEntries): HttpResponse {
   const entry = reply.Entries?.[0]
   if (entry === undefined) return notFound(reply)
   const headers = ['Content-Security-Policy', 'sandbox', 'Content-Type', 'text/plain', 'Vary', 'Accept-Encoding']
@@ -72,7 +72,7 @@ function notFound(reply: IndexedDirEntries | IndexedKeyList): HttpResponse {
   return { status: 404, headers }
 }
 
-function listKeys(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
+function listKeys(exchange: RpcExchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params, rest } = exchange
   // `seperator` is Consul's original misspelling, which clients still send.
@@ -80,13 +80,13 @@ function listKeys(exchange: Exchange, options: ReadOptions): HttpResponse | Prom
   return callRpc(exchange, 'KVS.ListKeys', { ...options, Prefix: rest, Seperator: separator }, keys)
 }
 
-function keys(exchange: Exchange, reply: IndexedKeyList): HttpResponse {
+function keys(exchange: RpcExchange, reply: IndexedKeyList): HttpResponse {
   const found = reply.Keys ?? []
   if (found.length === 0 && exchange.rest !== '') return notFound(reply)
   return listWithMeta(exchange, reply, found, jsonText)
 }
 
-function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpResponse | Promise<HttpResponse> {
+function put(exchange: RpcExchange, { Datacenter, Token }: ReadOptions): HttpResponse | Promise<HttpResponse> {
   const { params, request, context } = exchange
   refuseNamespace(exchange)
   requireKey(exchange)
@@ -133,7 +133,7 @@ function put(exchange: Exchange, { Datacenter, Token }: ReadOptions): HttpRespon
     })
 }
 
-function remove(exchange: Exchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {
+function remove(exchange: RpcExchange, { Datacenter, Token }: ReadOptions): Promise<HttpResponse> {
   const { params } = exchange
   refuseNamespace(exchange)
   refuseMisplaced(exchange, 'kv')
@@ -156,11 +156,11 @@ function entryFor(key: string): DirEntry {
   return { LockIndex: 0, Key: key, Flags: 0n, Value: null, Session: '', CreateIndex: 0, ModifyIndex: 0 }
 }
 
-function requireKey({ rest }: Exchange): void {
+function requireKey({ rest }: RpcExchange): void {
   if (rest === '') throw new HttpError(400, 'Missing key name')
 }
 
-function rejectConflictingFlags({ params }: Exchange, flags: string[]): void {
+function rejectConflictingFlags({ params }: RpcExchange, flags: string[]): void {
   if (flags.filter((flag) => params.has(flag)).length > 1) {
     throw new HttpError(400, `Conflicting flags: ${params.encode()}`)
   }

@@ -3,7 +3,7 @@
  * would turn a request that was meant to be narrow or harmless into an overwrite or a delete.
  */
 import { badRequest } from '../../framework/errors.ts'
-import type { Exchange } from '../../framework/exchange.ts'
+import type { RpcExchange } from '../../framework/exchange.ts'
 
 const HINTS = new Map([
   ['history', ': to remove earlier versions, use DELETE /v1/kv-history/KEY'],
@@ -19,7 +19,7 @@ const MISPLACED = {
   other: [...OWN_ROUTES, 'at', 'dry-run'],
 }
 
-export function refuseMisplaced({ params }: Exchange, route: keyof typeof MISPLACED): void {
+export function refuseMisplaced({ params }: RpcExchange, route: keyof typeof MISPLACED): void {
   const name = MISPLACED[route].find((each) => params.has(each))
   if (name !== undefined) throw badRequest(`${name} is not valid for this request${HINTS.get(name) ?? ''}`)
   if (route !== 'kv' && (params.has('dryrun') || params.has('dry_run'))) {

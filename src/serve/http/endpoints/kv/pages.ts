@@ -5,7 +5,7 @@ import { jsonText } from '../../../../wire/json/json.ts'
 import { kvJson } from '../../../../wire/json/rows.ts'
 import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest } from '../../framework/errors.ts'
-import { type Exchange, jsonWithMeta, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
+import { jsonWithMeta, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { quoteGo, type ReadOptions } from '../../framework/options.ts'
 import { escapeHeader, type Params } from '../../framework/params.ts'
@@ -17,7 +17,7 @@ export function isPaged(params: Params): boolean {
   return params.has('page-size') || params.has('after') || params.has('count')
 }
 
-export function readPage(exchange: Exchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
+export function readPage(exchange: RpcExchange, options: ReadOptions): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
   const { params, rest } = exchange
   const KeysOnly = params.has('keys')
@@ -39,18 +39,18 @@ function pageSize(params: Params): number {
   throw badRequest(`Invalid page-size ${quoteGo(text)}: expected an integer from 1 to ${PAGE_SIZE_MAX}`)
 }
 
-function count(exchange: Exchange, reply: IndexedKeyCount): HttpResponse {
+function count(exchange: RpcExchange, reply: IndexedKeyCount): HttpResponse {
   return confirmFeature(jsonWithMeta(exchange, reply, String(reply.Count)), 'kv-paging')
 }
 
-function page(exchange: Exchange, reply: IndexedKeyPage): HttpResponse {
+function page(exchange: RpcExchange, reply: IndexedKeyPage): HttpResponse {
   const response = confirmFeature(pageBody(exchange, reply), 'kv-paging')
   if (reply.NextAfter !== '') response.headers.push(NEXT_AFTER_HEADER, escapeHeader(reply.NextAfter))
   return response
 }
 
 /** An empty page has the status of an empty list without paging. */
-function pageBody(exchange: Exchange, reply: IndexedKeyPage): HttpResponse {
+function pageBody(exchange: RpcExchange, reply: IndexedKeyPage): HttpResponse {
   if (reply.Entries?.length) return listWithMeta(exchange, reply, reply.Entries, kvJson)
   if (reply.Keys?.length || (exchange.rest === '' && exchange.params.has('keys'))) {
     return listWithMeta(exchange, reply, reply.Keys ?? [], jsonText)

@@ -5,11 +5,11 @@ import { inside, jsonArray, jsonText } from '../../../../wire/json/json.ts'
 import { sessionJson } from '../../../../wire/json/rows.ts'
 import { decodeSession } from '../../decode/bodies.ts'
 import { HttpError } from '../../framework/errors.ts'
-import { type Exchange, json, jsonCompact, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
+import { json, jsonCompact, jsonWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc } from '../../framework/read.ts'
 
-export async function createSession(exchange: Exchange): Promise<HttpResponse> {
+export async function createSession(exchange: RpcExchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const Datacenter = datacenter(exchange)
   const id = await exchange.backend.call('Session.Apply', {
@@ -21,7 +21,7 @@ export async function createSession(exchange: Exchange): Promise<HttpResponse> {
   return jsonCompact(exchange, `{"ID":${jsonText(id)}}`)
 }
 
-export async function destroySession(exchange: Exchange): Promise<HttpResponse> {
+export async function destroySession(exchange: RpcExchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   const ID = requireId(exchange)
   await exchange.backend.call('Session.Apply', {
@@ -33,7 +33,7 @@ export async function destroySession(exchange: Exchange): Promise<HttpResponse> 
   return json(exchange, 'true')
 }
 
-export async function renewSession(exchange: Exchange): Promise<HttpResponse> {
+export async function renewSession(exchange: RpcExchange): Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
   const id = requireId(exchange)
@@ -46,7 +46,7 @@ export async function renewSession(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, sessionList(exchange, renewed))
 }
 
-export function sessionInfo(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function sessionInfo(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
   const id = requireId(exchange)
@@ -54,14 +54,14 @@ export function sessionInfo(exchange: Exchange): HttpResponse | Promise<HttpResp
   return callRpc(exchange, 'Session.Get', { ...options, SessionID: id, Session: id }, sessions)
 }
 
-export function listSessions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function listSessions(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
   exchange.metaOnFailure = true
   return callRpc(exchange, 'Session.List', options, sessions)
 }
 
-export function nodeSessions(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function nodeSessions(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
@@ -69,16 +69,16 @@ export function nodeSessions(exchange: Exchange): HttpResponse | Promise<HttpRes
   return callRpc(exchange, 'Session.NodeSessions', { ...options, Node: exchange.rest }, sessions)
 }
 
-function requireId({ rest }: Exchange): string {
+function requireId({ rest }: RpcExchange): string {
   if (rest === '') throw new HttpError(400, 'Missing session')
   return rest
 }
 
-function sessions(exchange: Exchange, reply: IndexedSessions): HttpResponse {
+function sessions(exchange: RpcExchange, reply: IndexedSessions): HttpResponse {
   return jsonWithMeta(exchange, reply, sessionList(exchange, reply.Sessions ?? []))
 }
 
-function sessionList({ depth }: Exchange, found: readonly Session[]): string {
+function sessionList({ depth }: RpcExchange, found: readonly Session[]): string {
   return jsonArray(
     found.map((session) => sessionJson(session, inside(depth))),
     depth,

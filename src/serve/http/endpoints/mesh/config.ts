@@ -14,7 +14,7 @@ import { emptyEntry } from '../../../../wire/structs/config-entry.ts'
 import { decodeEntry, decodeOverrides, emptyFindings, undecodable } from '../../decode/config-bodies.ts'
 import { computeFromBody, readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
-import { type Exchange, json, jsonWithMeta, plain, pushMeta, refuseNamespace } from '../../framework/exchange.ts'
+import { json, jsonWithMeta, plain, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
 import { consistencyOf, readFilter, readOptions, requireUint64, token } from '../../framework/options.ts'
 import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
@@ -22,7 +22,7 @@ import { callCached, callCatalog, callRpc } from '../../framework/read.ts'
 const MESH_GATEWAY_MODES = ['none', 'local', 'remote']
 
 /** Ignores `?dc`: as in Consul, config entries are always written in the primary datacenter. */
-export async function applyConfig(exchange: Exchange): Promise<HttpResponse> {
+export async function applyConfig(exchange: RpcExchange): Promise<HttpResponse> {
   const body = await readBody(exchange, untyped)
   const found = emptyFindings()
   const requested = await computeFromBody(exchange, () => decodeEntry(body, found))
@@ -38,17 +38,17 @@ export async function applyConfig(exchange: Exchange): Promise<HttpResponse> {
   return json(exchange, String(applied))
 }
 
-export function config(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function config(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   return exchange.method === 'DELETE' ? deleteConfig(exchange) : readConfig(exchange)
 }
 
 /** Splits the path into the kind and, after the first slash, the optional name. */
-function pathParts({ rest }: Exchange): [kind: string, name: string | undefined] {
+function pathParts({ rest }: RpcExchange): [kind: string, name: string | undefined] {
   const slash = rest.indexOf('/')
   return slash < 0 ? [rest, undefined] : [rest.slice(0, slash), rest.slice(slash + 1)]
 }
 
-function readConfig(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+function readConfig(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const options = readOptions(exchange)
   const [Kind, Name] = pathParts(exchange)
   refuseNamespace(exchange)
@@ -67,7 +67,7 @@ function readConfig(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
   })
 }
 
-async function deleteConfig(exchange: Exchange): Promise<HttpResponse> {
+async function deleteConfig(exchange: RpcExchange): Promise<HttpResponse> {
   const [kind, name] = pathParts(exchange)
   if (name === undefined) throw new HttpError(404, 'Must provide both a kind and name to delete')
   refuseNamespace(exchange)
@@ -90,11 +90,11 @@ function rethrowAsBadRequest(error: unknown): never {
   throw error instanceof ConsulError && error.code === 'refused' ? new HttpError(400, error.message) : error
 }
 
-function readBody<T>(exchange: Exchange, decode: Decode<T>): Promise<T | undefined> {
+function readBody<T>(exchange: RpcExchange, decode: Decode<T>): Promise<T | undefined> {
   return readJson(exchange, decode, undecodable, DOCUMENT_LIMITS)
 }
 
-export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> {
+export async function discoveryChain(exchange: RpcExchange): Promise<HttpResponse> {
   const options = readOptions(exchange)
   const { rest: Name, params } = exchange
   if (Name === '') throw badRequest('Missing chain name')
@@ -107,7 +107,7 @@ export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> 
     EvaluateInNamespace: 'default',
     ...overrides,
   }
-  const respond = (_: Exchange, reply: DiscoveryChainResponse, effective: QueryOptions = args) => {
+  const respond = (_: RpcExchange, reply: DiscoveryChainResponse, effective: QueryOptions = args) => {
     const { depth } = exchange
     const chain = reply.Chain === null ? 'null' : chainJson(reply.Chain, inside(depth))
     return jsonWithMeta(exchange, reply, jsonObject(['Chain', chain], depth), consistencyOf(effective))
@@ -116,7 +116,7 @@ export async function discoveryChain(exchange: Exchange): Promise<HttpResponse> 
   return callCached(exchange, 'DiscoveryChain.Get', args, uncached, respond)
 }
 
-async function chainOverrides(exchange: Exchange) {
+async function chainOverrides(exchange: RpcExchange) {
   const { OverrideMeshGateway, ...others } = decodeOverrides((await readBody(exchange, untypedMap)) ?? {})
   const none: MeshGatewayConfig = { Mode: '' }
   if (OverrideMeshGateway.Mode === '') return { ...others, OverrideMeshGateway: none }

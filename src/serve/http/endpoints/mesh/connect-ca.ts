@@ -10,11 +10,11 @@ import { caConfigurationJson, caRootsJson } from '../../../../wire/json/connect-
 import { bool, map, struct, text, textMap, uint64, untyped } from '../../../../wire/json/decode.ts'
 import { readJson } from '../../decode/json-body.ts'
 import { badRequest } from '../../framework/errors.ts'
-import { done, type Exchange, jsonCompact, jsonWithMeta } from '../../framework/exchange.ts'
+import { done, jsonCompact, jsonWithMeta, type RpcExchange } from '../../framework/exchange.ts'
 import { datacenter, readOptions, token } from '../../framework/options.ts'
 import { callRpc, fromCache } from '../../framework/read.ts'
 
-export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function roots(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   const args = readOptions(exchange)
   const pemParam = exchange.params.get('pem')
   const pem = pemParam !== '' && parseGoBool(pemParam)
@@ -24,7 +24,7 @@ export function roots(exchange: Exchange): HttpResponse | Promise<HttpResponse> 
 }
 
 /** Served from the agent cache unless that is disabled, because every local proxy requests the roots. */
-export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function agentRoots(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   // Drop the token: roots are public, and with the token in the cache key, anyone could add cache entries by inventing
   // tokens.
   const { Token: _token, ...args } = readOptions(exchange)
@@ -32,9 +32,9 @@ export function agentRoots(exchange: Exchange): HttpResponse | Promise<HttpRespo
   return fromCache(exchange, 'ConnectCA.Roots', args, rootsResponse)
 }
 
-export function configuration(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
+export function configuration(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   if (exchange.method === 'PUT') return configure(exchange)
-  const respond = (_: Exchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
+  const respond = (_: RpcExchange, reply: CaConfiguration) => jsonCompact(exchange, caConfigurationJson(reply))
   return callRpc(exchange, 'ConnectCA.ConfigurationGet', readOptions(exchange), respond)
 }
 
@@ -54,7 +54,7 @@ const configurationBody = struct<ConfigurationBody>(
 
 type ConfigurationBody = CaConfiguration & { force_without_cross_signing: boolean }
 
-async function configure(exchange: Exchange): Promise<HttpResponse> {
+async function configure(exchange: RpcExchange): Promise<HttpResponse> {
   const makeError = (reason: string) => badRequest(`Request decode failed: ${reason}`)
   const body = (await readJson(exchange, configurationBody, makeError)) ?? {}
   const { force_without_cross_signing: force = false, ...fields } = body
@@ -81,11 +81,11 @@ async function configure(exchange: Exchange): Promise<HttpResponse> {
 
 const STATE_READ_ONLY = 'CA Provider State is read-only'
 
-function rootsResponse(exchange: Exchange, reply: IndexedCaRoots): HttpResponse {
+function rootsResponse(exchange: RpcExchange, reply: IndexedCaRoots): HttpResponse {
   return jsonWithMeta(exchange, reply, caRootsJson(reply, exchange.depth))
 }
 
-function pemResponse(_: Exchange, { Roots }: IndexedCaRoots): HttpResponse {
+function pemResponse(_: RpcExchange, { Roots }: IndexedCaRoots): HttpResponse {
   const body = (Roots ?? []).flatMap((root) => [root.RootCert, ...(root.IntermediateCerts ?? [])]).join('')
   return {
     status: 200,
