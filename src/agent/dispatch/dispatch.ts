@@ -22,8 +22,7 @@ import type { Freshness } from './freshness.ts'
 import { acceptsUnknownAge, makeFreshness, statusOf } from './freshness.ts'
 import type { LeaderCalls } from './leader-calls.ts'
 import { makeLeaderCalls } from './leader-calls.ts'
-import type { LocalReads } from './local-reads.ts'
-import { makeLocalReads } from './local-reads.ts'
+import { LocalReads } from './local-reads.ts'
 import type { LocalWrite, LocalWritesDeps } from './local-writes.ts'
 import { makeLocalWrites } from './local-writes.ts'
 import {
@@ -75,7 +74,7 @@ export class Dispatch implements Caller {
     })
     this.#leader = makeLeaderCalls({ host, config, replica, pool })
     this.#meters = dispatchMeters(host.metrics)
-    this.#reads = makeLocalReads({
+    this.#reads = new LocalReads({
       host,
       config,
       store,

@@ -54,54 +54,99 @@ export interface LocalReadsDeps extends Pick<QueryContext, 'lockDelayed' | 'data
 
 export type ReadDefinition<M extends Method> = Read<M> | NonBlockingRead<M>
 
-export interface LocalReads {
+export class LocalReads {
+  readonly #deps: LocalReadsDeps
+  readonly #reads: ReturnType<typeof makeReads>
+  readonly #queryContext: QueryContext
+
+  constructor(deps: LocalReadsDeps) {
+    const { host, config, store, resolveToken } = deps
+    this.#deps = deps
+    this.#reads = makeReads(host, store, deps.restoredAt)
+    this.#queryContext = {
+      datacenter: config.datacenter,
+      random: host.random,
+      lockDelayed: deps.lockDelayed,
+      datacenters: deps.datacenters,
+      authorize(token) {
+        const found = resolveToken(token)
+        if (found instanceof Promise) throw new UnresolvedToken(token, found)
+        return found.authorizer
+      },
+    }
+  }
+
   call<M extends Method>(
     method: M,
     definition: ReadDefinition<M>,
     args: Args<M>,
     context: CallContext,
-  ): Promise<Reply<M>>
+  ): Promise<Reply<M>> {
+    return timed(this.#deps.host, this.#deps.meters.readTimer(method), () =>
+      definition.kind === 'read'
+        ? this.#read(method, definition, args, context)
+        : this.#once(method, definition, args, context),
+    )
+  }
+
   /**
    * Reads synchronously. The caller has checked that no quorum is needed.
    * @returns undefined if the read has to wait
    */
-  peek<M extends Method>(method: M, definition: ReadDefinition<M>, args: Args<M>): Reply<M> | undefined
-  /** Ends all blocking queries. */
-  stop(): void
-}
-
-export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
-  const { host, config, store, freshness, resolveToken, meters } = deps
-  const reads = makeReads(host, store, deps.restoredAt)
-
-  const resolveRequestToken = (
-    args: unknown,
-    definition?: { skipToken?: true },
-  ): ResolvedToken | Promise<ResolvedToken> =>
-    definition?.skipToken ? DENY_ALL : resolveToken((args as QueryOptions).Token ?? '')
-
-  async function verifyLeader(): Promise<void> {
-    const start = host.now()
-    meters.verified.add(1)
-    await deps.verifyLeader()
-    meters.consistentRead.add(host.now() - start)
+  peek<M extends Method>(method: M, definition: ReadDefinition<M>, args: Args<M>): Reply<M> | undefined {
+    const { host, freshness, meters } = this.#deps
+    if (definition.kind === 'once') {
+      const start = host.now()
+      const started = this.#runOnceNow(definition, args)
+      const found = started instanceof PendingWork ? started.peek() : started
+      if (found === undefined || isFailover<M>(found)) return undefined
+      meters.readTimer(method)?.add(host.now() - start)
+      return freshness.withContact<M>(found)
+    }
+    const requestToken = this.#resolveRequestToken(args, definition)
+    if (requestToken instanceof Promise) return undefined
+    meters.query.add(1)
+    const timer = meters.readTimer(method)
+    const start = timer === undefined ? 0 : host.now()
+    const found = this.#reads.peek(definition, args, requestToken.authorizer)
+    if (found === undefined || !exceedsMinIndex(found, args as QueryOptions)) return undefined
+    meters.lookup(method)?.(args, found)
+    timer?.add(host.now() - start)
+    return freshness.withMeta<M>(found)
   }
 
-  async function read<M extends Method>(
+  /** Ends all blocking queries. */
+  stop(): void {
+    this.#reads.stop()
+  }
+
+  #resolveRequestToken(args: unknown, definition: { skipToken?: true }): ResolvedToken | Promise<ResolvedToken> {
+    return definition.skipToken ? DENY_ALL : this.#deps.resolveToken((args as QueryOptions).Token ?? '')
+  }
+
+  async #verifyLeader(): Promise<void> {
+    const start = this.#deps.host.now()
+    this.#deps.meters.verified.add(1)
+    await this.#deps.verifyLeader()
+    this.#deps.meters.consistentRead.add(this.#deps.host.now() - start)
+  }
+
+  async #read<M extends Method>(
     method: M,
     definition: Read<M>,
     args: Args<M>,
     context: CallContext,
   ): Promise<Reply<M>> {
+    const { host, config, store, freshness, meters } = this.#deps
     const options = args as QueryOptions
     const countLookup = meters.lookup(method)
     meters.query.add(1)
-    if (freshness.needsQuorum(options)) await verifyLeader()
-    const found = resolveRequestToken(args, definition)
+    if (freshness.needsQuorum(options)) await this.#verifyLeader()
+    const found = this.#resolveRequestToken(args, definition)
     let requestToken = found instanceof Promise ? await found : found
     if (!options.MinQueryIndex) {
       startActivity(context.activity)
-      const found = await reads.read(definition, args, requestToken.authorizer, context.signal)
+      const found = await this.#reads.read(definition, args, requestToken.authorizer, context.signal)
       countLookup?.(args, found)
       return freshness.withMeta<M>(found)
     }
@@ -115,14 +160,14 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     try {
       for (;;) {
         startActivity(context.activity)
-        const found = await reads.blockingRead(definition, args, requestToken, wait)
+        const found = await this.#reads.blockingRead(definition, args, requestToken, wait)
         if (found !== undefined) {
           countLookup?.(args, found)
           return freshness.withMeta<M>(found)
         }
         // The token was changed or deleted, so resolve it again. If it was deleted, that throws.
         const before = requestToken
-        requestToken = await resolveRequestToken(args, definition)
+        requestToken = await this.#resolveRequestToken(args, definition)
         // The ACLs changed, or a restore revoked the token: return although the index has not advanced.
         if (requestToken.authorizer.rules !== before.authorizer.rules || store.lastRestore !== lastRestore)
           wait.exceedsMinIndex = () => true
@@ -132,32 +177,22 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
     }
   }
 
-  const queryContext: QueryContext = {
-    datacenter: config.datacenter,
-    random: host.random,
-    lockDelayed: deps.lockDelayed,
-    datacenters: deps.datacenters,
-    authorize(token) {
-      const found = resolveToken(token)
-      if (found instanceof Promise) throw new UnresolvedToken(token, found)
-      return found.authorizer
-    },
-  }
-
   /**
    * Runs a non-blocking query, which may resolve further tokens that it reads. If one needs an RPC, the query restarts
    * once that token is resolved.
    */
-  async function runOnce<M extends Method>(
+  async #runOnce<M extends Method>(
     definition: NonBlockingRead<M>,
     args: Args<M>,
   ): Promise<ReturnType<NonBlockingRead<M>['run']>> {
-    const { authorizer } = await resolveRequestToken(args, definition)
+    const { authorizer } = await this.#resolveRequestToken(args, definition)
     const resolved = new Map<string, Authorizer>()
-    const authorize = (token: string) => resolved.get(token) ?? queryContext.authorize(token)
+    const authorize = (token: string) => resolved.get(token) ?? this.#queryContext.authorize(token)
     for (;;) {
       try {
-        return store.read((txn) => definition.run(txn, args, authorizer, { ...queryContext, authorize }))
+        return this.#deps.store.read((txn) =>
+          definition.run(txn, args, authorizer, { ...this.#queryContext, authorize }),
+        )
       } catch (error) {
         if (!(error instanceof UnresolvedToken)) throw error
         resolved.set(error.token, (await error.pending).authorizer)
@@ -166,14 +201,14 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
   }
 
   /** @returns undefined if a token must first be resolved by RPC */
-  function runOnceNow<M extends Method>(
+  #runOnceNow<M extends Method>(
     definition: NonBlockingRead<M>,
     args: Args<M>,
   ): ReturnType<NonBlockingRead<M>['run']> | undefined {
-    const requestToken = resolveRequestToken(args, definition)
+    const requestToken = this.#resolveRequestToken(args, definition)
     if (requestToken instanceof Promise) return undefined
     try {
-      return store.read((txn) => definition.run(txn, args, requestToken.authorizer, queryContext))
+      return this.#deps.store.read((txn) => definition.run(txn, args, requestToken.authorizer, this.#queryContext))
     } catch (error) {
       if (error instanceof UnresolvedToken) return undefined
       throw error
@@ -181,50 +216,20 @@ export function makeLocalReads(deps: LocalReadsDeps): LocalReads {
   }
 
   /** Runs a non-blocking query and the calls to its failover targets. */
-  async function once<M extends Method>(
+  async #once<M extends Method>(
     method: M,
     definition: NonBlockingRead<M>,
     args: Args<M>,
     context: CallContext,
   ): Promise<Reply<M>> {
-    meters.query.add(1)
-    if (freshness.needsQuorum(args as QueryOptions)) await verifyLeader()
-    const started = await runOnce(definition, args)
-    const found = started instanceof PendingWork ? await finishWork(host, started, context.signal) : started
-    if (!isFailover<M>(found)) return freshness.withContact<M>(found)
+    this.#deps.meters.query.add(1)
+    if (this.#deps.freshness.needsQuorum(args as QueryOptions)) await this.#verifyLeader()
+    const started = await this.#runOnce(definition, args)
+    const found = started instanceof PendingWork ? await finishWork(this.#deps.host, started, context.signal) : started
+    if (!isFailover<M>(found)) return this.#deps.freshness.withContact<M>(found)
     // A reply from another datacenter already has its own query metadata.
-    const result = (await deps.failOver(found, method, args, context)) as FoundOnce<M> & object
-    return 'KnownLeader' in result ? (result as Reply<M>) : freshness.withContact<M>(result)
-  }
-
-  return {
-    call: (method, definition, args, context) =>
-      timed(host, meters.readTimer(method), () =>
-        definition.kind === 'read' ? read(method, definition, args, context) : once(method, definition, args, context),
-      ),
-
-    peek(method, definition, args) {
-      if (definition.kind === 'once') {
-        const start = host.now()
-        const started = runOnceNow(definition, args)
-        const found = started instanceof PendingWork ? started.peek() : started
-        if (found === undefined || isFailover<typeof method>(found)) return undefined
-        meters.readTimer(method)?.add(host.now() - start)
-        return freshness.withContact<typeof method>(found)
-      }
-      const requestToken = resolveRequestToken(args, definition)
-      if (requestToken instanceof Promise) return undefined
-      meters.query.add(1)
-      const timer = meters.readTimer(method)
-      const start = timer === undefined ? 0 : host.now()
-      const found = reads.peek(definition, args, requestToken.authorizer)
-      if (found === undefined || !exceedsMinIndex(found, args as QueryOptions)) return undefined
-      meters.lookup(method)?.(args, found)
-      timer?.add(host.now() - start)
-      return freshness.withMeta<typeof method>(found)
-    },
-
-    stop: reads.stop,
+    const result = (await this.#deps.failOver(found, method, args, context)) as FoundOnce<M> & object
+    return 'KnownLeader' in result ? (result as Reply<M>) : this.#deps.freshness.withContact<M>(result)
   }
 }
 

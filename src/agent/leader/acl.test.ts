@@ -6,7 +6,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
 import type { Command } from '../../model/command.ts'
-import { aclInitDuty } from './acl.ts'
+import { AclInitDuty } from './acl.ts'
 
 const SECRET = '11111111-1111-1111-1111-111111111111'
 
@@ -15,7 +15,7 @@ function setup(datacenter = 'dc1') {
   const written: string[] = []
   const cluster = { older: undefined as string | undefined, newer: true }
   let index = 0
-  const init = aclInitDuty({
+  const init = new AclInitDuty({
     config: { acl: { enabled: true, initialManagement: SECRET } as never, datacenter, primaryDatacenter: 'dc1' },
     host: {
       date: () => 0,

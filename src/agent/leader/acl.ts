@@ -34,31 +34,72 @@ export interface AclInitDeps {
   log: Log
 }
 
-export interface AclInitDuty extends Duty {
+const TOKEN_SET = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
+
+export class AclInitDuty implements Duty {
+  readonly #deps: AclInitDeps
+  readonly #isAclPrimary: boolean
+  #leading = false
+  #queue: Promise<void> = Promise.resolve()
+  #unsubscribe = () => {}
+
+  constructor(deps: AclInitDeps) {
+    const { acl, datacenter, primaryDatacenter } = deps.config
+    this.#deps = deps
+    this.#isAclPrimary = acl.enabled && datacenter === primaryDatacenter
+  }
+
   /** Call whenever this server becomes leader. @throws ConsulError if a write fails */
-  prepare(): Promise<void>
+  async prepare(): Promise<void> {
+    const { config, host, store, replica, log } = this.#deps
+    if (this.#isAclPrimary) {
+      log.info('initializing acls')
+      await this.#writePolicies()
+      await this.#writeManagementToken(config.acl.initialManagement)
+      await this.#writeAnonymousToken()
+      await upgradeLegacyTokens({ random: host.random, store, replica, log })
+    }
+    if (config.acl.enabled) await this.#writeServerToken()
+  }
+
   /** Call when a server joins or leaves: the rules to write depend on the oldest version. */
-  recheck(): void
-}
+  recheck(): void {
+    if (!this.#leading || !this.#deps.config.acl.enabled) return
+    this.#queue = this.#queue.then(this.#adapt).catch((error: unknown) => {
+      this.#deps.log.error('failed to update the built-in ACL policies or the server token', {
+        error: messageOf(error),
+      })
+    })
+  }
 
-export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
-  const { config, host, store, replica, olderServer, newerServer, log } = deps
-  const { acl, datacenter, primaryDatacenter } = config
+  start(): void {
+    this.#leading = true
+    this.#unsubscribe()
+    if (!this.#deps.config.acl.enabled) return
+    this.#unsubscribe = this.#deps.store.onCommit(({ changes }) => {
+      if (changes.some(({ table, before }) => table === 'peerings' && before === undefined)) this.recheck()
+    })
+  }
 
-  async function write(command: Command, what: string): Promise<void> {
-    const { result } = await replica.propose(command)
+  stop(): void {
+    this.#leading = false
+    this.#unsubscribe()
+  }
+
+  async #write(command: Command, what: string): Promise<void> {
+    const { result } = await this.#deps.replica.propose(command)
     if (result.kind === 'failed') throw new ConsulError('refused', `failed to create ${what}: ${result.message}`)
-    log.info(`Created ACL ${what}`)
+    this.#deps.log.info(`Created ACL ${what}`)
   }
 
   /**
    * Creates the built-in policies or updates their rules, keeping names and descriptions, which users may change.
    * Consul 1.8 servers need different rules for global-management.
    */
-  async function writePolicies(): Promise<void> {
-    const older = olderServer() !== undefined
+  async #writePolicies(): Promise<void> {
+    const older = this.#deps.olderServer() !== undefined
     for (const builtin of BUILTIN_POLICIES) {
-      const before = store.read((txn) => txn.get('acl-policies', fold(builtin.ID)))
+      const before = this.#deps.store.read((txn) => txn.get('acl-policies', fold(builtin.ID)))
       const Rules = older && builtin.ID === MANAGEMENT_POLICY_ID ? OLDER_MANAGEMENT_RULES : builtin.Rules
       if (before?.Rules === Rules) continue
       const { Name, Description } = before ?? builtin
@@ -74,54 +115,35 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
         ModifyIndex: 0,
       }
       const Policies = [{ ...policy, Hash: policyHash(policy) }]
-      await write({ type: 'ACLPolicySet', body: { Policies } }, `'${Name}' policy`)
+      await this.#write({ type: 'ACLPolicySet', body: { Policies } }, `'${Name}' policy`)
     }
   }
 
-  function token(fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>): AclToken {
-    const unhashed: AclToken = {
-      ...fields,
-      Roles: null,
-      ServiceIdentities: null,
-      NodeIdentities: null,
-      Type: '',
-      Rules: '',
-      Local: false,
-      AuthMethod: '',
-      ExpirationTime: null,
-      ExpirationTTL: 0,
-      CreateTime: timeOf(host.date()),
-      Hash: null,
-      CreateIndex: 0,
-      ModifyIndex: 0,
-    }
-    return { ...unhashed, Hash: tokenHash(unhashed) }
+  #exists(secret: string): boolean {
+    return this.#deps.store.read((txn) => tokenBySecret(txn, secret)) !== undefined
   }
 
-  const exists = (secret: string) => store.read((txn) => tokenBySecret(txn, secret)) !== undefined
-  const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
-
-  async function writeManagementToken(secret: string): Promise<void> {
-    if (secret === '' || exists(secret)) return
-    if (uuidError(secret) !== undefined) log.warn('Configuring a non-UUID management token is deprecated')
-    const Token = token({
-      AccessorID: uuid(host.random),
+  async #writeManagementToken(secret: string): Promise<void> {
+    if (secret === '' || this.#exists(secret)) return
+    if (uuidError(secret) !== undefined) this.#deps.log.warn('Configuring a non-UUID management token is deprecated')
+    const Token = newToken(this.#deps.host, {
+      AccessorID: uuid(this.#deps.host.random),
       SecretID: secret,
       Description: 'Initial Management Token',
       Policies: [{ ID: MANAGEMENT_POLICY_ID, Name: '' }],
     })
-    const first = store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
+    const first = this.#deps.store.read((txn) => txn.tableIndex(BOOTSTRAP_INDEX_KEY)) === 0
     const command: Command = first
       ? { type: 'ACLBootstrap', body: { Token, ResetIndex: 0 } }
-      : { type: 'ACLTokenSet', body: { ...options, Tokens: [Token] } }
-    await write(command, 'token from configuration')
+      : { type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens: [Token] } }
+    await this.#write(command, 'token from configuration')
   }
 
-  async function writeAnonymousToken(): Promise<void> {
-    if (exists('anonymous')) return
+  async #writeAnonymousToken(): Promise<void> {
+    if (this.#exists('anonymous')) return
     const anonymous = { AccessorID: ANONYMOUS_TOKEN_ID, SecretID: 'anonymous', Description: 'Anonymous Token' }
-    const Tokens = [token({ ...anonymous, Policies: null })]
-    await write({ type: 'ACLTokenSet', body: { ...options, Tokens } }, 'anonymous token')
+    const Tokens = [newToken(this.#deps.host, { ...anonymous, Policies: null })]
+    await this.#write({ type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens } }, 'anonymous token')
   }
 
   /**
@@ -129,52 +151,45 @@ export function aclInitDuty(deps: AclInitDeps): AclInitDuty {
    * Proconsul's followers need it only to get their certificate for peers. It is never written while a server older than
    * 1.9 is present: that would crash on the command and on the row in a snapshot.
    */
-  async function writeServerToken(): Promise<void> {
-    if (olderServer() !== undefined || (!newerServer() && store.count('peerings') === 0)) return
-    const Entry = { Key: SERVER_TOKEN, Value: uuid(host.random), CreateIndex: 0, ModifyIndex: 0 }
-    await replica.propose({ type: 'SystemMetadata', body: { Datacenter: datacenter, Op: 'upsert', Entry } })
-  }
-
-  async function adapt(): Promise<void> {
-    if (isAclPrimary) await writePolicies()
-    if (store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN))) === undefined) await writeServerToken()
-  }
-
-  const isAclPrimary = acl.enabled && datacenter === primaryDatacenter
-  let leading = false
-  let queue: Promise<void> = Promise.resolve()
-  let unsubscribe = () => {}
-
-  function recheck(): void {
-    if (!leading || !acl.enabled) return
-    queue = queue.then(adapt).catch((error: unknown) => {
-      log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
+  async #writeServerToken(): Promise<void> {
+    if (
+      this.#deps.olderServer() !== undefined ||
+      (!this.#deps.newerServer() && this.#deps.store.count('peerings') === 0)
+    )
+      return
+    const Entry = { Key: SERVER_TOKEN, Value: uuid(this.#deps.host.random), CreateIndex: 0, ModifyIndex: 0 }
+    await this.#deps.replica.propose({
+      type: 'SystemMetadata',
+      body: { Datacenter: this.#deps.config.datacenter, Op: 'upsert', Entry },
     })
   }
 
-  return {
-    async prepare() {
-      if (isAclPrimary) {
-        log.info('initializing acls')
-        await writePolicies()
-        await writeManagementToken(acl.initialManagement)
-        await writeAnonymousToken()
-        await upgradeLegacyTokens({ random: host.random, store, replica, log })
-      }
-      if (acl.enabled) await writeServerToken()
-    },
-    recheck,
-    start() {
-      leading = true
-      unsubscribe()
-      if (!acl.enabled) return
-      unsubscribe = store.onCommit(({ changes }) => {
-        if (changes.some(({ table, before }) => table === 'peerings' && before === undefined)) recheck()
-      })
-    },
-    stop() {
-      leading = false
-      unsubscribe()
-    },
+  async #adapt(): Promise<void> {
+    if (this.#isAclPrimary) await this.#writePolicies()
+    if (this.#deps.store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN))) === undefined)
+      await this.#writeServerToken()
   }
+}
+
+function newToken(
+  host: Pick<Host, 'date'>,
+  fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>,
+): AclToken {
+  const unhashed: AclToken = {
+    ...fields,
+    Roles: null,
+    ServiceIdentities: null,
+    NodeIdentities: null,
+    Type: '',
+    Rules: '',
+    Local: false,
+    AuthMethod: '',
+    ExpirationTime: null,
+    ExpirationTTL: 0,
+    CreateTime: timeOf(host.date()),
+    Hash: null,
+    CreateIndex: 0,
+    ModifyIndex: 0,
+  }
+  return { ...unhashed, Hash: tokenHash(unhashed) }
 }

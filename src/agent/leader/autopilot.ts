@@ -67,153 +67,213 @@ export interface AutopilotDeps {
   log: Log
 }
 
-export interface Autopilot extends Duty {
-  onMember(event: MemberEvent, member: SerfMember): void
+export class Autopilot implements Duty {
+  readonly #deps: AutopilotDeps
+  readonly #log: Log
+  #leading = false
+  #timers: Cancel[] = []
+  #lastHealth: ClusterHealth | null = null
+  #firstCheck: Promise<void> = Promise.resolve()
+  /** Incremented by each stop, so that a check from an earlier leadership is discarded. */
+  #generation = 0
+  #handingOver = false
+  /** Serializes changes, so that each is planned from the result of the previous one. */
+  #queue: Promise<void> = Promise.resolve()
+
+  constructor(deps: AutopilotDeps) {
+    this.#deps = deps
+    this.#log = deps.log.named('autopilot')
+  }
+
+  start(): void {
+    this.#leading = true
+    this.#lastHealth = null
+    this.#reconcileAll()
+    this.#every(RECONCILE_MS, () => this.#reconcileAll())
+    this.#firstCheck = this.#updateHealth()
+    this.#every(HEALTH_MS, () => this.#updateHealth())
+    this.#every(DISK_MS, () => {
+      if (this.#handingOver) return
+      this.#handingOver = true
+      void handOverOnDiskError(
+        { replica: this.#deps.replica, statsOf: this.#statsOf, log: this.#log },
+        this.#settings()?.MaxTrailingLogs ?? 0,
+      ).finally(() => {
+        this.#handingOver = false
+      })
+    })
+    this.#every(PROMOTE_MS, () => this.#promoteAndPrune())
+  }
+
+  stop(): void {
+    this.#leading = false
+    this.#generation += 1
+    for (const cancel of this.#timers) cancel()
+    this.#timers = []
+  }
+
+  onMember(event: MemberEvent, member: SerfMember): void {
+    if (this.#leading) this.#reconcile(member, event)
+  }
+
   /**
    * Returns the latest health check. A new leader waits for its first one, which takes up to 2 s if a server is silent.
    * @throws ConsulError if this server no longer leads, or a server's Raft protocol is too old
    */
-  health(): Promise<OperatorHealthReply>
+  async health(): Promise<OperatorHealthReply> {
+    const ownGeneration = this.#generation
+    await this.#firstCheck
+    if (this.#generation !== ownGeneration) throw new ConsulError('no-leader')
+    if (lowestRaftVersion(this.#servers()) < RAFT_VERSION_FOR_HEALTH) {
+      throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
+    }
+    return this.#lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
+  }
+
   /** The health for the gauges, on any server. Undefined while the cluster has no autopilot configuration. */
-  summary(): Promise<HealthSummary | undefined>
-}
+  async summary(): Promise<HealthSummary | undefined> {
+    if (this.#leading) return this.#firstCheck.then(() => this.#lastHealth?.reply)
+    const stored = this.#settings()
+    if (stored === undefined) return undefined
+    return healthFromFollower({
+      ...this.#sampling(),
+      leader: this.#deps.replica.role().leader?.address ?? '',
+      config: stored,
+      host: this.#deps.host,
+    })
+  }
 
-export function makeAutopilot(deps: AutopilotDeps): Autopilot {
-  const { config, nodeId, host, store, replica, pool } = deps
-  const log = deps.log.named('autopilot')
-  let leading = false
-  let timers: Cancel[] = []
-  let lastHealth: ClusterHealth | null = null
-  let firstCheck: Promise<void> = Promise.resolve()
-  /** Incremented by each stop, so that a check from an earlier leadership is discarded. */
-  let generation = 0
-  let handingOver = false
-  /** Serializes changes, so that each is planned from the result of the previous one. */
-  let queue: Promise<void> = Promise.resolve()
-
-  const identify = (member: SerfMember) => serverOf(member, config.datacenter)
-  const servers = (): ServerIdentity[] => deps.members().flatMap((member) => identify(member) ?? [])
-  const peers = () => replica.status().configuration.servers
-  const settings = () => store.read((txn) => txn.get('autopilot', 'config'))
-
-  function enqueue(run: () => Promise<void>): void {
-    queue = queue.then(async () => {
-      if (!leading) return
+  #enqueue(run: () => Promise<void>): void {
+    this.#queue = this.#queue.then(async () => {
+      if (!this.#leading) return
       try {
         await run()
       } catch (error) {
-        log.error('failed to change the Raft configuration', { error: messageOf(error) })
+        this.#log.error('failed to change the Raft configuration', { error: messageOf(error) })
       }
     })
   }
 
-  async function applyChanges(changes: readonly PeerChange[], message: string, name: string): Promise<void> {
+  async #applyChanges(changes: readonly PeerChange[], message: string, name: string): Promise<void> {
     for (const change of changes) {
       if (change.kind === 're-address') {
-        for (const moved of change.servers) log.info('server has a new address', moved)
+        for (const moved of change.servers) this.#log.info('server has a new address', moved)
       } else {
         const address = 'address' in change ? { address: change.address } : {}
-        log.info(change.kind === 'remove' ? 'removing server by ID' : message, {
+        this.#log.info(change.kind === 'remove' ? 'removing server by ID' : message, {
           id: change.id,
           server: name,
           ...address,
         })
       }
-      await replica.change(change)
+      await this.#deps.replica.change(change)
     }
   }
 
-  function reconcile(member: SerfMember, event?: MemberEvent): void {
-    const server = identify(member)
+  #reconcile(member: SerfMember, event?: MemberEvent): void {
+    const server = serverOf(member, this.#deps.config.datacenter)
     if (server === undefined) return
-    enqueue(async () => {
+    this.#enqueue(async () => {
       if (event === 'reap' || member.status === 'left') {
-        await applyChanges(planLeave(server, peers(), nodeId), '', server.name)
+        await this.#applyChanges(planLeave(server, this.#peers(), this.#deps.nodeId), '', server.name)
       } else if (member.status === 'alive') {
-        const { changes, error } = planJoin(server, servers(), peers(), nodeId)
-        if (error !== undefined) log.error(error)
-        await applyChanges(changes, 'adding server to the cluster', server.name)
+        const { changes, error } = planJoin(server, this.#servers(), this.#peers(), this.#deps.nodeId)
+        if (error !== undefined) this.#log.error(error)
+        await this.#applyChanges(changes, 'adding server to the cluster', server.name)
         // The new server may replace a dead one.
-        if (changes.length > 0) await prune()
+        if (changes.length > 0) await this.#prune()
       }
     })
   }
 
-  function reconcileAll(): void {
-    for (const member of deps.members()) reconcile(member)
+  #reconcileAll(): void {
+    for (const member of this.#deps.members()) this.#reconcile(member)
   }
 
   /** @returns undefined if the server does not respond in time */
-  async function statsOf(id: string, address: string): Promise<ServerStats | undefined> {
-    if (id === nodeId) {
-      const status = replica.status()
+  readonly #statsOf = async (id: string, address: string): Promise<ServerStats | undefined> => {
+    if (id === this.#deps.nodeId) {
+      const status = this.#deps.replica.status()
       const { lastIndex, lastTerm } = status
-      const LastContact = contactText(status, host.now())
-      return { LastContact, LastIndex: lastIndex, LastTerm: lastTerm, DiskError: replica.diskError() }
+      const LastContact = contactText(status, this.#deps.host.now())
+      return { LastContact, LastIndex: lastIndex, LastTerm: lastTerm, DiskError: this.#deps.replica.diskError() }
     }
-    return pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS }).catch((error: unknown) => {
-      log.debug('failed to get the stats of a server', { id, error: messageOf(error) })
+    return this.#deps.pool.call(address, 'Status.RaftStats', {}, { timeoutMs: HEALTH_MS }).catch((error: unknown) => {
+      this.#log.debug('failed to get the stats of a server', { id, error: messageOf(error) })
       return undefined
     })
   }
 
-  const sampling = () => ({ datacenter: config.datacenter, peers: peers(), members: deps.members(), statsOf })
+  #sampling() {
+    return {
+      datacenter: this.#deps.config.datacenter,
+      peers: this.#peers(),
+      members: this.#deps.members(),
+      statsOf: this.#statsOf,
+    }
+  }
 
-  async function checkHealth(): Promise<void> {
-    const autopilotConfig = settings()
-    if (autopilotConfig === undefined || lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) return
-    const ownGeneration = generation
-    const { lastIndex, lastTerm } = replica.status()
-    const samples = await sampleServers(sampling())
-    if (generation !== ownGeneration) return
-    lastHealth = assess({
+  async #checkHealth(): Promise<void> {
+    const autopilotConfig = this.#settings()
+    if (autopilotConfig === undefined || lowestRaftVersion(this.#servers()) < RAFT_VERSION_FOR_HEALTH) return
+    const ownGeneration = this.#generation
+    const { lastIndex, lastTerm } = this.#deps.replica.status()
+    const samples = await sampleServers(this.#sampling())
+    if (this.#generation !== ownGeneration) return
+    this.#lastHealth = assess({
       servers: samples,
-      leader: replica.role().leader?.address ?? '',
+      leader: this.#deps.replica.role().leader?.address ?? '',
       criteria: { lastIndex, lastTerm, config: autopilotConfig },
-      before: lastHealth,
-      now: host.now(),
-      date: host.date(),
+      before: this.#lastHealth,
+      now: this.#deps.host.now(),
+      date: this.#deps.host.date(),
     })
   }
 
-  const updateHealth = () =>
-    checkHealth().catch((error: unknown) => log.error('failed to check server health', { error: messageOf(error) }))
+  #updateHealth(): Promise<void> {
+    return this.#checkHealth().catch((error: unknown) =>
+      this.#log.error('failed to check server health', { error: messageOf(error) }),
+    )
+  }
 
-  function promoteAndPrune(autopilotConfig: AutopilotConfig): void {
-    enqueue(async () => {
-      await applyChanges(
-        promotions(peers(), lastHealth?.health ?? new Map(), host.now(), autopilotConfig),
+  #promoteAndPrune(): void {
+    const autopilotConfig = this.#settings()
+    if (autopilotConfig === undefined) return
+    this.#enqueue(async () => {
+      await this.#applyChanges(
+        promotions(this.#peers(), this.#lastHealth?.health ?? new Map(), this.#deps.host.now(), autopilotConfig),
         'promoting server to voter',
         '',
       )
-      await prune()
+      await this.#prune()
     })
   }
 
   /** Removes dead servers, as far as that is safe for the quorum. */
-  async function prune(): Promise<void> {
-    const autopilotConfig = settings()
+  async #prune(): Promise<void> {
+    const autopilotConfig = this.#settings()
     if (autopilotConfig === undefined) return
-    const failed = new Set(
-      deps
-        .members()
-        .filter(({ status }) => status === 'failed')
-        .map(({ name }) => name),
+    const failed = new Set(this.#deps.members().flatMap(({ name, status }) => (status === 'failed' ? name : [])))
+    const { forceLeave, changes, error } = cleanup(
+      this.#servers(),
+      failed,
+      this.#peers(),
+      this.#deps.nodeId,
+      autopilotConfig,
     )
-    const { forceLeave, changes, error } = cleanup(servers(), failed, peers(), nodeId, autopilotConfig)
-    if (error !== undefined) log.debug('failed to remove dead servers', { error })
+    if (error !== undefined) this.#log.debug('failed to remove dead servers', { error })
     for (const name of forceLeave) {
-      log.info('attempting removal of failed server node', { name })
-      await deps.forceLeave(name)
+      this.#log.info('attempting removal of failed server node', { name })
+      await this.#deps.forceLeave(name)
     }
-    await applyChanges(changes, '', '')
+    await this.#applyChanges(changes, '', '')
   }
 
-  function every(ms: Millis, run: () => void): void {
-    const slot = timers.length
+  #every(ms: Millis, run: () => void): void {
+    const slot = this.#timers.length
     const arm = () => {
-      timers[slot] = host.wake(host.now() + ms, () => {
-        if (!leading) return
+      this.#timers[slot] = this.#deps.host.wake(this.#deps.host.now() + ms, () => {
+        if (!this.#leading) return
         run()
         arm()
       })
@@ -221,50 +281,16 @@ export function makeAutopilot(deps: AutopilotDeps): Autopilot {
     arm()
   }
 
-  return {
-    start() {
-      leading = true
-      lastHealth = null
-      reconcileAll()
-      every(RECONCILE_MS, reconcileAll)
-      firstCheck = updateHealth()
-      every(HEALTH_MS, updateHealth)
-      every(DISK_MS, () => {
-        if (handingOver) return
-        handingOver = true
-        void handOverOnDiskError({ replica, statsOf, log }, settings()?.MaxTrailingLogs ?? 0).finally(() => {
-          handingOver = false
-        })
-      })
-      every(PROMOTE_MS, () => {
-        const autopilotConfig = settings()
-        if (autopilotConfig !== undefined) promoteAndPrune(autopilotConfig)
-      })
-    },
-    stop() {
-      leading = false
-      generation += 1
-      for (const cancel of timers) cancel()
-      timers = []
-    },
-    onMember(event, member) {
-      if (leading) reconcile(member, event)
-    },
-    async health() {
-      const ownGeneration = generation
-      await firstCheck
-      if (generation !== ownGeneration) throw new ConsulError('no-leader')
-      if (lowestRaftVersion(servers()) < RAFT_VERSION_FOR_HEALTH) {
-        throw new ConsulError('refused', 'all servers must have raft_protocol set to 3 or higher to use this endpoint')
-      }
-      return lastHealth?.reply ?? { Healthy: false, FailureTolerance: 0, Servers: null }
-    },
-    async summary() {
-      if (leading) return firstCheck.then(() => lastHealth?.reply)
-      const config = settings()
-      if (config === undefined) return undefined
-      return healthFromFollower({ ...sampling(), leader: replica.role().leader?.address ?? '', config, host })
-    },
+  #servers(): ServerIdentity[] {
+    return this.#deps.members().flatMap((member) => serverOf(member, this.#deps.config.datacenter) ?? [])
+  }
+
+  #peers() {
+    return this.#deps.replica.status().configuration.servers
+  }
+
+  #settings(): AutopilotConfig | undefined {
+    return this.#deps.store.read((txn) => txn.get('autopilot', 'config'))
   }
 }
 

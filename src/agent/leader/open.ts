@@ -23,10 +23,10 @@ import type { Serialize } from '../dispatch/local-writes.ts'
 import type { Pools } from '../gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { Pool } from '../rpc/pool.ts'
-import { aclInitDuty } from './acl.ts'
+import { AclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
-import { type Autopilot, makeAutopilot, makeExpectBootstrap } from './autopilot.ts'
+import { Autopilot, makeExpectBootstrap } from './autopilot.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { federationDuty } from './federation-state.ts'
@@ -89,7 +89,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const timers = adopt(leaderDuties(config, host, store, replica))
   const catalog = adopt(reconcileDuty({ config, host, store, members, isRejoining, propose, log }))
   const { replication, federation, aclReplication } = openReplication(agent, components)
-  const aclInit = aclInitDuty({ config, host, store, replica, olderServer, newerServer, log: log.named('acl') })
+  const aclInit = new AclInitDuty({ config, host, store, replica, olderServer, newerServer, log: log.named('acl') })
   const upgrade = adopt(openUpgrade(agent, components, replication))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
@@ -98,7 +98,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
   )
   const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
-  const autopilot = adopt(makeAutopilot({ config, nodeId, host, store, replica, pool, members, forceLeave, log }))
+  const autopilot = adopt(new Autopilot({ config, nodeId, host, store, replica, pool, members, forceLeave, log }))
   const expectBootstrap = adopt(makeExpectBootstrap({ config, nodeId, host, replica, pool, members, log }))
   pools.onMember('lan', (event, member) => {
     catalog.onMember(event, member)
@@ -119,7 +119,7 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
     store,
     replica,
     dispatch: caller,
-    prepare: [aclInit.prepare, upgrade.prepare],
+    prepare: [() => aclInit.prepare(), upgrade.prepare],
     duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
     reconcile: catalog.all,
     olderServer,

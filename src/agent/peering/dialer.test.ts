@@ -12,7 +12,7 @@ import { PeerCluster } from '../../sim/peering/cluster.ts'
 import { World } from '../../sim/world.ts'
 import { frame, GRPC, GRPC_HEADERS, messageHeader } from '../../wire/grpc/frames.ts'
 import { encodePeerMessage } from '../../wire/grpc/peer-stream.ts'
-import { runDialer } from './dialer.ts'
+import { Dialer } from './dialer.ts'
 
 const HEAD = { ':status': 200, ...GRPC_HEADERS }
 const HEARTBEAT = frame(encodePeerMessage({ type: 'heartbeat', IntervalMs: 0 }))
@@ -34,7 +34,7 @@ async function dial(t: TestContext, serve: (stream: ServerHttp2Stream) => void):
   )
   return new Promise((resolve) => {
     let messages = 0
-    const dialer = runDialer({
+    const dialer = new Dialer({
       host,
       open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null },
       onFailing: resolve,
@@ -46,7 +46,7 @@ async function dial(t: TestContext, serve: (stream: ServerHttp2Stream) => void):
         closed: ({ message }) => resolve(`${messages} received, ${message}`),
       }),
     })
-    t.after(dialer.stop)
+    t.after(() => dialer.stop())
     dialer.setAddresses(['peer:8503'])
   })
 }
@@ -79,14 +79,14 @@ suite('a dialer', () => {
     const world = new World()
     const host = { ...new PeerCluster(world).host, random: seededRandom(1) }
     const pending: { signal: AbortSignal; resolve(conn: Conn): void }[] = []
-    const dialer = runDialer({
+    const dialer = new Dialer({
       host,
       open: { PeerID: 'id', StreamSecretID: 'secret', Remote: null },
       onFailing() {},
       connect: (_, signal) => new Promise((resolve) => pending.push({ signal, resolve })),
       onAccepted: () => assert.fail('nothing has connected'),
     })
-    t.after(dialer.stop)
+    t.after(() => dialer.stop())
     dialer.setAddresses(['peer:8503'])
     await world.run(10_100)
     const calls: string[] = []

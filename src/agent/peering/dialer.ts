@@ -3,9 +3,9 @@ import { unreachable } from '../../base/assert.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
 import { UNKNOWN_PEER_ID } from '../../core/peering/admission.ts'
-import { type DialEffect, type DialFailure, DialPolicy } from '../../core/peering/dial-policy.ts'
+import { type DialEffect, type DialFailure, type DialInput, DialPolicy } from '../../core/peering/dial-policy.ts'
 import { peerText } from '../../core/peering/stream-end.ts'
-import { drive } from '../../host/drive.ts'
+import { type Driven, drive } from '../../host/drive.ts'
 import type { Conn, Host } from '../../host/host.ts'
 import { openHttp2 } from '../../host/http2/client.ts'
 import { PEER_MESSAGE_BYTES_MAX, type PeerOpen } from '../../model/peering/peer-stream.ts'
@@ -27,80 +27,99 @@ export interface DialerDeps {
   onFailing(message: string): void
 }
 
-export interface Dialer {
-  setAddresses(addresses: readonly string[]): void
-  suspect(suspect: boolean): void
-  streamEnded(): void
-  /** Cancels the attempts. An accepted stream is not the dialer's to end. */
-  stop(): void
-}
-
 interface Attempt {
   address: string
   conn?: Conn
   isOpen?: true
 }
 
-export function runDialer({ host, open, connect, onAccepted, onFailing }: DialerDeps): Dialer {
-  const attempts = new Map<number, Attempt>()
-  const connecting = new Set<AbortController>()
-  let isStopped = false
-  const driven = drive(new DialPolicy(host.now(), host.random), host, perform)
+export class Dialer {
+  readonly #deps: DialerDeps
+  readonly #attempts = new Map<number, Attempt>()
+  readonly #connecting = new Set<AbortController>()
+  readonly #driven: Driven<DialInput>
+  #isStopped = false
 
-  function perform(effect: DialEffect): void {
+  constructor(deps: DialerDeps) {
+    const { host } = deps
+    this.#deps = deps
+    this.#driven = drive(new DialPolicy(host.now(), host.random), host, (effect) => this.#perform(effect))
+  }
+
+  setAddresses(addresses: readonly string[]): void {
+    this.#driven.send({ kind: 'addresses', addresses })
+  }
+
+  suspect(suspect: boolean): void {
+    this.#driven.send({ kind: 'suspect', suspect })
+  }
+
+  streamEnded(): void {
+    this.#driven.send({ kind: 'ended' })
+  }
+
+  /** Cancels the attempts. An accepted stream is not the dialer's to end. */
+  stop(): void {
+    this.#driven.stop()
+    this.#isStopped = true
+    for (const controller of this.#connecting) controller.abort()
+    for (const id of this.#attempts.keys()) this.#cancel(id)
+  }
+
+  #perform(effect: DialEffect): void {
     switch (effect.kind) {
       case 'connect':
-        return void start(effect.attempt, effect.address)
+        return void this.#start(effect.attempt, effect.address)
       case 'open':
-        return openStream(effect.attempt)
+        return this.#openStream(effect.attempt)
       case 'cancel':
-        return cancel(effect.attempt)
+        return this.#cancel(effect.attempt)
       case 'failing':
-        return onFailing(effect.message)
+        return this.#deps.onFailing(effect.message)
       default:
         unreachable(effect)
     }
   }
 
-  async function start(id: number, address: string): Promise<void> {
+  async #start(id: number, address: string): Promise<void> {
     const attempt: Attempt = { address }
     const controller = new AbortController()
-    attempts.set(id, attempt)
-    connecting.add(controller)
+    this.#attempts.set(id, attempt)
+    this.#connecting.add(controller)
     try {
-      attempt.conn = await connect(address, controller.signal)
+      attempt.conn = await this.#deps.connect(address, controller.signal)
     } catch (error) {
-      return fail(id, { kind: 'error', message: peerText(messageOf(error)) })
+      return this.#fail(id, { kind: 'error', message: peerText(messageOf(error)) })
     } finally {
-      connecting.delete(controller)
+      this.#connecting.delete(controller)
     }
-    if (attempts.has(id)) driven.send({ kind: 'connected', attempt: id })
-    else discard(attempt.conn)
+    if (this.#attempts.has(id)) this.#driven.send({ kind: 'connected', attempt: id })
+    else this.#discard(attempt.conn)
   }
 
   /** A handshake in progress is completed first: the peer would log an aborted one as an error. */
-  function cancel(id: number): void {
-    const attempt = attempts.get(id)
-    attempts.delete(id)
+  #cancel(id: number): void {
+    const attempt = this.#attempts.get(id)
+    this.#attempts.delete(id)
     if (attempt?.isOpen) attempt.conn?.destroy()
-    else if (attempt?.conn !== undefined) discard(attempt.conn)
+    else if (attempt?.conn !== undefined) this.#discard(attempt.conn)
   }
 
   /** Closes an unused connection after the end of its handshake has been sent. */
-  function discard(conn: Conn): void {
-    if (isStopped) return conn.destroy()
+  #discard(conn: Conn): void {
+    if (this.#isStopped) return conn.destroy()
     conn.open({ data() {}, end: () => conn.destroy(), close() {} })
     conn.end()
-    conn.deadline(host.now() + LINGER_MS)
+    conn.deadline(this.#deps.host.now() + LINGER_MS)
   }
 
-  function fail(id: number, failure: DialFailure): void {
-    cancel(id)
-    driven.send({ kind: 'failed', attempt: id, failure })
+  #fail(id: number, failure: DialFailure): void {
+    this.#cancel(id)
+    this.#driven.send({ kind: 'failed', attempt: id, failure })
   }
 
-  function openStream(id: number): void {
-    const attempt = attempts.get(id)
+  #openStream(id: number): void {
+    const attempt = this.#attempts.get(id)
     if (attempt?.conn === undefined) return
     const { conn, address } = attempt
     attempt.isOpen = true
@@ -108,14 +127,14 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
     let events: TransportEvents | undefined
     let isBroken = false
 
-    function onEnd(failure: DialFailure): void {
+    const onEnd = (failure: DialFailure): void => {
       isBroken = true
       conn.destroy()
-      if (events === undefined) fail(id, failure)
+      if (events === undefined) this.#fail(id, failure)
       else events.closed({ cause: 'lost', message: failure.message })
     }
 
-    function onData(chunk: Uint8Array): void {
+    const onData = (chunk: Uint8Array): void => {
       if (isBroken) return
       let messages: Uint8Array[]
       try {
@@ -124,9 +143,9 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
         return onEnd({ kind: 'error', message: `invalid response from ${address}: ${messageOf(error)}` })
       }
       // A leader subscribes as soon as it has accepted the secret; any other server sends only a status.
-      if (events === undefined && messages.length > 0 && attempts.delete(id)) {
-        events = onAccepted(transport, address)
-        driven.sendNow({ kind: 'accepted', attempt: id })
+      if (events === undefined && messages.length > 0 && this.#attempts.delete(id)) {
+        events = this.#deps.onAccepted(transport, address)
+        this.#driven.sendNow({ kind: 'accepted', attempt: id })
       }
       events?.progress()
       for (const message of messages) events?.message(message)
@@ -141,27 +160,15 @@ export function runDialer({ host, open, connect, onAccepted, onFailing }: Dialer
       send: (message) => call.write(frame(message)),
       setPaused: (paused) => (paused ? call.pause() : call.resume()),
       finish: () => call.end(),
-      close({ cause }) {
+      close: ({ cause }) => {
         if (cause !== 'terminated') return conn.destroy()
         // Only the end of the request tells the peer that its `Terminated` was read.
         call.end()
         call.resume()
-        conn.deadline(host.now() + LINGER_MS)
+        conn.deadline(this.#deps.host.now() + LINGER_MS)
       },
     }
-    transport.send(encodePeerMessage({ type: 'open', ...open }))
-  }
-
-  return {
-    setAddresses: (addresses) => driven.send({ kind: 'addresses', addresses }),
-    suspect: (suspect) => driven.send({ kind: 'suspect', suspect }),
-    streamEnded: () => driven.send({ kind: 'ended' }),
-    stop() {
-      driven.stop()
-      isStopped = true
-      for (const controller of connecting) controller.abort()
-      for (const id of attempts.keys()) cancel(id)
-    },
+    transport.send(encodePeerMessage({ type: 'open', ...this.#deps.open }))
   }
 }
 

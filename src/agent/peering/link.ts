@@ -19,10 +19,10 @@ import type { Peering, StreamView } from '../../model/peering/peering.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Replica } from '../raft/replica.ts'
 import { connectToPeer } from './dial.ts'
-import { type Dialer, runDialer } from './dialer.ts'
+import { Dialer } from './dialer.ts'
 import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
-import { type PeerStream, runStream, type Transport, type TransportEvents } from './stream.ts'
+import { PeerStream, type Transport, type TransportEvents } from './stream.ts'
 
 /** Generous, since a slow address delays no other; below the attempt's timeout, whose message is less specific. */
 const CONNECT_MS: Millis = 9_000
@@ -157,7 +157,7 @@ export class PeerLink {
     if (this.#secret === '') return
     log.secrets.hide(this.#secret)
     const Remote = { Partition, Datacenter: config.datacenter, Locality: config.locality ?? null }
-    this.#dialer = runDialer({
+    this.#dialer = new Dialer({
       host,
       open: { PeerID, StreamSecretID: this.#secret, Remote },
       connect: (address, signal) => connectToPeer(host, this.#peering, address, { signal, timeoutMs: CONNECT_MS }),
@@ -198,7 +198,7 @@ export class PeerLink {
       contain('peering', error)
       host.soon(() => stream.abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` }))
     })
-    const stream = runStream({
+    const stream = new PeerStream({
       contain,
       host,
       transport,

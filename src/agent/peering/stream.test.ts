@@ -17,7 +17,7 @@ import { World } from '../../sim/world.ts'
 import { encodePeerMessage, encodeResource } from '../../wire/grpc/peer-stream.ts'
 import { openExporter } from './exporter.ts'
 import { openImporter } from './importer.ts'
-import { runStream, type Transport, type TransportEvents } from './stream.ts'
+import { PeerStream, type Transport, type TransportEvents } from './stream.ts'
 
 const WINDOW_BYTES = 64 << 10
 const LATENCY_MS = 5
@@ -84,7 +84,7 @@ function setUp() {
       cluster.write(command)
     const transport = new Pipe(world)
     const events: string[] = []
-    const stream = runStream({
+    const stream = new PeerStream({
       host,
       transport,
       remoteId: '',

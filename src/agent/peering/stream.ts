@@ -6,12 +6,12 @@
 import { unreachable } from '../../base/assert.ts'
 import { type Contain, guarded } from '../../base/containment.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { PeerSession, type Receipt, type SessionEffect } from '../../core/peering/session.ts'
+import { PeerSession, type Receipt, type SessionEffect, type SessionInput } from '../../core/peering/session.ts'
 import type { StreamEnd } from '../../core/peering/stream-end.ts'
-import { drive } from '../../host/drive.ts'
+import { type Driven, drive } from '../../host/drive.ts'
 import { guardedTimers } from '../../host/guards.ts'
 import type { Host } from '../../host/host.ts'
-import { schedulerOf } from '../../host/scheduler.ts'
+import { type Scheduler, schedulerOf } from '../../host/scheduler.ts'
 import {
   type EncodedResource,
   PEER_MESSAGE_BYTES_MAX,
@@ -51,19 +51,6 @@ export interface TransportEvents {
   closed(end: StreamEnd): void
 }
 
-export interface PeerStream extends TransportEvents {
-  /** Resolves when it has ended. */
-  readonly ended: Promise<void>
-  /** See `PeerSession.isLive`. */
-  isLive(): boolean
-  imported(): readonly string[]
-  exported(): readonly string[]
-  /** Tells the peer that the peering was deleted, and then ends. */
-  terminate(): void
-  /** Ends the stream at once. */
-  abort(end: StreamEnd): void
-}
-
 export interface StreamObserver {
   received(message: PeerMessage): void
   exported(): void
@@ -84,198 +71,233 @@ export interface StreamDeps {
   contain?: Contain
 }
 
-export function runStream(deps: StreamDeps): PeerStream {
-  const { remoteId, transport, openExporter, openImporter, observer } = deps
-  const host = guardedTimers(deps.host, fail)
-  const scheduler = schedulerOf(deps.host)
-  const session = new PeerSession(host.now(), remoteId)
-  const driven = drive(session, host, perform)
-  const exporter = openExporter(scheduleExport)
-  const importer = openImporter({
-    drained: scheduleRead,
-    failed: (error) => abort({ cause: 'lost', message: `failed to store imported data: ${messageOf(error)}` }),
-  })
-  /** Bounded by the HTTP/2 window, since reading pauses while it is not empty. */
-  let inbox: (Uint8Array | StreamEnd)[] = []
-  let taken = 0
-  let decoding: { receipt: Receipt; bytes: number; steps: Generator<number, PeerResource> } | undefined
-  let encoding: { id: string; steps: Generator<void, EncodedResource> } | undefined
-  let phase: 'open' | 'draining' | 'ended' = 'open'
-  let paused = false
-  let readScheduled = false
-  let exportScheduled = false
-  let onEnded = () => {}
+type Decoding = { receipt: Receipt; bytes: number; steps: Generator<number, PeerResource> }
 
-  function perform(effect: SessionEffect): void {
+export class PeerStream implements TransportEvents {
+  readonly #ending = Promise.withResolvers<void>()
+  /** Resolves when it has ended. */
+  readonly ended = this.#ending.promise
+  readonly #deps: StreamDeps
+  readonly #scheduler: Scheduler
+  readonly #session: PeerSession
+  readonly #driven: Driven<SessionInput>
+  readonly #exporter: Exporter
+  readonly #importer: Importer
+  /** Bounded by the HTTP/2 window, since reading pauses while it is not empty. */
+  #inbox: (Uint8Array | StreamEnd)[] = []
+  #taken = 0
+  #decoding: Decoding | undefined
+  #encoding: { id: string; steps: Generator<void, EncodedResource> } | undefined
+  #phase: 'open' | 'draining' | 'ended' = 'open'
+  #paused = false
+  #readScheduled = false
+  #exportScheduled = false
+
+  constructor(deps: StreamDeps) {
+    this.#deps = deps
+    this.#scheduler = schedulerOf(deps.host)
+    this.#session = new PeerSession(deps.host.now(), deps.remoteId)
+    this.#driven = drive(this.#session, guardedTimers(deps.host, this.#fail), (effect) => this.#perform(effect))
+    this.#exporter = deps.openExporter(() => this.#scheduleExport())
+    this.#importer = deps.openImporter({
+      drained: () => this.#scheduleRead(),
+      failed: (error) => this.abort({ cause: 'lost', message: `failed to store imported data: ${messageOf(error)}` }),
+    })
+  }
+
+  message(bytes: Uint8Array): void {
+    if (this.#phase === 'open') this.#enqueue(bytes)
+  }
+
+  closed(end: StreamEnd): void {
+    if (this.#phase === 'open') this.#enqueue(end)
+    else this.abort(end)
+  }
+
+  progress(): void {
+    this.#driven.send({ kind: 'progress' })
+  }
+
+  drain(): void {
+    this.#driven.send({ kind: 'writable', writable: true })
+    this.#scheduleExport()
+  }
+
+  /** See `PeerSession.isLive`. */
+  isLive(): boolean {
+    return this.#session.isLive(this.#deps.host.now())
+  }
+
+  imported(): readonly string[] {
+    return this.#importer.imported()
+  }
+
+  exported(): readonly string[] {
+    return this.#exporter.exported()
+  }
+
+  /** Tells the peer that the peering was deleted, and then ends. */
+  terminate(): void {
+    this.#driven.sendNow({ kind: 'deleted' })
+  }
+
+  /** Ends the stream at once. */
+  abort(end: StreamEnd): void {
+    this.#driven.sendNow({ kind: 'failed', end })
+  }
+
+  #perform(effect: SessionEffect): void {
     switch (effect.kind) {
       case 'send':
-        if (!transport.send(encodePeerMessage(effect.message))) driven.send({ kind: 'writable', writable: false })
+        if (!this.#deps.transport.send(encodePeerMessage(effect.message)))
+          this.#driven.send({ kind: 'writable', writable: false })
         return
       case 'subscribe':
-        exporter.subscribe(effect.type)
-        return scheduleExport()
+        this.#exporter.subscribe(effect.type)
+        return this.#scheduleExport()
       case 'import': {
         const { receipt, value } = effect
-        decoding = { receipt, bytes: value.length, steps: decodeResource(receipt.type, receipt.id, value) }
+        this.#decoding = { receipt, bytes: value.length, steps: decodeResource(receipt.type, receipt.id, value) }
         return
       }
       case 'outcome':
-        if (effect.direction === 'export') scheduleExport()
-        return observer.outcome(effect.direction, effect.id, effect.error)
+        if (effect.direction === 'export') this.#scheduleExport()
+        return this.#deps.observer.outcome(effect.direction, effect.id, effect.error)
       case 'suspect':
-        return observer.suspect(effect.suspect)
+        return this.#deps.observer.suspect(effect.suspect)
       case 'finish':
-        stopReplicating('draining')
-        setPaused(false)
-        return transport.finish()
+        this.#stopReplicating('draining')
+        this.#setPaused(false)
+        return this.#deps.transport.finish()
       case 'end':
-        stopReplicating('ended')
-        driven.stop()
-        transport.close(effect.end)
-        onEnded()
-        return observer.ended(effect.end)
+        this.#stopReplicating('ended')
+        this.#driven.stop()
+        this.#deps.transport.close(effect.end)
+        this.#ending.resolve()
+        return this.#deps.observer.ended(effect.end)
       default:
         unreachable(effect)
     }
   }
 
-  function stopReplicating(next: 'draining' | 'ended'): void {
-    if (phase === 'open') {
-      exporter.close()
-      importer.close()
+  #stopReplicating(next: 'draining' | 'ended'): void {
+    if (this.#phase === 'open') {
+      this.#exporter.close()
+      this.#importer.close()
     }
-    phase = next
-    inbox = []
-    taken = 0
-    decoding = undefined
-    encoding = undefined
-  }
-
-  function abort(end: StreamEnd): void {
-    driven.sendNow({ kind: 'failed', end })
+    this.#phase = next
+    this.#inbox = []
+    this.#taken = 0
+    this.#decoding = undefined
+    this.#encoding = undefined
   }
 
   /** A bug that a peer's data triggers must not take the server down. */
-  function fail(error: unknown): void {
-    deps.contain?.('peering', error)
-    abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` })
+  readonly #fail = (error: unknown): void => {
+    this.#deps.contain?.('peering', error)
+    this.abort({ cause: 'lost', message: `failed to replicate: ${messageOf(error)}` })
   }
 
-  function scheduleExport(): void {
-    if (exportScheduled) return
-    exportScheduled = true
+  #scheduleExport(): void {
+    if (this.#exportScheduled) return
+    this.#exportScheduled = true
     const run = guarded(() => {
-      exportScheduled = false
-      exportChanges()
-    }, fail)
-    if (encoding === undefined) queueMicrotask(run)
-    else scheduler.defer('peering', run)
+      this.#exportScheduled = false
+      this.#exportChanges()
+    }, this.#fail)
+    if (this.#encoding === undefined) queueMicrotask(run)
+    else this.#scheduler.defer('peering', run)
   }
 
-  function exportChanges(): void {
-    while (session.canExport) {
-      if (encoding === undefined) {
-        const next = exporter.next()
+  #exportChanges(): void {
+    while (this.#session.canExport) {
+      if (this.#encoding === undefined) {
+        const next = this.#exporter.next()
         if (next === undefined) return
-        encoding = { id: resourceIdOf(next), steps: encodeResourceInSteps(next) }
+        this.#encoding = { id: resourceIdOf(next), steps: encodeResourceInSteps(next) }
       }
-      const step = encoding.steps.next()
-      if (!step.done) return scheduleExport()
-      const [id, resource] = [encoding.id, step.value]
-      encoding = undefined
+      const step = this.#encoding.steps.next()
+      if (!step.done) return this.#scheduleExport()
+      const [id, resource] = [this.#encoding.id, step.value]
+      this.#encoding = undefined
       // Sending it would end this stream and every later one.
       if (resource.Value.length > PEER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES) {
-        observer.outcome(
+        this.#deps.observer.outcome(
           'export',
           id,
           `its ${resource.Value.length} bytes exceed the limit of ${PEER_MESSAGE_BYTES_MAX}`,
         )
         continue
       }
-      driven.sendNow({ kind: 'export', id, resource })
-      observer.exported()
+      this.#driven.sendNow({ kind: 'export', id, resource })
+      this.#deps.observer.exported()
     }
   }
 
-  function scheduleRead(): void {
-    if (readScheduled) return
-    readScheduled = true
-    scheduler.defer('peering', guarded(read, fail))
+  #scheduleRead(): void {
+    if (this.#readScheduled) return
+    this.#readScheduled = true
+    this.#scheduler.defer(
+      'peering',
+      guarded(() => this.#read(), this.#fail),
+    )
   }
 
-  function read(): void {
-    readScheduled = false
-    while (phase === 'open' && (decoding !== undefined || taken < inbox.length)) {
-      if (importer.isFull()) return setPaused(true)
-      if (!scheduler.hasTime()) {
-        setPaused(true)
-        return scheduleRead()
+  #read(): void {
+    this.#readScheduled = false
+    while (this.#phase === 'open' && (this.#decoding !== undefined || this.#taken < this.#inbox.length)) {
+      if (this.#importer.isFull()) return this.#setPaused(true)
+      if (!this.#scheduler.hasTime()) {
+        this.#setPaused(true)
+        return this.#scheduleRead()
       }
-      if (decoding !== undefined) decodeSome(decoding)
-      else receive(inbox[taken++]!)
+      if (this.#decoding !== undefined) this.#decodeSome(this.#decoding)
+      else this.#receive(this.#inbox[this.#taken++]!)
     }
-    inbox = []
-    taken = 0
-    setPaused(false)
+    this.#inbox = []
+    this.#taken = 0
+    this.#setPaused(false)
   }
 
-  function receive(item: Uint8Array | StreamEnd): void {
-    if (!(item instanceof Uint8Array)) return abort(item)
+  #receive(item: Uint8Array | StreamEnd): void {
+    if (!(item instanceof Uint8Array)) return this.abort(item)
     let message: PeerMessage
     try {
       message = decodePeerMessage(item)
     } catch (error) {
-      return abort({ cause: 'invalid', message: `received a malformed message: ${messageOf(error)}` })
+      return this.abort({ cause: 'invalid', message: `received a malformed message: ${messageOf(error)}` })
     }
-    observer.received(message)
-    driven.sendNow({ kind: 'received', message })
+    this.#deps.observer.received(message)
+    this.#driven.sendNow({ kind: 'received', message })
   }
 
-  function decodeSome(current: NonNullable<typeof decoding>): void {
+  #decodeSome(current: Decoding): void {
     const { receipt, bytes, steps } = current
-    const done = (error?: string) => driven.send({ kind: 'imported', receipt, error })
+    const done = (error?: string) => this.#driven.send({ kind: 'imported', receipt, error })
     let step: IteratorResult<number, PeerResource>
     try {
       step = steps.next()
     } catch (error) {
-      decoding = undefined
+      this.#decoding = undefined
       return done(`failed to decode the resource: ${messageOf(error)}`)
     }
     if (!step.done) {
       current.bytes += step.value * OBJECT_BYTES
       return
     }
-    decoding = undefined
-    importer.accept(step.value, bytes, done)
+    this.#decoding = undefined
+    this.#importer.accept(step.value, bytes, done)
   }
 
-  function setPaused(now: boolean): void {
-    if (now === paused || phase === 'ended') return
-    paused = now
-    transport.setPaused(paused)
-    driven.send({ kind: 'paused', paused })
+  #setPaused(now: boolean): void {
+    if (now === this.#paused || this.#phase === 'ended') return
+    this.#paused = now
+    this.#deps.transport.setPaused(this.#paused)
+    this.#driven.send({ kind: 'paused', paused: now })
   }
 
-  function enqueue(item: Uint8Array | StreamEnd): void {
-    inbox.push(item)
-    scheduleRead()
-  }
-
-  return {
-    ended: new Promise((done) => {
-      onEnded = done
-    }),
-    message: (bytes) => (phase === 'open' ? enqueue(bytes) : undefined),
-    closed: (end) => (phase === 'open' ? enqueue(end) : abort(end)),
-    progress: () => driven.send({ kind: 'progress' }),
-    drain() {
-      driven.send({ kind: 'writable', writable: true })
-      scheduleExport()
-    },
-    isLive: () => session.isLive(host.now()),
-    imported: () => importer.imported(),
-    exported: () => exporter.exported(),
-    terminate: () => driven.sendNow({ kind: 'deleted' }),
-    abort,
+  #enqueue(item: Uint8Array | StreamEnd): void {
+    this.#inbox.push(item)
+    this.#scheduleRead()
   }
 }

@@ -13,7 +13,7 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { makeFreshness } from '../dispatch/freshness.ts'
-import { makeLocalReads, type ReadDefinition } from '../dispatch/local-reads.ts'
+import { LocalReads, type ReadDefinition } from '../dispatch/local-reads.ts'
 import { type MeasuredCallerDeps, measuredCaller } from '../dispatch/measured-calls.ts'
 import { hasRoutingRule, remoteDatacenter } from '../dispatch/routing.ts'
 import { dispatchMeters } from '../telemetry/meters.ts'
@@ -37,7 +37,7 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
   const { host, config, methods, store, status, resolveToken, restoredAt, catchUp, main, onReload } = deps
   const freshness = makeFreshness(host, status)
   const calls = host.metrics.counter('client.rpc')
-  const reads = makeLocalReads({
+  const reads = new LocalReads({
     host,
     config,
     store,
@@ -96,6 +96,6 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
       return reply
     },
 
-    stop: reads.stop,
+    stop: () => reads.stop(),
   }
 }

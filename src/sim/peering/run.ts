@@ -6,7 +6,7 @@
 import { endedPeeringsDuty } from '../../agent/leader/peerings.ts'
 import { type Exporter, openExporter } from '../../agent/peering/exporter.ts'
 import { openImporter } from '../../agent/peering/importer.ts'
-import { type PeerStream, runStream, type Transport } from '../../agent/peering/stream.ts'
+import { PeerStream, type Transport } from '../../agent/peering/stream.ts'
 import { makeLog } from '../../base/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Millis } from '../../base/units.ts'
@@ -103,7 +103,7 @@ class Side {
     const { cluster, peering, datacenter } = this
     const { host, store, replica } = cluster
     this.disconnect()
-    const stream = runStream({
+    const stream = new PeerStream({
       host,
       remoteId,
       transport,
