@@ -6,7 +6,7 @@ import { joinHostPort } from '../../base/host-port.ts'
 import type { Log } from '../../base/log.ts'
 import { isServer } from '../../core/gossip/pools.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import type { GossipPool } from './pool.ts'
+import type { GossipPool } from './gossip.ts'
 
 /** Interval of the periodic flood join. */
 const FLOOD_MS = 60_000

@@ -11,9 +11,8 @@ import { DEV, LAN } from '../../core/gossip/config.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { nodeHost } from '../../host/node.ts'
 import { parseJoin } from './addresses.ts'
-import { openPool, type PoolDeps } from './gossip.ts'
+import { type GossipPool, openPool, type PoolDeps } from './gossip.ts'
 import type { PoolKeys } from './keyring.ts'
-import type { GossipPool } from './pool.ts'
 
 /** Generous even for a slow machine. */
 const KEY_TRIES = 20

@@ -2,9 +2,11 @@
  * Drives one gossip pool: encodes and decodes packets (streams are in streams.ts), performs the core's effects on the
  * host, and settles pending requests. The protocol is in core/gossip, and the caller supplies the admission rules.
  */
+
+import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { labelled } from '../../base/metrics.ts'
-import type { Random } from '../../base/random.ts'
+import { shuffle } from '../../base/random.ts'
 import type { Millis } from '../../base/units.ts'
 import { type MemberlistConfig, SERF } from '../../core/gossip/config.ts'
 import { poolMember } from '../../core/gossip/members.ts'
@@ -13,13 +15,17 @@ import {
   type GossipAddress,
   GossipKeyring,
   type KeyOutcome,
+  type KeyRequestParams,
   makeSerf,
+  type QueryParams,
+  type Serf,
   type SerfEffect,
   type SerfInput,
   type SerfMember,
 } from '../../core/gossip/serf.ts'
-import { drive } from '../../host/drive.ts'
-import type { Cancel, Host } from '../../host/host.ts'
+import { type Driven, drive } from '../../host/drive.ts'
+import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
+import type { Member } from '../../serve/backend.ts'
 import { SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
 import { decodePacket, encodePacket } from '../../wire/gossip/gossip.ts'
 import { gossipCodec } from '../../wire/gossip/serf.ts'
@@ -27,7 +33,7 @@ import { poolMeters } from '../telemetry/pool-meters.ts'
 import { parseJoin, resolveJoin } from './addresses.ts'
 import { bindBoth } from './bind.ts'
 import type { PoolKeys } from './keyring.ts'
-import type { GossipPool, GossipTunnel, MemberEvent, PoolName, QueryResults } from './pool.ts'
+import type { GossipTunnel, MemberEvent, PoolName, QueryResults } from './pool.ts'
 import type { SerfSnapshot } from './serf-snapshot.ts'
 import { makeStreams } from './streams.ts'
 
@@ -70,226 +76,269 @@ type Request = SerfInput extends infer Input
 
 /** @throws an error with Consul's message if the port cannot be bound; nothing is left open */
 export async function openPool(deps: PoolDeps): Promise<GossipPool> {
-  const { host, pool, tunnel } = deps
-  const log = host.log.named(deps.role)
-  const logs = { serf: log.named('serf').named(pool), memberlist: log.named('memberlist').named(pool) }
-  const keyring = new GossipKeyring(deps.keyring.keys)
-  const options = { keyring, verifyIncoming: deps.verifyIncoming }
-  const sealingKey = () => (deps.verifyOutgoing ? keyring.keys[0] : undefined)
-  const waiting = new Map<number, { done(joined: number): void; refused(error: Error): void }>()
-  const keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
-  const queries = new Map<number, QueryResults>()
-  const metrics = labelled(host.metrics, { network: pool })
-  const meters = poolMeters(metrics)
-  let nextId = 1
-  let stopped = false
+  let pool: GossipPool | undefined
+  // Whatever arrives before both sockets are bound is dropped.
+  const accept = (conn: Conn) => (pool === undefined ? conn.destroy() : pool.acceptStream(conn))
+  pool = new GossipPool(deps, await bindBoth(deps, (bytes, from) => pool?.receivePacket(bytes, from), accept))
+  return pool
+}
 
-  const streams = makeStreams({
-    host,
-    tunnel,
-    options,
-    sealingKey,
-    meters,
-    log: logs.memberlist,
-    timeoutMs: deps.memberlist.tcpTimeoutMs,
-    dispatch: (input) => driven.send(input),
-    dispatchNow: (input) => driven.sendNow(input),
-    nextId: () => nextId++,
-  })
-  const { udp, tcp } = await bindBoth(deps, receivePacket, streams.accept)
-  const port = udp.address.port
-  const serf = makeSerf({
-    name: deps.name,
-    address: { host: deps.advertise, port },
-    tags: deps.tags,
-    memberlist: deps.memberlist,
-    // Losing a node name conflict would stop the server's gossip, so servers only log conflicts.
-    serf: {
-      ...SERF,
-      resolveConflicts: deps.role === 'client',
-      reconnectTimeoutMs: deps.reconnectTimeoutMs ?? SERF.reconnectTimeoutMs,
-    },
-    codec: gossipCodec,
-    random: host.random,
-    now: host.now(),
-    rejectionReason: deps.rejectionReason,
-    keyring,
-    encryptionOverhead: () => (sealingKey() === undefined ? 0 : SEAL_BYTES),
-    allowed: deps.allowed,
-    clocks: deps.snapshot?.clocks,
-    metrics,
-    gossiped: (startedAt) => meters.gossip.add(host.now() - startedAt),
-  })
-  // Run timers after pending packets, so that a busy process does not mark other members as suspect because of its own
-  // delay.
-  const driven = drive(serf, { ...host, wake: (at, run) => host.wake(at, () => host.soon(run)) }, perform)
-  driven.flush()
-  let cancelQueues: Cancel = () => {}
-  const measureQueues = () => {
-    meters.queues((kind) => serf.queued(kind))
-    cancelQueues = host.wake(host.now() + QUEUES_MS, measureQueues)
+export class GossipPool {
+  readonly port: number
+  readonly #deps: PoolDeps
+  readonly #sockets: { udp: UdpPort; tcp: Listener }
+  readonly #logs: Record<'serf' | 'memberlist', Log>
+  readonly #keyring: GossipKeyring
+  readonly #options: { keyring: GossipKeyring; verifyIncoming: boolean }
+  readonly #meters: ReturnType<typeof poolMeters>
+  readonly #streams: ReturnType<typeof makeStreams>
+  readonly #serf: Serf
+  readonly #driven: Driven<SerfInput>
+  readonly #waiting = new Map<number, { done(joined: number): void; refused(error: Error): void }>()
+  readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
+  readonly #queries = new Map<number, QueryResults>()
+  #nextId = 1
+  #stopped = false
+  #cancelQueues: Cancel = () => {}
+
+  constructor(deps: PoolDeps, sockets: { udp: UdpPort; tcp: Listener }) {
+    const { host, pool } = deps
+    const log = host.log.named(deps.role)
+    const metrics = labelled(host.metrics, { network: pool })
+    this.port = sockets.udp.address.port
+    this.#deps = deps
+    this.#sockets = sockets
+    this.#logs = { serf: log.named('serf').named(pool), memberlist: log.named('memberlist').named(pool) }
+    this.#keyring = new GossipKeyring(deps.keyring.keys)
+    this.#options = { keyring: this.#keyring, verifyIncoming: deps.verifyIncoming }
+    this.#meters = poolMeters(metrics)
+    this.#streams = makeStreams({
+      host,
+      tunnel: deps.tunnel,
+      options: this.#options,
+      sealingKey: () => this.#sealingKey(),
+      meters: this.#meters,
+      log: this.#logs.memberlist,
+      timeoutMs: deps.memberlist.tcpTimeoutMs,
+      dispatch: (input) => this.#driven.send(input),
+      dispatchNow: (input) => this.#driven.sendNow(input),
+      nextId: () => this.#nextId++,
+    })
+    this.#serf = makeSerf({
+      name: deps.name,
+      address: { host: deps.advertise, port: this.port },
+      tags: deps.tags,
+      memberlist: deps.memberlist,
+      // Losing a node name conflict would stop the server's gossip, so servers only log conflicts.
+      serf: {
+        ...SERF,
+        resolveConflicts: deps.role === 'client',
+        reconnectTimeoutMs: deps.reconnectTimeoutMs ?? SERF.reconnectTimeoutMs,
+      },
+      codec: gossipCodec,
+      random: host.random,
+      now: host.now(),
+      rejectionReason: deps.rejectionReason,
+      keyring: this.#keyring,
+      encryptionOverhead: () => (this.#sealingKey() === undefined ? 0 : SEAL_BYTES),
+      allowed: deps.allowed,
+      clocks: deps.snapshot?.clocks,
+      metrics,
+      gossiped: (startedAt) => this.#meters.gossip.add(host.now() - startedAt),
+    })
+    // Run timers after pending packets, so that a busy process does not mark other members as suspect because of its own
+    // delay.
+    const wake: Host['wake'] = (at, run) => host.wake(at, () => host.soon(run))
+    this.#driven = drive(this.#serf, { ...host, wake }, (effect) => this.#perform(effect))
+    this.#driven.flush()
+    this.#measureQueues()
   }
-  measureQueues()
 
-  function receivePacket(bytes: Uint8Array, from: GossipAddress): void {
-    if (stopped) return
-    const { messages, errors } = decodePacket(bytes, options)
-    meters.packetIn.add(bytes.length)
-    if (errors.length > 0) meters.decodeError.add(errors.length)
-    for (const error of errors) logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
-    if (messages.length > 0) driven.send({ kind: 'packet', from, messages })
+  get serf(): Pick<Serf, 'members' | 'member' | 'coordinate' | 'coordinateOf' | 'isRejoining' | 'stats'> {
+    return this.#serf
   }
 
-  function perform(effect: SerfEffect): void {
+  members(): Member[] {
+    return this.#serf.members().map(poolMember)
+  }
+
+  /** The primary encryption key; undefined if gossip is unencrypted. */
+  key(): Uint8Array | undefined {
+    return this.#keyring.keys[0]
+  }
+
+  /**
+   * @param addresses IP addresses or names, with optional ports; `MEMBER/` for a member behind the tunnel
+   * @returns the number of nodes joined; rejects if there were none
+   */
+  async join(addresses: readonly string[]): Promise<number> {
+    const found = await Promise.all(addresses.map((text) => this.#resolve(text)))
+    const unresolved = found.flatMap(({ problem }) => problem ?? [])
+    for (const problem of unresolved) this.#logs.memberlist.warn(`memberlist: ${problem}`)
+    return this.#submit({ kind: 'join', addresses: found.flatMap(({ at }) => at), unresolved, ignoreOldEvents: true })
+  }
+
+  /** Leaves gracefully, and keeps gossiping until that has propagated. */
+  async leave(): Promise<void> {
+    await this.#deps.snapshot?.leave()
+    await this.#submit({ kind: 'leave' })
+  }
+
+  async forceLeave(name: string, prune: boolean): Promise<void> {
+    await this.#submit({ kind: 'force-leave', name, prune })
+  }
+
+  async fire(name: string, payload: Uint8Array | null, coalesce: boolean): Promise<void> {
+    await this.#submit({ kind: 'user-event', name, payload, coalesce })
+  }
+
+  async setTags(tags: Record<string, string>): Promise<void> {
+    await this.#submit({ kind: 'set-tags', tags })
+  }
+
+  /** Queries all members that match the filters. Resolves when the query times out. */
+  async query(params: QueryParams): Promise<QueryResults> {
+    const results: QueryResults = { acks: [], responses: new Map() }
+    await this.#submit({ kind: 'query', ...params }, (ticket) => this.#queries.set(ticket, results))
+    return results
+  }
+
+  /** Changes or lists the keys of all members. */
+  keys(params: KeyRequestParams): Promise<KeyOutcome> {
+    return new Promise((done) => {
+      const ticket = this.#nextId++
+      this.#keyRequests.set(ticket, done)
+      this.#driven.send({ kind: 'keys', ticket, ...params })
+    })
+  }
+
+  /** Tries the members known before a restart until one responds. */
+  rejoin(): void {
+    const previous = this.#deps.snapshot?.previous ?? []
+    if (previous.length === 0) return
+    const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, this.port) }))
+    this.#driven.send({ kind: 'rejoin', previous: shuffle(known, this.#deps.host.random) })
+  }
+
+  /** Handles a packet from the pool's port, or one that arrived elsewhere. */
+  receivePacket(bytes: Uint8Array, from: GossipAddress): void {
+    if (this.#stopped) return
+    const { messages, errors } = decodePacket(bytes, this.#options)
+    this.#meters.packetIn.add(bytes.length)
+    if (errors.length > 0) this.#meters.decodeError.add(errors.length)
+    for (const error of errors) this.#logs.memberlist.error(`memberlist: ${error} from=${from.host}:${from.port}`)
+    if (messages.length > 0) this.#driven.send({ kind: 'packet', from, messages })
+  }
+
+  /** Like `receivePacket`, for a stream. */
+  acceptStream(conn: Conn): void {
+    this.#streams.accept(conn)
+  }
+
+  async stop(): Promise<void> {
+    if (this.#stopped) return
+    this.#stopped = true
+    this.#deps.snapshot?.onClocks(this.#serf.clocks())
+    if (this.#serf.member(this.#deps.name)?.status === 'alive') this.#logs.serf.warn('serf: Shutdown without a Leave')
+    this.#driven.stop()
+    this.#cancelQueues()
+    this.#streams.stop()
+    for (const { refused } of this.#waiting.values()) refused(new Error('the agent is shutting down'))
+    this.#waiting.clear()
+    for (const done of this.#keyRequests.values()) done({ ...NO_OUTCOME, error: 'the agent is shutting down' })
+    this.#keyRequests.clear()
+    await Promise.all([this.#sockets.udp.close(), this.#sockets.tcp.close(), this.#deps.snapshot?.stop()])
+  }
+
+  #perform(effect: SerfEffect): void {
+    const { host, tunnel, snapshot } = this.#deps
     // Record the Lamport clocks in the Serf snapshot on every effect except sends, which are frequent. Any clock change
     // is soon followed by another effect.
-    if (effect.kind !== 'send') deps.snapshot?.onClocks(serf.clocks())
+    if (effect.kind !== 'send') snapshot?.onClocks(this.#serf.clocks())
     switch (effect.kind) {
       case 'send': {
         const packet = encodePacket(effect.parts, { crc: effect.crc, compress: true })
-        const key = sealingKey()
+        const key = this.#sealingKey()
         const sent = key === undefined ? packet : seal(key, host.random.bytes(12), packet)
-        meters.packetOut.add(sent.length)
+        this.#meters.packetOut.add(sent.length)
         if (tunnel?.carries(effect.to.name)) tunnel.send(effect.to.name, sent)
-        else udp.send(sent, effect.to)
+        else this.#sockets.udp.send(sent, effect.to)
         return
       }
       case 'open-stream':
-        streams.request(effect)
-        return
+        return this.#streams.request(effect)
       case 'answer-stream':
-        streams.respond(effect.id, effect.message)
-        return
+        return this.#streams.respond(effect.id, effect.message)
       case 'log':
-        logs[effect.part][effect.level](effect.message, effect.fields)
-        return
+        return this.#logs[effect.part][effect.level](effect.message, effect.fields)
       case 'member':
-        meters.member(effect.event)
-        deps.snapshot?.onMember(effect.event, effect.member)
-        deps.onMember(effect.event, effect.member)
+        this.#meters.member(effect.event)
+        snapshot?.onMember(effect.event, effect.member)
+        this.#deps.onMember(effect.event, effect.member)
         return
       case 'user-event':
-        meters.event(effect.name)
-        deps.onUserEvent(effect.name, effect.payload, effect.time)
+        this.#meters.event(effect.name)
+        this.#deps.onUserEvent(effect.name, effect.payload, effect.time)
         return
       case 'done':
-        settle(effect.ticket)?.done(effect.joined)
-        return
+        return this.#settle(effect.ticket)?.done(effect.joined)
       case 'refused':
-        settle(effect.ticket)?.refused(new Error(effect.message))
-        return
+        return this.#settle(effect.ticket)?.refused(new Error(effect.message))
       case 'keys':
-        keyRequests.get(effect.ticket)?.(effect.outcome)
-        keyRequests.delete(effect.ticket)
+        this.#keyRequests.get(effect.ticket)?.(effect.outcome)
+        this.#keyRequests.delete(effect.ticket)
         return
       case 'keys-changed':
-        deps.keyring.save(keyring.keys).catch((error: unknown) => {
-          logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
+        this.#deps.keyring.save(this.#keyring.keys).catch((error: unknown) => {
+          this.#logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
       case 'give-way':
-        void stop()
-        return
+        return void this.stop()
       case 'query':
-        deps.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
-          driven.send({ kind: 'respond', query: effect.query, payload })
+        this.#deps.onQuery?.(effect.query.Name, effect.query.Payload, (payload) => {
+          this.#driven.send({ kind: 'respond', query: effect.query, payload })
         })
         return
       case 'query-ack':
-        queries.get(effect.ticket)?.acks.push(effect.from)
+        this.#queries.get(effect.ticket)?.acks.push(effect.from)
         return
       case 'query-response':
-        queries.get(effect.ticket)?.responses.set(effect.from, effect.payload)
+        this.#queries.get(effect.ticket)?.responses.set(effect.from, effect.payload)
         return
     }
   }
 
-  async function resolve(text: string): ReturnType<typeof resolveJoin> {
+  async #resolve(text: string): ReturnType<typeof resolveJoin> {
+    const { host, tunnel } = this.#deps
     const name = text.endsWith('/') ? text.slice(0, -1) : undefined
-    return tunnel?.carries(name) ? { at: [{ host: name, port, name }] } : resolveJoin(host, text, port)
+    return tunnel?.carries(name) ? { at: [{ host: name, port: this.port, name }] } : resolveJoin(host, text, this.port)
   }
 
-  function settle(ticket: number) {
-    const waiter = waiting.get(ticket)
-    waiting.delete(ticket)
-    queries.delete(ticket)
+  #settle(ticket: number) {
+    const waiter = this.#waiting.get(ticket)
+    this.#waiting.delete(ticket)
+    this.#queries.delete(ticket)
     return waiter
   }
 
-  function submit(request: Request, onTicket?: (ticket: number) => void): Promise<number> {
-    if (stopped) return Promise.reject(new Error('the agent is shutting down'))
+  #submit(request: Request, onTicket?: (ticket: number) => void): Promise<number> {
+    if (this.#stopped) return Promise.reject(new Error('the agent is shutting down'))
     return new Promise((done, refused) => {
-      const ticket = nextId++
-      waiting.set(ticket, { done, refused })
+      const ticket = this.#nextId++
+      this.#waiting.set(ticket, { done, refused })
       onTicket?.(ticket)
-      driven.send({ ...request, ticket } as SerfInput)
+      this.#driven.send({ ...request, ticket } as SerfInput)
     })
   }
 
-  async function stop(): Promise<void> {
-    if (stopped) return
-    stopped = true
-    deps.snapshot?.onClocks(serf.clocks())
-    if (serf.member(deps.name)?.status === 'alive') logs.serf.warn('serf: Shutdown without a Leave')
-    driven.stop()
-    cancelQueues()
-    streams.stop()
-    for (const { refused } of waiting.values()) refused(new Error('the agent is shutting down'))
-    waiting.clear()
-    for (const done of keyRequests.values()) done({ ...NO_OUTCOME, error: 'the agent is shutting down' })
-    keyRequests.clear()
-    await Promise.all([udp.close(), tcp.close(), deps.snapshot?.stop()])
+  #sealingKey(): Uint8Array | undefined {
+    return this.#deps.verifyOutgoing ? this.#keyring.keys[0] : undefined
   }
 
-  return {
-    port,
-    serf,
-    members: () => serf.members().map(poolMember),
-    key: () => keyring.keys[0],
-    async join(texts) {
-      const found = await Promise.all(texts.map(resolve))
-      const unresolved = found.flatMap(({ problem }) => problem ?? [])
-      for (const problem of unresolved) logs.memberlist.warn(`memberlist: ${problem}`)
-      return submit({ kind: 'join', addresses: found.flatMap(({ at }) => at), unresolved, ignoreOldEvents: true })
-    },
-    async leave() {
-      await deps.snapshot?.leave()
-      await submit({ kind: 'leave' })
-    },
-    forceLeave: (name, prune) => submit({ kind: 'force-leave', name, prune }).then(() => {}),
-    fire: (name, payload, coalesce) => submit({ kind: 'user-event', name, payload, coalesce }).then(() => {}),
-    setTags: (tags) => submit({ kind: 'set-tags', tags }).then(() => {}),
-    async query(params) {
-      const results: QueryResults = { acks: [], responses: new Map() }
-      await submit({ kind: 'query', ...params }, (ticket) => queries.set(ticket, results))
-      return results
-    },
-    keys(params) {
-      return new Promise((done) => {
-        const ticket = nextId++
-        keyRequests.set(ticket, done)
-        driven.send({ kind: 'keys', ticket, ...params })
-      })
-    },
-    rejoin() {
-      const previous = deps.snapshot?.previous ?? []
-      if (previous.length === 0) return
-      const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, port) }))
-      driven.send({ kind: 'rejoin', previous: shuffled(known, host.random) })
-    },
-    receivePacket,
-    acceptStream: streams.accept,
-    stop,
+  #measureQueues(): void {
+    const { host } = this.#deps
+    this.#meters.queues((kind) => this.#serf.queued(kind))
+    this.#cancelQueues = host.wake(host.now() + QUEUES_MS, () => this.#measureQueues())
   }
-}
-
-function shuffled<T>(items: readonly T[], random: Random): T[] {
-  const out = [...items]
-  for (let i = out.length - 1; i > 0; i--) {
-    const j = random.int(i + 1)
-    const swapped = out[i]!
-    out[i] = out[j]!
-    out[j] = swapped
-  }
-  return out
 }

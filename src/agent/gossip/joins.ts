@@ -12,7 +12,8 @@ import { isDiscovery } from '../config/auto-join.ts'
 import type { JoinConfig } from '../config/runtime.ts'
 import { redactAddress } from '../config/secrets.ts'
 import { type DiscoverDeps, discover } from '../discover/discover.ts'
-import type { GossipPool, PoolName } from './pool.ts'
+import type { GossipPool } from './gossip.ts'
+import type { PoolName } from './pool.ts'
 
 export interface JoinsDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'ready'>

@@ -1,12 +1,12 @@
 /**
  * An agent's gossip pools: the LAN, with all agents of its datacenter, and on servers the WAN, with the servers of all
- * datacenters. Opens them from the configuration, starts the flood join, and dispatches their events.
+ * datacenters. Opens them from the configuration, and starts the joins. Their events go to pool-events.ts.
  */
 import { type Disposables, stop } from '../../base/disposables.ts'
-import { joinHostPort } from '../../base/host-port.ts'
+import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { lanMember, wanMember } from '../../core/gossip/members.ts'
-import { isCutOff, isServer, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
+import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../core/gossip/pools.ts'
 import { reconnectTags } from '../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../core/gossip/serf.ts'
 import type { Disk, Host } from '../../host/host.ts'
@@ -16,20 +16,15 @@ import type { Member, Self } from '../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../config/runtime.ts'
 import { CONSUL_API_VERSION } from '../version.ts'
 import { withinCidrs } from './cidrs.ts'
-import { type Flood, makeFlood } from './flood.ts'
-import { openPool, type PoolDeps } from './gossip.ts'
+import { makeFlood } from './flood.ts'
+import { type GossipPool, openPool } from './gossip.ts'
 import { makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
-import type { GossipPool, GossipTunnel, MemberEvent, PoolName } from './pool.ts'
+import type { GossipTunnel, PoolName } from './pool.ts'
+import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
 import { openSerfSnapshot } from './serf-snapshot.ts'
 
-const NEW_LEADER = 'consul:new-leader'
-
-type OnMember = (event: MemberEvent, member: SerfMember) => void
-/** @returns false if the listener does not recognize the event */
-type OnUserEvent = (name: string, payload: Uint8Array | null, time: number) => boolean
-
-export interface Pools {
+export interface Pools extends PoolSubscriptions {
   /** The bound ports, with a configured 0 resolved. */
   readonly ports: { serfLan: number; serfWan: number }
   members(pool: PoolName): Member[]
@@ -43,11 +38,6 @@ export interface Pools {
   /** Broadcasts a user event in the LAN. */
   fire(name: string, payload: Uint8Array): Promise<void>
   readonly self: Pick<Self, 'join' | 'forceLeave'>
-  /** Subscribes to a pool's future member events. */
-  onMember(pool: PoolName, run: OnMember): void
-  onUserEvent(run: OnUserEvent): void
-  /** Subscribes to announcements that another server became leader. */
-  onNewLeader(run: () => void): void
   /** Announces this server as the new leader. */
   announceLeader(): void
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
@@ -75,8 +65,8 @@ export interface PoolsDeps {
  * @throws an error with Consul's message if a port cannot be bound
  */
 export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Promise<Pools> {
-  const { config, nodeId, host, disk, stopAgent, disposables } = deps
-  const { gossip } = config
+  const { config, nodeId, host, stopAgent, disposables } = deps
+  const { gossip, nodeName, datacenter, server } = config
   const log = host.log.named(config.server ? 'server' : 'client')
   const identity = (serfWan: number) => ({
     ...config,
@@ -85,76 +75,39 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     speaksTls: config.tls.internalRpc.advertised,
     ports: { ...config.ports, serfWan },
   })
-  const common = {
-    host,
-    role: config.server ? ('server' as const) : ('client' as const),
-    verifyIncoming: gossip.verifyIncoming,
-    verifyOutgoing: gossip.verifyOutgoing,
-  }
-  const listeners: Record<PoolName, OnMember[]> = { lan: [], wan: [] }
-  let onUserEvent: OnUserEvent = () => false
-  let onNewLeader = () => {}
-  let flood: Flood | undefined
-
-  /** Loads a pool's configured options, keyring and snapshot. */
-  async function loadPoolOptions(
-    pool: PoolName,
-  ): Promise<Pick<PoolDeps, 'memberlist' | 'reconnectTimeoutMs' | 'allowed' | 'keyring' | 'snapshot'>> {
-    const { memberlist, reconnectTimeoutMs, allowedCidrs } = gossip[pool]
-    const { rejoinAfterLeave } = gossip
-    return {
-      memberlist,
-      reconnectTimeoutMs,
-      allowed: allowedCidrs.length === 0 ? undefined : withinCidrs(allowedCidrs),
-      keyring: await loadKeyring(pool, config, disk, host.log),
-      snapshot: config.dev
-        ? undefined
-        : await openSerfSnapshot({ pool, disk, host, rejoinAfterLeave, log: log.named('serf').named(pool) }),
-    }
-  }
-
   const wanSelf = wanMember(identity(config.ports.serfWan), CONSUL_API_VERSION)
-  const wan: GossipPool | undefined =
+  const events = poolEvents(config, wanSelf.Name, log)
+  const wan =
     !config.server || config.ports.serfWan < 0
       ? undefined
       : await openPool({
-          ...common,
-          pool: 'wan',
+          ...(await loadPoolOptions('wan', deps, log)),
           name: wanSelf.Name,
-          bind: { host: gossip.wan.bindAddr, port: config.ports.serfWan },
-          advertise: config.advertiseAddrWan,
           tags: wanSelf.Tags,
           tunnel: wanTunnel,
-          ...(await loadPoolOptions('wan')),
           rejectionReason: wanAdmissionCheck,
-          onMember: wanEvent,
+          onMember: events.wanEvent,
           onUserEvent: () => {},
         })
   if (wan !== undefined) disposables.adopt(wan, stop)
   const lanSelf = lanMember(identity(wan?.port ?? -1), CONSUL_API_VERSION)
   const lanTags = { ...lanSelf.Tags, ...reconnectTags(gossip.advertisedReconnectMs) }
-  const lan: GossipPool = await openPool({
-    ...common,
-    pool: 'lan',
-    name: config.nodeName,
-    bind: { host: gossip.lan.bindAddr, port: config.ports.serfLan },
-    advertise: config.advertiseAddr,
+  const lan = await openPool({
+    ...(await loadPoolOptions('lan', deps, log)),
+    name: nodeName,
     tags: lanTags,
-    ...(await loadPoolOptions('lan')),
-    rejectionReason: lanAdmissionCheck({
-      nodeName: config.nodeName,
-      nodeId,
-      datacenter: config.datacenter,
-      segment: '',
-    }),
-    onMember: lanEvent,
-    onUserEvent: userEvent,
+    rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '' }),
+    onMember: events.lanEvent,
+    onUserEvent: events.userEvent,
   })
   disposables.adopt(lan, stop)
   if (wan !== undefined) {
     // Log this server's own WAN join once both pools are open.
-    logWanEvent('join', wanSelf.Name)
-    flood = disposables.adopt(makeFlood({ host, nodeName: config.nodeName, lan, wan, log }), stop)
+    events.logWanEvent('join', wanSelf.Name)
+    const flood = disposables.adopt(makeFlood({ host, nodeName, lan, wan, log }), stop)
+    events.subscriptions.onMember('lan', (event, { name }) => {
+      if (event === 'join' && name !== nodeName) flood.trigger()
+    })
   }
   const joins = disposables.adopt(
     makeJoins({
@@ -163,9 +116,8 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
       wan,
       configs: { lan: gossip.lan.join, wan: wanTunnel === undefined ? gossip.wan.join : joinThroughGateways(config) },
       isCutOff(pool) {
-        const { server, nodeName: name, datacenter } = config
         const expectsPeers = config.bootstrapExpect > 1
-        if (pool === 'lan') return isCutOff(lan.serf.members(), { name, server, expectsPeers })
+        if (pool === 'lan') return isCutOff(lan.serf.members(), { name: nodeName, server, expectsPeers })
         return isCutOff(wan?.serf.members() ?? [], { name: wanSelf.Name, server, datacenter })
       },
       stopAgent,
@@ -175,41 +127,6 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
 
   lan.rejoin()
   wan?.rejoin()
-
-  function wanEvent(event: MemberEvent, member: SerfMember): void {
-    if (event !== 'reap' && member.name !== wanSelf.Name) logWanEvent(event, member.name)
-    for (const run of listeners.wan) run(event, member)
-  }
-
-  function logWanEvent(event: MemberEvent, server: string): void {
-    log.info('Handled event for server in area', { event: `member-${event}`, server, area: 'wan' })
-  }
-
-  function lanEvent(event: MemberEvent, member: SerfMember): void {
-    if (isServer(member.tags) && member.tags.segment === '') logServerEvent(event, member)
-    for (const run of listeners.lan) run(event, member)
-    if (event === 'join' && member.name !== config.nodeName) flood?.trigger()
-  }
-
-  function logServerEvent(event: MemberEvent, { name, addr, tags }: SerfMember): void {
-    const server = `${name} (Addr: tcp/${joinHostPort(addr, Number(tags.port))}) (DC: ${tags.dc})`
-    const verb = event === 'join' ? 'Adding' : event === 'update' ? 'Updating' : 'Removing'
-    log.info(config.server ? `${verb} LAN server` : `${verb.toLowerCase()} server`, { server })
-  }
-
-  function userEvent(name: string, payload: Uint8Array | null, time: number): void {
-    if (name === NEW_LEADER) {
-      const leader = Buffer.from(payload ?? []).toString()
-      // This server has already logged its own election.
-      if (leader === config.nodeName) return
-      log.info('New leader elected', { payload: leader })
-      onNewLeader()
-    } else if (onUserEvent(name, payload, time)) {
-      log.debug('User event', { event: name })
-    } else if (name.startsWith('consul:')) {
-      log.warn('Unhandled local event', { event: name })
-    }
-  }
 
   return {
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
@@ -242,15 +159,7 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
         await Promise.all([lanName && lan.forceLeave(lanName, prune), wanName && wan?.forceLeave(wanName, prune)])
       },
     },
-    onMember(pool, run) {
-      listeners[pool].push(run)
-    },
-    onUserEvent(run) {
-      onUserEvent = run
-    },
-    onNewLeader(run) {
-      onNewLeader = run
-    },
+    ...events.subscriptions,
     setBuildSuffix(suffix) {
       const build = suffix === null ? lanTags.build : `${lanTags.build}+${suffix}`
       lan.setTags({ ...lanTags, build: build! }).catch((error: unknown) => {
@@ -267,6 +176,28 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     async leave() {
       await Promise.all([wan?.leave(), lan.leave()])
     },
+  }
+}
+
+/** Loads a pool's configured options, keyring and snapshot. */
+async function loadPoolOptions(pool: PoolName, { config, host, disk }: PoolsDeps, log: Log) {
+  const { rejoinAfterLeave, verifyIncoming, verifyOutgoing } = config.gossip
+  const { bindAddr, memberlist, reconnectTimeoutMs, allowedCidrs } = config.gossip[pool]
+  return {
+    host,
+    pool,
+    role: config.server ? ('server' as const) : ('client' as const),
+    bind: { host: bindAddr, port: pool === 'lan' ? config.ports.serfLan : config.ports.serfWan },
+    advertise: pool === 'lan' ? config.advertiseAddr : config.advertiseAddrWan,
+    verifyIncoming,
+    verifyOutgoing,
+    memberlist,
+    reconnectTimeoutMs,
+    allowed: allowedCidrs.length === 0 ? undefined : withinCidrs(allowedCidrs),
+    keyring: await loadKeyring(pool, config, disk, host.log),
+    snapshot: config.dev
+      ? undefined
+      : await openSerfSnapshot({ pool, disk, host, rejoinAfterLeave, log: log.named('serf').named(pool) }),
   }
 }
 

@@ -5,6 +5,7 @@
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
+import type { WallMs } from '../../base/units.ts'
 import { uuidError } from '../../base/uuid.ts'
 import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import { tokenBySecret } from '../../core/store/acl/acl-reads.ts'
@@ -34,6 +35,7 @@ export interface AclInitDeps {
   log: Log
 }
 
+const UNSTORED = { Hash: null, CreateIndex: 0, ModifyIndex: 0 }
 const TOKEN_SET = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
 
 export class AclInitDuty implements Duty {
@@ -65,11 +67,7 @@ export class AclInitDuty implements Duty {
   /** Call when a server joins or leaves: the rules to write depend on the oldest version. */
   recheck(): void {
     if (!this.#leading || !this.#deps.config.acl.enabled) return
-    this.#queue = this.#queue.then(this.#adapt).catch((error: unknown) => {
-      this.#deps.log.error('failed to update the built-in ACL policies or the server token', {
-        error: messageOf(error),
-      })
-    })
+    this.#queue = this.#queue.then(() => this.#adapt())
   }
 
   start(): void {
@@ -103,17 +101,7 @@ export class AclInitDuty implements Duty {
       const Rules = older && builtin.ID === MANAGEMENT_POLICY_ID ? OLDER_MANAGEMENT_RULES : builtin.Rules
       if (before?.Rules === Rules) continue
       const { Name, Description } = before ?? builtin
-      const policy = {
-        ID: builtin.ID,
-        Name,
-        Description,
-        Rules,
-        Syntax: 0,
-        Datacenters: null,
-        Hash: null,
-        CreateIndex: 0,
-        ModifyIndex: 0,
-      }
+      const policy = { ID: builtin.ID, Name, Description, Rules, Syntax: 0, Datacenters: null, ...UNSTORED }
       const Policies = [{ ...policy, Hash: policyHash(policy) }]
       await this.#write({ type: 'ACLPolicySet', body: { Policies } }, `'${Name}' policy`)
     }
@@ -126,7 +114,7 @@ export class AclInitDuty implements Duty {
   async #writeManagementToken(secret: string): Promise<void> {
     if (secret === '' || this.#exists(secret)) return
     if (uuidError(secret) !== undefined) this.#deps.log.warn('Configuring a non-UUID management token is deprecated')
-    const Token = newToken(this.#deps.host, {
+    const Token = newToken(this.#deps.host.date(), {
       AccessorID: uuid(this.#deps.host.random),
       SecretID: secret,
       Description: 'Initial Management Token',
@@ -142,7 +130,7 @@ export class AclInitDuty implements Duty {
   async #writeAnonymousToken(): Promise<void> {
     if (this.#exists('anonymous')) return
     const anonymous = { AccessorID: ANONYMOUS_TOKEN_ID, SecretID: 'anonymous', Description: 'Anonymous Token' }
-    const Tokens = [newToken(this.#deps.host, { ...anonymous, Policies: null })]
+    const Tokens = [newToken(this.#deps.host.date(), { ...anonymous, Policies: null })]
     await this.#write({ type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens } }, 'anonymous token')
   }
 
@@ -152,29 +140,25 @@ export class AclInitDuty implements Duty {
    * 1.9 is present: that would crash on the command and on the row in a snapshot.
    */
   async #writeServerToken(): Promise<void> {
-    if (
-      this.#deps.olderServer() !== undefined ||
-      (!this.#deps.newerServer() && this.#deps.store.count('peerings') === 0)
-    )
-      return
-    const Entry = { Key: SERVER_TOKEN, Value: uuid(this.#deps.host.random), CreateIndex: 0, ModifyIndex: 0 }
-    await this.#deps.replica.propose({
-      type: 'SystemMetadata',
-      body: { Datacenter: this.#deps.config.datacenter, Op: 'upsert', Entry },
-    })
+    const { config, host, store, replica, olderServer, newerServer } = this.#deps
+    if (olderServer() !== undefined || (!newerServer() && store.count('peerings') === 0)) return
+    const Entry = { Key: SERVER_TOKEN, Value: uuid(host.random), CreateIndex: 0, ModifyIndex: 0 }
+    await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
   }
 
   async #adapt(): Promise<void> {
-    if (this.#isAclPrimary) await this.#writePolicies()
-    if (this.#deps.store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN))) === undefined)
-      await this.#writeServerToken()
+    const { store, log } = this.#deps
+    try {
+      if (this.#isAclPrimary) await this.#writePolicies()
+      const serverToken = store.read((txn) => txn.get('system-metadata', exactKey(SERVER_TOKEN)))
+      if (serverToken === undefined) await this.#writeServerToken()
+    } catch (error) {
+      log.error('failed to update the built-in ACL policies or the server token', { error: messageOf(error) })
+    }
   }
 }
 
-function newToken(
-  host: Pick<Host, 'date'>,
-  fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>,
-): AclToken {
+function newToken(date: WallMs, fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>) {
   const unhashed: AclToken = {
     ...fields,
     Roles: null,
@@ -186,10 +170,8 @@ function newToken(
     AuthMethod: '',
     ExpirationTime: null,
     ExpirationTTL: 0,
-    CreateTime: timeOf(host.date()),
-    Hash: null,
-    CreateIndex: 0,
-    ModifyIndex: 0,
+    CreateTime: timeOf(date),
+    ...UNSTORED,
   }
   return { ...unhashed, Hash: tokenHash(unhashed) }
 }

@@ -95,10 +95,8 @@ export class Autopilot implements Duty {
     this.#every(DISK_MS, () => {
       if (this.#handingOver) return
       this.#handingOver = true
-      void handOverOnDiskError(
-        { replica: this.#deps.replica, statsOf: this.#statsOf, log: this.#log },
-        this.#settings()?.MaxTrailingLogs ?? 0,
-      ).finally(() => {
+      const handover = { replica: this.#deps.replica, statsOf: this.#statsOf, log: this.#log }
+      void handOverOnDiskError(handover, this.#settings()?.MaxTrailingLogs ?? 0).finally(() => {
         this.#handingOver = false
       })
     })
@@ -133,14 +131,10 @@ export class Autopilot implements Duty {
   /** The health for the gauges, on any server. Undefined while the cluster has no autopilot configuration. */
   async summary(): Promise<HealthSummary | undefined> {
     if (this.#leading) return this.#firstCheck.then(() => this.#lastHealth?.reply)
-    const stored = this.#settings()
-    if (stored === undefined) return undefined
-    return healthFromFollower({
-      ...this.#sampling(),
-      leader: this.#deps.replica.role().leader?.address ?? '',
-      config: stored,
-      host: this.#deps.host,
-    })
+    const { host, replica } = this.#deps
+    const config = this.#settings()
+    if (config === undefined) return undefined
+    return healthFromFollower({ ...this.#sampling(), leader: replica.role().leader?.address ?? '', config, host })
   }
 
   #enqueue(run: () => Promise<void>): void {
@@ -160,11 +154,8 @@ export class Autopilot implements Duty {
         for (const moved of change.servers) this.#log.info('server has a new address', moved)
       } else {
         const address = 'address' in change ? { address: change.address } : {}
-        this.#log.info(change.kind === 'remove' ? 'removing server by ID' : message, {
-          id: change.id,
-          server: name,
-          ...address,
-        })
+        const text = change.kind === 'remove' ? 'removing server by ID' : message
+        this.#log.info(text, { id: change.id, server: name, ...address })
       }
       await this.#deps.replica.change(change)
     }
@@ -205,12 +196,8 @@ export class Autopilot implements Duty {
   }
 
   #sampling() {
-    return {
-      datacenter: this.#deps.config.datacenter,
-      peers: this.#peers(),
-      members: this.#deps.members(),
-      statsOf: this.#statsOf,
-    }
+    const { config, members } = this.#deps
+    return { datacenter: config.datacenter, peers: this.#peers(), members: members(), statsOf: this.#statsOf }
   }
 
   async #checkHealth(): Promise<void> {
@@ -240,11 +227,9 @@ export class Autopilot implements Duty {
     const autopilotConfig = this.#settings()
     if (autopilotConfig === undefined) return
     this.#enqueue(async () => {
-      await this.#applyChanges(
-        promotions(this.#peers(), this.#lastHealth?.health ?? new Map(), this.#deps.host.now(), autopilotConfig),
-        'promoting server to voter',
-        '',
-      )
+      const health = this.#lastHealth?.health ?? new Map()
+      const changes = promotions(this.#peers(), health, this.#deps.host.now(), autopilotConfig)
+      await this.#applyChanges(changes, 'promoting server to voter', '')
       await this.#prune()
     })
   }
@@ -253,14 +238,9 @@ export class Autopilot implements Duty {
   async #prune(): Promise<void> {
     const autopilotConfig = this.#settings()
     if (autopilotConfig === undefined) return
-    const failed = new Set(this.#deps.members().flatMap(({ name, status }) => (status === 'failed' ? name : [])))
-    const { forceLeave, changes, error } = cleanup(
-      this.#servers(),
-      failed,
-      this.#peers(),
-      this.#deps.nodeId,
-      autopilotConfig,
-    )
+    const { nodeId, members } = this.#deps
+    const failed = new Set(members().flatMap(({ name, status }) => (status === 'failed' ? name : [])))
+    const { forceLeave, changes, error } = cleanup(this.#servers(), failed, this.#peers(), nodeId, autopilotConfig)
     if (error !== undefined) this.#log.debug('failed to remove dead servers', { error })
     for (const name of forceLeave) {
       this.#log.info('attempting removal of failed server node', { name })
@@ -319,15 +299,8 @@ export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 
  * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
  * not respond after several retries is assumed to have no peers, since it may be gone permanently.
  */
-export function makeExpectBootstrap({
-  config,
-  nodeId,
-  host,
-  replica,
-  pool,
-  members,
-  log,
-}: ExpectBootstrapDeps): ExpectBootstrap {
+export function makeExpectBootstrap(deps: ExpectBootstrapDeps): ExpectBootstrap {
+  const { config, nodeId, host, replica, pool, members, log } = deps
   let finished = config.bootstrapExpect < 2
   let attempting = false
   const stopped = new Cancellation()

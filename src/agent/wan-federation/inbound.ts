@@ -6,7 +6,7 @@ import type { Millis } from '../../base/units.ts'
 import type { Host } from '../../host/host.ts'
 import type { SecureConn } from '../../host/tls/secure-conn.ts'
 import { PacketFrameReader } from '../../wire/gossip/packet-frames.ts'
-import type { GossipPool } from '../gossip/pool.ts'
+import type { GossipPool } from '../gossip/gossip.ts'
 import { GOSSIP_STREAM } from '../rpc/protocols.ts'
 import type { AgentTls } from '../tls/tls.ts'
 

@@ -14,7 +14,7 @@ import { MEMORY_SHARE } from '../telemetry/memory.ts'
 import type { AgentTls } from '../tls/tls.ts'
 import type { Pool, PoolDeps } from './pool.ts'
 import type { Settings } from './protocol.ts'
-import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
+import { closeAfter, isLocalRead, isMovable, ReadMeter, type ServerRole } from './requests.ts'
 import { Scaling, SHED_PER_POLL_MAX, workerBytes, workersInMemory } from './scaling.ts'
 
 const POLL_MS: Millis = 250
@@ -31,20 +31,7 @@ export interface ReadWorkersDeps extends Pick<PoolDeps, 'config' | 'nodeId' | 'h
 }
 
 type Components = Pick<PoolDeps, 'raft' | 'backend' | 'restoredAt'> & { dispatch: { isReady(): boolean } }
-
-/** What the listeners need to share their work. */
-export interface ReadWorkers {
-  /** @returns the handler for the main thread's own connections */
-  serveHttp(handle: HttpHandler): HttpHandler
-  handOver(protocol: 'HTTP' | 'HTTPS'): NonNullable<HttpLimits['handOver']>
-  serveDns(ports: readonly UdpPort[], recurse: DnsOptions['forward']): void
-  /** Counts a DNS query over UDP. */
-  countQuery(): void
-  /** Call once the listeners are open. */
-  start(): void
-  /** Ends the workers' blocking queries and connections. Idempotent. */
-  stop(): Promise<void>
-}
+type RunningDeps = ReadWorkersDeps & Components & { threads: Threads; memory: Memory }
 
 /** @returns undefined if this server cannot use workers */
 export function openReadWorkers(deps: ReadWorkersDeps, server: Components): ReadWorkers | undefined {
@@ -56,185 +43,191 @@ export function openReadWorkers(deps: ReadWorkersDeps, server: Components): Read
     if (config.readWorkers.min > 0) host.log.warn('read workers are disabled', { reason })
     return undefined
   }
-  return runReadWorkers(deps, server, threads, memory)
+  return new ReadWorkers({ ...deps, ...server, threads, memory })
 }
 
-function runReadWorkers(deps: ReadWorkersDeps, server: Components, threads: Threads, memory: Memory): ReadWorkers {
-  const { host, config, nodeId, registry, tokens, tls } = deps
-  const { raft, backend, dispatch, restoredAt } = server
-  let current = reloadableOf(config)
-  let pool: Pool | undefined
-  deps.reloads.onReload((reloaded) => {
-    current = reloadableOf(reloaded)
-    pool?.publishSettings()
-    if (current.readWorkers.min > 0) schedule()
-  })
-  tokens.onChange(() => pool?.publishSettings())
-  host.metrics.gauge('workers.running', () => pool?.size() ?? 0)
-  host.metrics.gauge('workers.serving', () => pool?.serving() ?? 0)
-
-  const meter = new ReadMeter(host.now)
-  const scaling = new Scaling()
-  const role = { isReady: () => dispatch.isReady(), isCaughtUp: raft.replica.isCaughtUp }
-  const listeners: Pick<PoolDeps, 'http' | 'udp' | 'recurse'> = {
+/** What the listeners need to share their work. */
+export class ReadWorkers {
+  readonly #deps: RunningDeps
+  readonly #meter: ReadMeter
+  readonly #scaling = new Scaling()
+  readonly #role: ServerRole
+  readonly #listeners: Pick<PoolDeps, 'http' | 'udp' | 'recurse'> = {
     http: () => ({ status: 500, headers: [] }),
     udp: [],
     recurse: undefined,
   }
-  let takeBusyMs = () => 0
-  let polledAt: Instant = 0
-  let cancelPoll: Cancel | undefined
-  let isLoading = false
-  let lacksMemory = false
-  let stopping: Promise<void> | undefined
-  let started = false
-  let toShed = 0
-  let idle = { cores: 0, ms: 0, readAt: Number.NEGATIVE_INFINITY }
-  let cores = { count: 0, readAt: Number.NEGATIVE_INFINITY }
+  #takeBusyMs = () => 0
+  #polledAt: Instant = 0
+  #cancelPoll: Cancel | undefined
+  #isLoading = false
+  #lacksMemory = false
+  #stopping: Promise<void> | undefined
+  #started = false
+  #toShed = 0
+  #idle = { cores: 0, ms: 0, readAt: Number.NEGATIVE_INFINITY }
+  #cores = { count: 0, readAt: Number.NEGATIVE_INFINITY }
+  #current: ReturnType<typeof reloadableOf>
+  #pool: Pool | undefined
 
-  function settings(): Settings {
-    const { dns, translateWanAddrs, telemetry, rateLimited } = current
+  constructor(deps: RunningDeps) {
+    const { host, config, tokens, raft, dispatch } = deps
+    this.#deps = deps
+    this.#meter = new ReadMeter(host.now)
+    this.#role = { isReady: () => dispatch.isReady(), isCaughtUp: raft.replica.isCaughtUp }
+    this.#current = reloadableOf(config)
+    deps.reloads.onReload((reloaded) => {
+      this.#current = reloadableOf(reloaded)
+      this.#pool?.publishSettings()
+      if (this.#current.readWorkers.min > 0) this.#schedule()
+    })
+    tokens.onChange(() => this.#pool?.publishSettings())
+    host.metrics.gauge('workers.running', () => this.#pool?.size ?? 0)
+    host.metrics.gauge('workers.serving', () => this.#pool?.serving ?? 0)
+  }
+
+  /** @returns the handler for the main thread's own connections */
+  serveHttp(handle: HttpHandler): HttpHandler {
+    const { http } = Object.assign(this.#listeners, { http: this.#withWorkerMetrics(handle) })
+    return (request) => {
+      if (!isLocalRead(request, this.#role, this.#deps.config.datacenter)) return http(request)
+      if (this.#cancelPoll === undefined) this.#schedule()
+      const response = this.#meter.http(handle, request)
+      if (this.#toShed === 0 || !isMovable(request)) return response
+      this.#toShed -= 1
+      return closeAfter(request, response)
+    }
+  }
+
+  handOver(protocol: 'HTTP' | 'HTTPS'): NonNullable<HttpLimits['handOver']> {
+    const secure = protocol === 'HTTPS'
+    return (socket, release) => {
+      if (this.#pool?.handOver(socket, secure ? this.#deps.tls.httpsSettings() : undefined, release)) return true
+      if (secure) this.#meter.handshake()
+      return false
+    }
+  }
+
+  serveDns(udp: readonly UdpPort[], recurse: DnsOptions['forward']): void {
+    Object.assign(this.#listeners, { udp, recurse })
+  }
+
+  /** Counts a DNS query over UDP. */
+  readonly countQuery = (): void => {
+    this.#meter.query()
+    if (this.#cancelPoll === undefined) this.#schedule()
+  }
+
+  /** Call once the listeners are open. */
+  start(): void {
+    this.#started = true
+    if (this.#current.readWorkers.min > 0) this.#schedule()
+  }
+
+  /** Ends the workers' blocking queries and connections. Idempotent. */
+  stop(): Promise<void> {
+    this.#cancelPoll?.()
+    this.#toShed = 0
+    this.#stopping ??= this.#pool?.stop() ?? Promise.resolve()
+    return this.#stopping
+  }
+
+  #settings(): Settings {
+    const { dns, translateWanAddrs, telemetry, rateLimited } = this.#current
+    const { tokens } = this.#deps
     const own = { default: tokens.get('default'), dns: tokens.get('dns'), agent_recovery: tokens.get('agent_recovery') }
     return { reloadable: { dns, translateWanAddrs, telemetry }, tokens: own, rateLimited }
   }
 
-  function schedule(): void {
-    if (cancelPoll !== undefined || !started || stopping !== undefined) return
-    takeBusyMs = threads.busyMeter()
-    polledAt = host.now()
-    cancelPoll = host.wake(polledAt + POLL_MS, poll)
+  #schedule(): void {
+    if (this.#cancelPoll !== undefined || !this.#started || this.#stopping !== undefined) return
+    this.#takeBusyMs = this.#deps.threads.busyMeter()
+    this.#polledAt = this.#deps.host.now()
+    this.#cancelPoll = this.#deps.host.wake(this.#polledAt + POLL_MS, () => this.#poll())
   }
 
-  function poll(): void {
-    cancelPoll = undefined
-    const now = host.now()
-    const elapsedMs = Math.max(1, now - polledAt)
-    const { readMs } = meter.take()
-    const others = pool?.poll(elapsedMs) ?? { workersBusy: [], readMs: 0 }
+  #poll(): void {
+    this.#cancelPoll = undefined
+    const now = this.#deps.host.now()
+    const elapsedMs = Math.max(1, now - this.#polledAt)
+    const { readMs } = this.#meter.take()
+    const others = this.#pool?.poll(elapsedMs) ?? { workersBusy: [], readMs: 0 }
     const load = {
-      mainBusy: takeBusyMs() / elapsedMs,
+      mainBusy: this.#takeBusyMs() / elapsedMs,
       workersBusy: others.workersBusy,
       reads: (readMs + others.readMs) / elapsedMs,
-      idleCores: idleCores(now),
+      idleCores: this.#idleCores(now),
     }
-    const { min, max = Math.max(min, defaultMax(now)) } = current.readWorkers
-    const wanted = scaling.step(now, load, { min, max: current.rateLimited ? 0 : max })
-    const isActive = wanted > 0 || (pool?.size() ?? 0) > 0
-    if (isActive) resize(wanted, max)
-    toShed = (pool?.serving() ?? 0) > 0 ? SHED_PER_POLL_MAX : 0
-    if (isActive || readMs > 0) schedule()
+    const { min, max = Math.max(min, this.#defaultMax(now)) } = this.#current.readWorkers
+    const wanted = this.#scaling.step(now, load, { min, max: this.#current.rateLimited ? 0 : max })
+    const isActive = wanted > 0 || (this.#pool?.size ?? 0) > 0
+    if (isActive) this.#resize(wanted, max)
+    this.#toShed = (this.#pool?.serving ?? 0) > 0 ? SHED_PER_POLL_MAX : 0
+    if (isActive || readMs > 0) this.#schedule()
   }
 
   /** Averaged over a second, since the kernel counts in coarse ticks. An operator who sets `max` has the last word. */
-  function idleCores(now: Instant): number {
-    if (current.readWorkers.max !== undefined) return Number.POSITIVE_INFINITY
-    if (now - idle.readAt >= IDLE_WINDOW_MS) {
-      const ms = threads.idleCpuMs()
+  #idleCores(now: Instant): number {
+    if (this.#current.readWorkers.max !== undefined) return Number.POSITIVE_INFINITY
+    if (now - this.#idle.readAt >= IDLE_WINDOW_MS) {
+      const ms = this.#deps.threads.idleCpuMs()
       // The first reading after a pause says nothing about the present load.
-      const isRecent = now - idle.readAt < 3 * IDLE_WINDOW_MS
-      const cores = ms === undefined ? Number.POSITIVE_INFINITY : isRecent ? (ms - idle.ms) / (now - idle.readAt) : 0
-      idle = { cores, ms: ms ?? 0, readAt: now }
+      const isRecent = now - this.#idle.readAt < 3 * IDLE_WINDOW_MS
+      const measured = isRecent ? ((ms ?? 0) - this.#idle.ms) / (now - this.#idle.readAt) : 0
+      this.#idle = { cores: ms === undefined ? Number.POSITIVE_INFINITY : measured, ms: ms ?? 0, readAt: now }
     }
-    return idle.cores
+    return this.#idle.cores
   }
 
   /** One core gains nothing from threads. The quota of a container can change, so it is read again now and then. */
-  function defaultMax(now: Instant): number {
-    if (now - cores.readAt > 60_000) cores = { count: threads.usableCores(), readAt: now }
-    return cores.count < 2 ? 0 : Math.min(WORKERS_MAX, cores.count)
+  #defaultMax(now: Instant): number {
+    if (now - this.#cores.readAt > 60_000) this.#cores = { count: this.#deps.threads.usableCores(), readAt: now }
+    return this.#cores.count < 2 ? 0 : Math.min(WORKERS_MAX, this.#cores.count)
   }
 
-  function resize(wanted: number, max: number): void {
-    if (pool === undefined) return void loadPool()
-    const { heapBytes, bufferBytes } = memory.usage()
+  #resize(wanted: number, max: number): void {
+    if (this.#pool === undefined) return void this.#loadPool()
+    const { heapBytes, bufferBytes } = this.#deps.memory.usage()
     const stateBytes = heapBytes + bufferBytes
-    const limitBytes = current.memoryLimitMb * 2 ** 20 || memory.totalBytes() * MEMORY_SHARE
+    const limitBytes = this.#current.memoryLimitMb * 2 ** 20 || this.#deps.memory.totalBytes() * MEMORY_SHARE
     const { planned, fitting } = workersInMemory(limitBytes, stateBytes)
     const mayStart = () => {
-      const fits = pool!.size() < planned && threads.spareMemoryBytes() > 2 * workerBytes(stateBytes)
-      if (!fits && !lacksMemory)
-        host.log.named('workers').info('not enough memory for another read worker', { running: pool!.size() })
-      lacksMemory = !fits
+      const fits = this.#pool!.size < planned && this.#deps.threads.spareMemoryBytes() > 2 * workerBytes(stateBytes)
+      if (!fits && !this.#lacksMemory)
+        this.#deps.host.log
+          .named('workers')
+          .info('not enough memory for another read worker', { running: this.#pool!.size })
+      this.#lacksMemory = !fits
       return fits
     }
-    pool.resize(wanted, { max, fitting, mayStart })
+    this.#pool.resize(wanted, { max, fitting, mayStart })
   }
 
-  function loadPool(): void {
-    if (isLoading) return
-    isLoading = true
+  #loadPool(): void {
+    if (this.#isLoading) return
+    this.#isLoading = true
     import('./pool.ts').then(
-      ({ makePool }) => {
-        const { http, udp, recurse } = listeners
-        pool = makePool({
-          host,
-          config,
-          nodeId,
-          registry,
-          raft,
-          backend,
-          isReady: role.isReady,
-          restoredAt,
-          http,
-          udp,
-          recurse,
-          settings,
+      ({ Pool }) => {
+        this.#pool = new Pool({
+          ...this.#deps,
+          ...this.#listeners,
+          isReady: this.#role.isReady,
+          settings: () => this.#settings(),
         })
       },
-      (error: unknown) => host.log.error('failed to load the read workers', { error: messageOf(error) }),
+      (error: unknown) => this.#deps.host.log.error('failed to load the read workers', { error: messageOf(error) }),
     )
   }
 
   /** Without this, the metrics would lack the workers' requests of the last poll interval. */
-  function withWorkerMetrics(handle: HttpHandler): HttpHandler {
+  #withWorkerMetrics(handle: HttpHandler): HttpHandler {
     return (request) => {
-      if (pool === undefined || pool.size() === 0 || !request.url.startsWith('/v1/agent/metrics'))
-        return handle(request)
+      if (!this.#pool?.size || !request.url.startsWith('/v1/agent/metrics')) return handle(request)
       return new Promise<void>((resolve) => {
-        const cancel = host.wake(host.now() + COLLECT_MS, resolve)
-        void pool!.collectMetrics().then(cancel).then(resolve)
+        const cancel = this.#deps.host.wake(this.#deps.host.now() + COLLECT_MS, resolve)
+        void this.#pool!.collectMetrics().then(cancel).then(resolve)
       }).then(() => handle(request))
     }
-  }
-
-  return {
-    serveHttp(handle) {
-      const { http } = Object.assign(listeners, { http: withWorkerMetrics(handle) })
-      return (request) => {
-        if (!isLocalRead(request, role, config.datacenter)) return http(request)
-        if (cancelPoll === undefined) schedule()
-        const response = meter.http(handle, request)
-        if (toShed === 0 || !isMovable(request)) return response
-        toShed -= 1
-        return closeAfter(request, response)
-      }
-    },
-
-    handOver: (protocol) => (socket, release) => {
-      const secure = protocol === 'HTTPS'
-      if (pool?.handOver(socket, secure ? tls.httpsSettings() : undefined, release)) return true
-      if (secure) meter.handshake()
-      return false
-    },
-
-    serveDns: (udp, recurse) => void Object.assign(listeners, { udp, recurse }),
-
-    countQuery() {
-      meter.query()
-      if (cancelPoll === undefined) schedule()
-    },
-
-    start() {
-      started = true
-      if (current.readWorkers.min > 0) schedule()
-    },
-
-    stop() {
-      cancelPoll?.()
-      toShed = 0
-      stopping ??= pool?.stop() ?? Promise.resolve()
-      return stopping
-    },
   }
 }
 

@@ -1,0 +1,68 @@
+/** Logs the events of an agent's gossip pools, and dispatches them to their subscribers. */
+import { joinHostPort } from '../../base/host-port.ts'
+import type { Log } from '../../base/log.ts'
+import { isServer } from '../../core/gossip/pools.ts'
+import type { SerfMember } from '../../core/gossip/serf.ts'
+import type { RuntimeConfig } from '../config/runtime.ts'
+import type { MemberEvent, PoolName } from './pool.ts'
+
+export const NEW_LEADER = 'consul:new-leader'
+
+type OnMember = (event: MemberEvent, member: SerfMember) => void
+/** @returns false if the listener does not recognize the event */
+type OnUserEvent = (name: string, payload: Uint8Array | null, time: number) => boolean
+
+export function poolEvents(config: Pick<RuntimeConfig, 'server' | 'nodeName'>, wanName: string, log: Log) {
+  const listeners: Record<PoolName, OnMember[]> = { lan: [], wan: [] }
+  let onUserEvent: OnUserEvent = () => false
+  let onNewLeader = () => {}
+
+  function wanEvent(event: MemberEvent, member: SerfMember): void {
+    if (event !== 'reap' && member.name !== wanName) logWanEvent(event, member.name)
+    for (const run of listeners.wan) run(event, member)
+  }
+
+  function logWanEvent(event: MemberEvent, server: string): void {
+    log.info('Handled event for server in area', { event: `member-${event}`, server, area: 'wan' })
+  }
+
+  function lanEvent(event: MemberEvent, member: SerfMember): void {
+    if (isServer(member.tags) && member.tags.segment === '') logServerEvent(event, member)
+    for (const run of listeners.lan) run(event, member)
+  }
+
+  function logServerEvent(event: MemberEvent, { name, addr, tags }: SerfMember): void {
+    const server = `${name} (Addr: tcp/${joinHostPort(addr, Number(tags.port))}) (DC: ${tags.dc})`
+    const verb = event === 'join' ? 'Adding' : event === 'update' ? 'Updating' : 'Removing'
+    log.info(config.server ? `${verb} LAN server` : `${verb.toLowerCase()} server`, { server })
+  }
+
+  function userEvent(name: string, payload: Uint8Array | null, time: number): void {
+    if (name === NEW_LEADER) {
+      const leader = Buffer.from(payload ?? []).toString()
+      // This server has already logged its own election.
+      if (leader === config.nodeName) return
+      log.info('New leader elected', { payload: leader })
+      onNewLeader()
+    } else if (onUserEvent(name, payload, time)) {
+      log.debug('User event', { event: name })
+    } else if (name.startsWith('consul:')) {
+      log.warn('Unhandled local event', { event: name })
+    }
+  }
+
+  const subscriptions = {
+    /** Subscribes to a pool's future member events. */
+    onMember: (pool: PoolName, run: OnMember): void => void listeners[pool].push(run),
+    onUserEvent(run: OnUserEvent): void {
+      onUserEvent = run
+    },
+    /** Subscribes to announcements that another server became leader. */
+    onNewLeader(run: () => void): void {
+      onNewLeader = run
+    },
+  }
+  return { wanEvent, logWanEvent, lanEvent, userEvent, subscriptions }
+}
+
+export type PoolSubscriptions = ReturnType<typeof poolEvents>['subscriptions']
