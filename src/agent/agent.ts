@@ -135,7 +135,7 @@ export async function startAgentOn(
       registry,
       disposables,
       expiry,
-      introduction: bootstrap,
+      bootstrap,
     })
     const { backend, workers } = node
     const dns = await openDns(config, host, { backend, workers, grpc }, disposables, onReload)

@@ -38,7 +38,7 @@ import { peersHost } from './tls/dial.ts'
 import { Views } from './views/views.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
-  const { tokens, tls, introduction: bootstrap, disposables } = deps
+  const { tokens, tls, bootstrap, disposables } = deps
   const { onReload } = deps.reloads
   const { datacenter } = deps.config
   const host = peersHost({ host: deps.host, tls, datacenter })

@@ -58,7 +58,7 @@ export interface NodeDeps {
   stopAgent(failure?: Error): void
   reloads: Reloads
   /** Set on a client agent that gets its certificate from the servers. */
-  introduction?: Bootstrap
+  bootstrap?: Bootstrap
   /** The registry behind `host.metrics`. */
   registry: Registry
   /** Each component registers its cleanup here as soon as it has started. */
