@@ -68,6 +68,7 @@ export interface PoolDeps {
   onQuery?(name: string, payload: Uint8Array | null, respond: (payload: Uint8Array) => void): void
 }
 
+type Waiter = { done(joined: number): void; refused(error: Error): void; results?: QueryResults }
 type Request = SerfInput extends infer Input
   ? Input extends { ticket: number }
     ? Omit<Input, 'ticket'>
@@ -88,15 +89,13 @@ export class GossipPool {
   readonly #deps: PoolDeps
   readonly #sockets: { udp: UdpPort; tcp: Listener }
   readonly #logs: Record<'serf' | 'memberlist', Log>
-  readonly #keyring: GossipKeyring
   readonly #options: { keyring: GossipKeyring; verifyIncoming: boolean }
   readonly #meters: ReturnType<typeof poolMeters>
   readonly #streams: ReturnType<typeof makeStreams>
   readonly #serf: Serf
   readonly #driven: Driven<SerfInput>
-  readonly #waiting = new Map<number, { done(joined: number): void; refused(error: Error): void }>()
+  readonly #waiting = new Map<number, Waiter>()
   readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
-  readonly #queries = new Map<number, QueryResults>()
   #nextId = 1
   #stopped = false
   #cancelQueues: Cancel = () => {}
@@ -109,8 +108,7 @@ export class GossipPool {
     this.#deps = deps
     this.#sockets = sockets
     this.#logs = { serf: log.named('serf').named(pool), memberlist: log.named('memberlist').named(pool) }
-    this.#keyring = new GossipKeyring(deps.keyring.keys)
-    this.#options = { keyring: this.#keyring, verifyIncoming: deps.verifyIncoming }
+    this.#options = { keyring: new GossipKeyring(deps.keyring.keys), verifyIncoming: deps.verifyIncoming }
     this.#meters = poolMeters(metrics)
     this.#streams = makeStreams({
       host,
@@ -139,7 +137,7 @@ export class GossipPool {
       random: host.random,
       now: host.now(),
       rejectionReason: deps.rejectionReason,
-      keyring: this.#keyring,
+      keyring: this.#options.keyring,
       encryptionOverhead: () => (this.#sealingKey() === undefined ? 0 : SEAL_BYTES),
       allowed: deps.allowed,
       clocks: deps.snapshot?.clocks,
@@ -164,7 +162,7 @@ export class GossipPool {
 
   /** The primary encryption key; undefined if gossip is unencrypted. */
   key(): Uint8Array | undefined {
-    return this.#keyring.keys[0]
+    return this.#options.keyring.keys[0]
   }
 
   /**
@@ -199,7 +197,7 @@ export class GossipPool {
   /** Queries all members that match the filters. Resolves when the query times out. */
   async query(params: QueryParams): Promise<QueryResults> {
     const results: QueryResults = { acks: [], responses: new Map() }
-    await this.#submit({ kind: 'query', ...params }, (ticket) => this.#queries.set(ticket, results))
+    await this.#submit({ kind: 'query', ...params }, results)
     return results
   }
 
@@ -274,12 +272,10 @@ export class GossipPool {
       case 'member':
         this.#meters.member(effect.event)
         snapshot?.onMember(effect.event, effect.member)
-        this.#deps.onMember(effect.event, effect.member)
-        return
+        return this.#deps.onMember(effect.event, effect.member)
       case 'user-event':
         this.#meters.event(effect.name)
-        this.#deps.onUserEvent(effect.name, effect.payload, effect.time)
-        return
+        return this.#deps.onUserEvent(effect.name, effect.payload, effect.time)
       case 'done':
         return this.#settle(effect.ticket)?.done(effect.joined)
       case 'refused':
@@ -289,7 +285,7 @@ export class GossipPool {
         this.#keyRequests.delete(effect.ticket)
         return
       case 'keys-changed':
-        this.#deps.keyring.save(this.#keyring.keys).catch((error: unknown) => {
+        this.#deps.keyring.save(this.#options.keyring.keys).catch((error: unknown) => {
           this.#logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
@@ -301,10 +297,10 @@ export class GossipPool {
         })
         return
       case 'query-ack':
-        this.#queries.get(effect.ticket)?.acks.push(effect.from)
+        this.#waiting.get(effect.ticket)?.results?.acks.push(effect.from)
         return
       case 'query-response':
-        this.#queries.get(effect.ticket)?.responses.set(effect.from, effect.payload)
+        this.#waiting.get(effect.ticket)?.results?.responses.set(effect.from, effect.payload)
         return
     }
   }
@@ -318,22 +314,20 @@ export class GossipPool {
   #settle(ticket: number) {
     const waiter = this.#waiting.get(ticket)
     this.#waiting.delete(ticket)
-    this.#queries.delete(ticket)
     return waiter
   }
 
-  #submit(request: Request, onTicket?: (ticket: number) => void): Promise<number> {
+  #submit(request: Request, results?: QueryResults): Promise<number> {
     if (this.#stopped) return Promise.reject(new Error('the agent is shutting down'))
     return new Promise((done, refused) => {
       const ticket = this.#nextId++
-      this.#waiting.set(ticket, { done, refused })
-      onTicket?.(ticket)
+      this.#waiting.set(ticket, { done, refused, results })
       this.#driven.send({ ...request, ticket } as SerfInput)
     })
   }
 
   #sealingKey(): Uint8Array | undefined {
-    return this.#deps.verifyOutgoing ? this.#keyring.keys[0] : undefined
+    return this.#deps.verifyOutgoing ? this.key() : undefined
   }
 
   #measureQueues(): void {

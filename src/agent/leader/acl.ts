@@ -2,6 +2,7 @@
  * Initializes ACLs on the primary datacenter's leader before it serves requests: the built-in policies, the anonymous
  * token and the configured initial management token. Source: Consul's agent/consul/leader.go.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { uuid } from '../../base/random.ts'
@@ -13,6 +14,7 @@ import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { type AclToken, ANONYMOUS_TOKEN_ID, MANAGEMENT_POLICY_ID } from '../../model/acl/acl.ts'
+import { EMPTY_TOKEN } from '../../model/acl/empty-token.ts'
 import { policyHash, tokenHash } from '../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../model/acl/policies.ts'
 import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
@@ -130,7 +132,7 @@ export class AclInitDuty implements Duty {
   async #writeAnonymousToken(): Promise<void> {
     if (this.#exists('anonymous')) return
     const anonymous = { AccessorID: ANONYMOUS_TOKEN_ID, SecretID: 'anonymous', Description: 'Anonymous Token' }
-    const Tokens = [newToken(this.#deps.host.date(), { ...anonymous, Policies: null })]
+    const Tokens = [newToken(this.#deps.host.date(), anonymous)]
     await this.#write({ type: 'ACLTokenSet', body: { ...TOKEN_SET, Tokens } }, 'anonymous token')
   }
 
@@ -158,20 +160,7 @@ export class AclInitDuty implements Duty {
   }
 }
 
-function newToken(date: WallMs, fields: Pick<AclToken, 'AccessorID' | 'SecretID' | 'Description' | 'Policies'>) {
-  const unhashed: AclToken = {
-    ...fields,
-    Roles: null,
-    ServiceIdentities: null,
-    NodeIdentities: null,
-    Type: '',
-    Rules: '',
-    Local: false,
-    AuthMethod: '',
-    ExpirationTime: null,
-    ExpirationTTL: 0,
-    CreateTime: timeOf(date),
-    ...UNSTORED,
-  }
+function newToken(date: WallMs, fields: Partial<AclToken>): AclToken {
+  const unhashed = { ...EMPTY_TOKEN, ...fields, CreateTime: timeOf(date) }
   return { ...unhashed, Hash: tokenHash(unhashed) }
 }

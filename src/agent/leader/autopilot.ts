@@ -71,7 +71,7 @@ export class Autopilot implements Duty {
   readonly #deps: AutopilotDeps
   readonly #log: Log
   #leading = false
-  #timers: Cancel[] = []
+  readonly #timers: Cancel[] = []
   #lastHealth: ClusterHealth | null = null
   #firstCheck: Promise<void> = Promise.resolve()
   /** Incremented by each stop, so that a check from an earlier leadership is discarded. */
@@ -106,8 +106,7 @@ export class Autopilot implements Duty {
   stop(): void {
     this.#leading = false
     this.#generation += 1
-    for (const cancel of this.#timers) cancel()
-    this.#timers = []
+    for (const cancel of this.#timers.splice(0)) cancel()
   }
 
   onMember(event: MemberEvent, member: SerfMember): void {
@@ -284,12 +283,6 @@ function describeMember(member: SerfMember | undefined): string {
   return `{${name} ${addr} ${port} map[${pairs.join(' ')}] ${status} ${vsn.join(' ')}}`
 }
 
-export interface ExpectBootstrap {
-  /** Attempts to bootstrap. Call whenever members join or change. */
-  recheck(): void
-  stop(): void
-}
-
 export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 'store' | 'replica'> {
   replica: Pick<Replica, 'status' | 'change' | 'role' | 'start'>
 }
@@ -299,7 +292,7 @@ export interface ExpectBootstrapDeps extends Omit<AutopilotDeps, 'forceLeave' | 
  * has peers. Each server does so independently, which is safe because the first entry is identical. A server that does
  * not respond after several retries is assumed to have no peers, since it may be gone permanently.
  */
-export function makeExpectBootstrap(deps: ExpectBootstrapDeps): ExpectBootstrap {
+export function makeExpectBootstrap(deps: ExpectBootstrapDeps) {
   const { config, nodeId, host, replica, pool, members, log } = deps
   let finished = config.bootstrapExpect < 2
   let attempting = false
@@ -362,7 +355,8 @@ export function makeExpectBootstrap(deps: ExpectBootstrapDeps): ExpectBootstrap 
   }
 
   return {
-    recheck() {
+    /** Attempts to bootstrap. Call whenever members join or change. */
+    recheck(): void {
       if (finished || attempting) return
       attempting = true
       attempt().finally(() => {

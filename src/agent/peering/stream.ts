@@ -222,11 +222,8 @@ export class PeerStream implements TransportEvents {
       this.#encoding = undefined
       // Sending it would end this stream and every later one.
       if (resource.Value.length > PEER_MESSAGE_BYTES_MAX - ENVELOPE_BYTES) {
-        this.#deps.observer.outcome(
-          'export',
-          id,
-          `its ${resource.Value.length} bytes exceed the limit of ${PEER_MESSAGE_BYTES_MAX}`,
-        )
+        const error = `its ${resource.Value.length} bytes exceed the limit of ${PEER_MESSAGE_BYTES_MAX}`
+        this.#deps.observer.outcome('export', id, error)
         continue
       }
       this.#driven.sendNow({ kind: 'export', id, resource })
@@ -237,10 +234,8 @@ export class PeerStream implements TransportEvents {
   #scheduleRead(): void {
     if (this.#readScheduled) return
     this.#readScheduled = true
-    this.#scheduler.defer(
-      'peering',
-      guarded(() => this.#read(), this.#fail),
-    )
+    const run = guarded(() => this.#read(), this.#fail)
+    this.#scheduler.defer('peering', run)
   }
 
   #read(): void {

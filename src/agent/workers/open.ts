@@ -186,21 +186,21 @@ export class ReadWorkers {
   }
 
   #resize(wanted: number, max: number): void {
-    if (this.#pool === undefined) return void this.#loadPool()
-    const { heapBytes, bufferBytes } = this.#deps.memory.usage()
+    const pool = this.#pool
+    if (pool === undefined) return this.#loadPool()
+    const { host, memory, threads } = this.#deps
+    const { heapBytes, bufferBytes } = memory.usage()
     const stateBytes = heapBytes + bufferBytes
-    const limitBytes = this.#current.memoryLimitMb * 2 ** 20 || this.#deps.memory.totalBytes() * MEMORY_SHARE
+    const limitBytes = this.#current.memoryLimitMb * 2 ** 20 || memory.totalBytes() * MEMORY_SHARE
     const { planned, fitting } = workersInMemory(limitBytes, stateBytes)
     const mayStart = () => {
-      const fits = this.#pool!.size < planned && this.#deps.threads.spareMemoryBytes() > 2 * workerBytes(stateBytes)
+      const fits = pool.size < planned && threads.spareMemoryBytes() > 2 * workerBytes(stateBytes)
       if (!fits && !this.#lacksMemory)
-        this.#deps.host.log
-          .named('workers')
-          .info('not enough memory for another read worker', { running: this.#pool!.size })
+        host.log.named('workers').info('not enough memory for another read worker', { running: pool.size })
       this.#lacksMemory = !fits
       return fits
     }
-    this.#pool.resize(wanted, { max, fitting, mayStart })
+    pool.resize(wanted, { max, fitting, mayStart })
   }
 
   #loadPool(): void {
@@ -208,12 +208,8 @@ export class ReadWorkers {
     this.#isLoading = true
     import('./pool.ts').then(
       ({ Pool }) => {
-        this.#pool = new Pool({
-          ...this.#deps,
-          ...this.#listeners,
-          isReady: this.#role.isReady,
-          settings: () => this.#settings(),
-        })
+        const settings = () => this.#settings()
+        this.#pool = new Pool({ ...this.#deps, ...this.#listeners, isReady: this.#role.isReady, settings })
       },
       (error: unknown) => this.#deps.host.log.error('failed to load the read workers', { error: messageOf(error) }),
     )

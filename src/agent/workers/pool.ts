@@ -180,15 +180,9 @@ export class Pool {
         requestBytes: TRANSFER_LIMITS.requestBytes / 2,
         responseBytes: TRANSFER_LIMITS.responseBytes / 2,
       }
-      const { config, nodeId } = this.#deps
-      const data = {
-        transferLimits,
-        config,
-        nodeId,
-        settings: this.#deps.settings(),
-        status: this.#status.memory,
-        cacheBudgetBytes,
-      }
+      const { config, nodeId, settings } = this.#deps
+      const status = this.#status.memory
+      const data = { transferLimits, config, nodeId, settings: settings(), status, cacheBudgetBytes }
       worker = new WorkerHandle({ ...this.#deps, verifyLeader: () => this.#verifyLeader() }, subscriber, data)
     } catch (error) {
       subscriber.close()

@@ -125,7 +125,7 @@ const KEY_PAGE = /^(?!\/v1\/).*\/kv\//
 
 export function makeHttpHandler(backend: Backend, options: HttpOptions = {}): HttpHandler {
   return new HttpApi(backend, options, (exchange, route) =>
-    wantsEvents(exchange, route) ? eventStream(exchange, route.handler) : route.handler(exchange),
+    wantsEvents(exchange, route) ? eventStream(exchange, route.endpoint.handler) : route.endpoint.handler(exchange),
   ).handle
 }
 

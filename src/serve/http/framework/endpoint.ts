@@ -109,14 +109,13 @@ export interface Route {
   pattern: string
   /** Allowed methods, without OPTIONS; empty with `anyMethod`. */
   methods: readonly string[]
-  handler: Handler
   endpoint: Endpoint
 }
 
 export function toRoute(endpoint: Endpoint): Route {
-  const { path, handler, anyMethod, methods, subpaths = {} } = endpoint
+  const { path, anyMethod, methods, subpaths = {} } = endpoint
   const declared = [methods, ...Object.values(subpaths)].flatMap(Object.keys)
-  return { pattern: path.split('{', 1)[0]!, methods: anyMethod ? [] : [...new Set(declared)], handler, endpoint }
+  return { pattern: path.split('{', 1)[0]!, methods: anyMethod ? [] : [...new Set(declared)], endpoint }
 }
 
 export interface RouteOperation {
