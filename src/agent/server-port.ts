@@ -3,6 +3,7 @@
 import { close, stop } from '../base/disposables.ts'
 import { storedNesting } from '../core/store/catalog/stored-nesting.ts'
 import { withListenError } from '../host/net/listen-error.ts'
+import { schedulerOf } from '../host/scheduler.ts'
 import { servingOlderAgents } from './acl/older-agents.ts'
 import { bootstrapCaller } from './dispatch/bootstrap-handlers.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
@@ -74,7 +75,7 @@ export function servePort({ config, host, tls, disposables }: NodeDeps, served: 
       peek,
       largeWrites: {
         authorize: async (token) => acls.authorize(token),
-        nextTick: () => new Promise<void>(host.soon),
+        nextTick: () => schedulerOf(host).turn('requests'),
         storedNesting: (request) => store.read((txn) => storedNesting(txn, request)),
       },
       valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),

@@ -317,7 +317,10 @@ export interface Host {
   random: Random
   /** Calls `run` once, at or after `at`. */
   wake(at: Instant, run: () => void): Cancel
-  /** Calls `run` at the end of the current event loop tick, after pending input has been handled. */
+  /**
+   * Calls `run` at the end of the current event loop tick, after pending input has been handled. Pass it on unwrapped:
+   * hosts with the same function share a scheduler (scheduler.ts).
+   */
   soon(run: () => void): void
   http(
     bind: Address,

@@ -1,7 +1,7 @@
 /** Runs the pending work of a method to its end, and yields to the event loop between time slices. */
 import type { PendingWork } from '../../core/methods/pending-work.ts'
 import type { Host } from '../../host/host.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 
 export async function finishWork<T>(
@@ -10,7 +10,7 @@ export async function finishWork<T>(
   signal?: CancelSignal,
 ): Promise<T> {
   try {
-    return await runInSlices(host, slices, signal)
+    return await schedulerOf(host).run(slices, signal)
   } finally {
     release()
   }

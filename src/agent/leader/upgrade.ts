@@ -3,6 +3,7 @@
  * services get virtual IPs, and intentions are migrated to config entries. The commands come from
  * core/leader/upgrade.ts.
  */
+
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/units.ts'
@@ -17,6 +18,7 @@ import {
 } from '../../core/leader/upgrade.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -117,13 +119,7 @@ export function makeUpgrade(deps: UpgradeDeps): Upgrade {
     const { rows } = store.snapshot()
     let found: Command[]
     try {
-      const slices = backfillVirtualIpCommands(rows, datacenter)
-      let step = slices.next()
-      while (step.done !== true) {
-        await new Promise<void>((done) => host.soon(done))
-        step = slices.next()
-      }
-      found = step.value
+      found = await schedulerOf(host).run(backfillVirtualIpCommands(rows, datacenter), undefined, 'background')
     } finally {
       rows.release()
     }

@@ -1,13 +1,15 @@
 /** The store of live results (core/live/results.ts) on an agent's clock, and the results that requests block on. */
+
 import type { Index, Instant, Millis } from '../../base/units.ts'
 import { Results, type Retained, type Retention } from '../../core/live/results.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { OUTDATED_INDEX_WAIT_MS } from '../../model/query.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 import type { Watch } from './watch.ts'
 
-/** Requests that are woken in one event loop tick. Each goes on to encode a response. */
-const WAKE_SLICE = 32
+/** Requests that one task wakes. Each goes on to encode a response. */
+const WAKE_SLICE = 16
 
 /** Has one timer for all entries, and none while it is empty. */
 export class LiveStore<E extends Retained> extends Results<E> {
@@ -124,6 +126,6 @@ export abstract class SharedResult<R> implements Retained {
 
   #wake(waiters: Waiter[], outcome: Outcome): void {
     for (const waiter of waiters.splice(0, WAKE_SLICE)) waiter.settle(outcome)
-    if (waiters.length > 0) this.host.soon(() => this.#wake(waiters, outcome))
+    if (waiters.length > 0) schedulerOf(this.host).defer('watches', () => this.#wake(waiters, outcome))
   }
 }

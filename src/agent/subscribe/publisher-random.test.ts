@@ -9,13 +9,13 @@ import fc from '../../../test/support/fast-check.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import { healthSnapshot } from '../../core/store/catalog/health-updates.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH } from '../../model/catalog/subscribe.ts'
 import { makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
 import { Publisher } from './publisher.ts'
-import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 import { View } from './view.ts'
 
@@ -30,9 +30,9 @@ function setup(random: Random) {
   const later: (() => void)[] = []
   let now = 0
   const host = { now: () => now++, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
-  const begin = makeSlices(host)
+  const scheduler = schedulerOf(host)
   const cluster = makeCluster()
-  const publisher = new Publisher(host, cluster.store, begin)
+  const publisher = new Publisher(host, cluster.store, scheduler)
 
   function makeClient(service: string) {
     const unframe = makeUnframe(1 << 20)
@@ -54,7 +54,7 @@ function setup(random: Random) {
       return peer.writable
     }
     function self() {
-      return new Subscriber({ write, end: () => {} }, begin)
+      return new Subscriber({ write, end: () => {} }, scheduler)
     }
     let subscriber = self()
     peer.leave = publisher.subscribe(

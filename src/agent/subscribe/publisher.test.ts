@@ -3,23 +3,23 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { SERVICE_HEALTH, type SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../wire/grpc/subscribe.ts'
 import { decode } from '../../wire/protobuf/protobuf.ts'
 import { Publisher } from './publisher.ts'
-import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 
 const later: (() => void)[] = []
 /** Every read advances the clock, which keeps time slices short. */
 let now = 0
 const host = { now: () => now++, wake: () => () => {}, soon: (run: () => void) => void later.push(run) }
-const begin = makeSlices(host)
+const scheduler = schedulerOf(host)
 
 function setup() {
   const cluster = makeCluster()
-  const publisher = new Publisher(host, cluster.store, begin)
+  const publisher = new Publisher(host, cluster.store, scheduler)
   const register = (Node: string, Service = 'web', Port = 1, Tags: string[] = []) =>
     cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service, Port, Tags }) }))
   return {
@@ -50,7 +50,7 @@ function makePeer(writable = true) {
   const end = (error?: { status: number }) => {
     peer.ended = String(error?.status)
   }
-  peer.self = new Subscriber({ write, end }, begin)
+  peer.self = new Subscriber({ write, end }, scheduler)
   return peer
 }
 

@@ -17,9 +17,9 @@ import {
 } from '../../core/store/catalog/health-updates.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
+import type { Scheduler } from '../../host/scheduler.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
 import type { GrpcError } from '../../wire/grpc/frames.ts'
-import type { Schedule, Steps } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
 import type { Subscriber } from './subscriber.ts'
 import { SubscriberGroup, type View } from './subscriber-group.ts'
@@ -35,7 +35,7 @@ export interface Access {
 export class Publisher {
   readonly #host: Pick<Host, 'now' | 'wake'>
   readonly #store: Store
-  readonly #begin: Schedule
+  readonly #scheduler: Scheduler
   readonly #subjects = new Map<string, Map<object, SubscriberGroup>>()
   /** Tasks that must finish before later commits are published. The first one is running. */
   readonly #tasks: (() => Iterable<void>)[] = []
@@ -44,10 +44,10 @@ export class Publisher {
   #offCommit: Cancel | undefined
   #cancelEviction: Cancel | undefined
 
-  constructor(host: Pick<Host, 'now' | 'wake'>, store: Store, begin: Schedule) {
+  constructor(host: Pick<Host, 'now' | 'wake'>, store: Store, scheduler: Scheduler) {
     this.#host = host
     this.#store = store
-    this.#begin = begin
+    this.#scheduler = scheduler
   }
 
   /**
@@ -107,11 +107,11 @@ export class Publisher {
   #failTasks(error: unknown): void {
     this.#tasks.shift()
     this.#failAll(error)
-    if (this.#tasks.length > 0) this.#begin(this.#runTasks(), (error) => this.#failTasks(error))
+    if (this.#tasks.length > 0) this.#scheduler.start('streams', this.#runTasks(), (error) => this.#failTasks(error))
   }
 
-  #beginFor(group: SubscriberGroup, task: Steps): void {
-    this.#begin(task, (error) => group.end(statusOf(error)))
+  #beginFor(group: SubscriberGroup, task: Iterator<unknown>): void {
+    this.#scheduler.start('streams', task, (error) => group.end(statusOf(error)))
   }
 
   #onCommit({ index, changes }: Commit): void {
@@ -132,7 +132,8 @@ export class Publisher {
 
   /** Runs tasks in order, so that an index is published only after all earlier changes. */
   #serialize(work: () => Iterable<void>): void {
-    if (this.#tasks.push(work) === 1) this.#begin(this.#runTasks(), (error) => this.#failTasks(error))
+    if (this.#tasks.push(work) === 1)
+      this.#scheduler.start('streams', this.#runTasks(), (error) => this.#failTasks(error))
   }
 
   *#runTasks(): Generator<void> {

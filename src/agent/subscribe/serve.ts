@@ -10,6 +10,7 @@ import type { Index, Millis } from '../../base/units.ts'
 import type { HealthSubject } from '../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Conn, ConnHandler, Host } from '../../host/host.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { sleep } from '../../host/sleep.ts'
 import {
   type HealthTopic,
@@ -35,7 +36,6 @@ import type { Pool } from '../rpc/pool.ts'
 import { grpcMeters } from '../telemetry/meters.ts'
 import { makeForwarding } from './forward.ts'
 import { type Access, Publisher } from './publisher.ts'
-import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 import type { TopicPublisher } from './topic-publisher.ts'
 import { unaryMethodAt } from './unary.ts'
@@ -94,8 +94,8 @@ export interface Subscriptions {
 
 export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const { host, config, store, replica, log } = deps
-  const begin = makeSlices(host)
-  const publisher = new Publisher(host, store, begin)
+  const scheduler = schedulerOf(host)
+  const publisher = new Publisher(host, store, scheduler)
   let topics: TopicPublisher | undefined
   const forwarding = makeForwarding(host, deps.router)
   const meters = grpcMeters(host.metrics, 'internal')
@@ -121,7 +121,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       return (...rest) => publisher.subscribe(subject, ...rest)
     }
     const { makeTopicPublisher } = await import('./topic-publisher.ts')
-    topics ??= makeTopicPublisher(store, begin)
+    topics ??= makeTopicPublisher(store, scheduler)
     const { subjectOf, subscribe } = topics
     const subject = subjectOf(request)
     return (...rest) => subscribe(subject, ...rest)
@@ -163,7 +163,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       index: clientIndex,
     })
     const resolved = await resolveToken(token)
-    const subscriber = new Subscriber(call, begin, reportLimit)
+    const subscriber = new Subscriber(call, scheduler, reportLimit)
     const access = { authorizer: resolved.authorizer, since: aclChanges.get(token) ?? 0 }
     const unsubscribe = subscribeTo(access, subscriber, clientIndex > 0)
     const stopWatchingToken = resolved.onRevoke(() => {

@@ -14,7 +14,7 @@ import type { Failure } from '../../core/live/query.ts'
 import { type Selection, selectionOf } from '../../core/methods/catalog/health.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Host } from '../../host/host.ts'
-import { runInSlices } from '../../host/run-slices.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import type { ServiceSpecificRequest } from '../../model/catalog/catalog.ts'
 import type { CheckServiceNode, IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import type { QueryOptions } from '../../model/query.ts'
@@ -88,7 +88,7 @@ export class StreamedHealth {
       await subscription.wait(after, until, signal)
     const { result, index } = subscription
     if (result === undefined) return undefined
-    const Nodes = await runInSlices(host, filter.select(result), signal)
+    const Nodes = await schedulerOf(host).run(filter.select(result), signal)
     return { Index: index, KnownLeader: true, LastContact: 0, Nodes, streamed: true }
   }
 

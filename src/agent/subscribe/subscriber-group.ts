@@ -105,7 +105,7 @@ export class SubscriberGroup {
     this.#snapshot?.change(index, frame)
     for (const subscriber of [...this.#subscribers]) {
       subscriber.sendChange(frame)
-      yield frame.length
+      yield
       if (epoch !== this.#epoch) return
     }
   }

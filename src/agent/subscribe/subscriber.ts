@@ -3,10 +3,10 @@
  * backpressure. A subscriber that falls too far behind is reset instead of buffered without bound.
  */
 import { IGNORE_LIMITS, type Limit, type ReportLimit } from '../../base/limits.ts'
+import type { Scheduler } from '../../host/scheduler.ts'
 import type { FramedCall } from '../../serve/grpc/call.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
 import { GRPC, GrpcError } from '../../wire/grpc/frames.ts'
-import type { Schedule } from './slices.ts'
 
 /** Maximum size of the queued changes. For most services this holds hours of them. */
 const QUEUE_BYTES_MAX = 4 << 20
@@ -19,7 +19,7 @@ const TOO_SLOW = new GrpcError(GRPC.aborted, 'subscription closed by server: the
 
 export class Subscriber {
   readonly #call: Pick<FramedCall, 'write' | 'end'>
-  readonly #begin: Schedule
+  readonly #scheduler: Scheduler
   readonly #reportLimit: ReportLimit
   /** Queued frames, each with the size that counts against the limit. */
   #queue: { frame: Uint8Array; bytes: number }[] = []
@@ -27,10 +27,10 @@ export class Subscriber {
   #writable = true
   #closed = false
 
-  constructor(call: Pick<FramedCall, 'write' | 'end'>, begin: Schedule, reportLimit = IGNORE_LIMITS) {
+  constructor(call: Pick<FramedCall, 'write' | 'end'>, scheduler: Scheduler, reportLimit = IGNORE_LIMITS) {
     this.#reportLimit = reportLimit
     this.#call = call
-    this.#begin = begin
+    this.#scheduler = scheduler
   }
 
   /**
@@ -50,7 +50,7 @@ export class Subscriber {
   /** Flushes as a time-sliced task, because many subscribers may drain at once after receiving the same snapshot. */
   drained(): void {
     this.#writable = true
-    if (this.#queue.length > 0) this.#begin(this.#flush(), (error) => this.end(statusOf(error)))
+    if (this.#queue.length > 0) this.#scheduler.start('streams', this.#flush(), (error) => this.end(statusOf(error)))
   }
 
   end(reason: GrpcError): void {
@@ -65,12 +65,12 @@ export class Subscriber {
     this.#bytes = 0
   }
 
-  *#flush(): Generator<number> {
+  *#flush(): Generator<void> {
     while (this.#writable && this.#queue.length > 0) {
       const { frame, bytes } = this.#queue.shift()!
       this.#bytes -= bytes
       this.#writable = this.#call.write(frame)
-      yield frame.length
+      yield
     }
   }
 

@@ -6,12 +6,12 @@ import { readTopicsRecording } from '../../../test/support/topics-recording.ts'
 import { seededRandom } from '../../base/random.ts'
 import { type Authorizer, allowAll } from '../../core/acl/authorizer.ts'
 import { putConfigEntry } from '../../core/store/mesh/config-entry.ts'
+import { schedulerOf } from '../../host/scheduler.ts'
 import { ENTRY_TOPICS, SERVICE_LIST, type SubscribeRequest } from '../../model/catalog/subscribe.ts'
 import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { GRPC, GrpcError, makeUnframe } from '../../wire/grpc/frames.ts'
 import { subscribeRequest } from '../../wire/grpc/subscribe.ts'
 import { bool, decode, type Message, message, messages, optional, text, uint } from '../../wire/protobuf/protobuf.ts'
-import { makeSlices } from './slices.ts'
 import { Subscriber } from './subscriber.ts'
 import { makeTopicPublisher } from './topic-publisher.ts'
 
@@ -79,8 +79,8 @@ function setup() {
   const later: (() => void)[] = []
   let now = 0
   // Every read advances the clock, which keeps time slices short.
-  const begin = makeSlices({ now: () => now++, soon: (run) => void later.push(run) })
-  const publisher = makeTopicPublisher(cluster.store, begin)
+  const scheduler = schedulerOf({ now: () => now++, soon: (run) => void later.push(run) })
+  const publisher = makeTopicPublisher(cluster.store, scheduler)
   const settle = (slices = Infinity) => {
     for (let i = 0; i < slices && later.length > 0; i++) later.shift()!()
   }
@@ -94,7 +94,7 @@ function setup() {
           peer.status = status
         },
       },
-      begin,
+      scheduler,
     )
     const subject = publisher.subjectOf({ ...subscribeRequest.zero(), WildcardSubject: !request.Key, ...request })
     const stop = publisher.subscribe(subject, { authorizer, since }, subscriber, Boolean(request.Index))

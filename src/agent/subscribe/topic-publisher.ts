@@ -4,11 +4,11 @@ import type { Authorizer } from '../../core/acl/authorizer.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Commit, Store } from '../../core/store/store.ts'
 import type { Cancel } from '../../host/host.ts'
+import type { Scheduler } from '../../host/scheduler.ts'
 import { statusOf } from '../../serve/grpc/status.ts'
 import { frame, type GrpcError } from '../../wire/grpc/frames.ts'
 import { topicEvent } from '../../wire/grpc/topic-events.ts'
 import type { Access } from './publisher.ts'
-import type { Schedule } from './slices.ts'
 import { eventFrame } from './snapshot.ts'
 import type { Subscriber } from './subscriber.ts'
 import { type Item, type Subject, type Topic, topicSubject } from './topics.ts'
@@ -32,7 +32,7 @@ interface Subscription extends Subject {
   from: Index
 }
 
-export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublisher {
+export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPublisher {
   const byTopic = new Map<Topic, Set<Subscription>>()
   /** The updates that are not yet sent, oldest first. The first is being sent. */
   const queue: { topic: Topic; index: Index; items: Item[] }[] = []
@@ -53,7 +53,8 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
     for (const topic of byTopic.keys()) {
       try {
         const items = store.read((txn) => topic.updates(txn, changes))
-        if (items.length > 0 && queue.push({ topic, index, items }) === 1) begin(publish(), skipUpdate)
+        if (items.length > 0 && queue.push({ topic, index, items }) === 1)
+          scheduler.start('streams', publish(), skipUpdate)
       } catch (error) {
         failTopic(topic, error)
       }
@@ -62,10 +63,10 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
 
   function skipUpdate(error: unknown): void {
     failTopic(queue.shift()!.topic, error)
-    if (queue.length > 0) begin(publish(), skipUpdate)
+    if (queue.length > 0) scheduler.start('streams', publish(), skipUpdate)
   }
 
-  function* publish(): Generator<number> {
+  function* publish(): Generator<void> {
     for (let next = queue[0]; next !== undefined; next = queue[0]) {
       const { topic, index, items } = next
       let whole: Uint8Array | undefined
@@ -77,13 +78,13 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
         if (isWhole) whole = event
         if (subscription.held === undefined) subscription.subscriber.sendChange(event)
         else subscription.held.push(event)
-        yield event.length
+        yield
       }
       queue.shift()
     }
   }
 
-  function* sendSnapshot(subscription: Subscription, since: Index): Generator<number> {
+  function* sendSnapshot(subscription: Subscription, since: Index): Generator<void> {
     const { topic, name, subscriber } = subscription
     const { applied, rows } = store.snapshot()
     subscription.from = applied
@@ -97,8 +98,8 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
         if (item !== undefined && isVisible(subscription, item)) {
           const event = framed(Index, [item])
           subscriber.sendSnapshot(event)
-          yield event.length
-        } else if (++skipped % SKIPS_PER_STEP === 0) yield 0
+          yield
+        } else if (++skipped % SKIPS_PER_STEP === 0) yield
       }
       subscriber.sendSnapshot(eventFrame({ Index, EndOfSnapshot: true }))
     } finally {
@@ -124,7 +125,7 @@ export function makeTopicPublisher(store: Store, begin: Schedule): TopicPublishe
       offCommit ??= store.onCommit(onCommit)
       // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
       if (resubscribed) subscriber.sendSnapshot(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
-      begin(sendSnapshot(subscription, since), (error) => fail(subscription, error))
+      scheduler.start('streams', sendSnapshot(subscription, since), (error) => fail(subscription, error))
       return () => remove(subscription)
     },
     endAll(reason) {

@@ -376,7 +376,8 @@ async function spawnLockHolder(path: string): Promise<ChildProcess> {
     const entry = { index: 1, term: 1, type: 'noop', data: new Uint8Array(), extensions: null }
     await (await disk.openLog()).write({ truncateFrom: null, entries: [entry], hardState: null, compactTo: null })
     console.log('held')
-    setInterval(() => {}, 1000)`
+    // A lock that is garbage collected is released.
+    setInterval(() => disk, 1000)`
   const child = spawn(process.execPath, ['--input-type=module', '-e', script], { stdio: ['ignore', 'pipe', 'inherit'] })
   await once(child.stdout, 'data')
   return child

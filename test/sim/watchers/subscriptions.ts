@@ -1,10 +1,10 @@
 /** Subscribers of every topic, which compare the sum of their events with a fresh read. */
 import { type Access, Publisher } from '../../../src/agent/subscribe/publisher.ts'
-import { makeSlices } from '../../../src/agent/subscribe/slices.ts'
 import { Subscriber } from '../../../src/agent/subscribe/subscriber.ts'
 import { makeTopicPublisher } from '../../../src/agent/subscribe/topic-publisher.ts'
 import { View } from '../../../src/agent/subscribe/view.ts'
 import type { Authorizer } from '../../../src/core/acl/authorizer.ts'
+import { schedulerOf } from '../../../src/host/scheduler.ts'
 import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'
 import {
   ENTRY_TOPICS,
@@ -69,14 +69,14 @@ export class Subscriptions {
   readonly #cluster: TestCluster
   readonly #tasks: (() => void)[] = []
   readonly #host = { now: () => 0, wake: () => () => {}, soon: (run: () => void) => void this.#tasks.push(run) }
-  readonly #begin = makeSlices(this.#host)
+  readonly #scheduler = schedulerOf(this.#host)
   readonly #health: Publisher
   readonly #topics: ReturnType<typeof makeTopicPublisher>
 
   constructor(cluster: TestCluster) {
     this.#cluster = cluster
-    this.#health = new Publisher(this.#host, cluster.store, this.#begin)
-    this.#topics = makeTopicPublisher(cluster.store, this.#begin)
+    this.#health = new Publisher(this.#host, cluster.store, this.#scheduler)
+    this.#topics = makeTopicPublisher(cluster.store, this.#scheduler)
   }
 
   /** Delivers all pending events. */
@@ -95,7 +95,7 @@ export class Subscriptions {
       for (const event of unframe(bytes)) mirror.receive(event)
       return true
     }
-    mirror.subscribe({ authorizer, since: 0 }, new Subscriber({ write, end: () => {} }, this.#begin))
+    mirror.subscribe({ authorizer, since: 0 }, new Subscriber({ write, end: () => {} }, this.#scheduler))
     const order = new IndexOrder()
     let last = ''
     const subscription: Subscription = {
