@@ -100,3 +100,25 @@ test('a reply to a read that was restarted or stopped is ignored', async () => {
 function hostOf(world: World) {
   return { now: () => world.now, wake: (at: number, run: () => void) => world.at(at, run) }
 }
+
+test('a server that fails only the reads that block is not asked in a busy loop', async () => {
+  let reads = 0
+  const pauses: number[] = []
+  const host = {
+    now: () => 0,
+    wake(at: number) {
+      pauses.push(at)
+      return () => {}
+    },
+  }
+  const watch = watchQuery(host, POLICIES.alias, {
+    async read({ MinQueryIndex }) {
+      if (++reads > 100) watch.stop()
+      if (MinQueryIndex) throw new ConsulError('shutting-down')
+      return { Index: 7 }
+    },
+    onReply() {},
+  })
+  await settle()
+  assert.deepEqual({ reads, pauses }, { reads: 8, pauses: [2_000] })
+})

@@ -101,6 +101,7 @@ export class Watch {
     const watcher = this.#watcher
     const signal = new Cancellation()
     const askedLeader = query.asksLeader
+    const startedAt = this.#host.now()
     this.#signal = signal
     let pauseMs: Millis | undefined
     try {
@@ -116,7 +117,7 @@ export class Watch {
     } catch (error) {
       if (signal.aborted) return
       const failure = watcher.classify?.(error) ?? failureOf(error)
-      pauseMs = query.onFailure(failure, this.#host.random?.float())
+      pauseMs = query.onFailure(failure, this.#host.random?.float(), this.#host.now() - startedAt)
       watcher.onError?.(error, { failure, failures: query.failures, askedLeader })
     }
     if (signal.aborted) return

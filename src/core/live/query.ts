@@ -57,6 +57,8 @@ export const CONSISTENT = { AllowStale: false, RequireConsistent: true } as cons
 /** The pause while servers keep returning older results, so that the leader is not asked in a busy loop. */
 export const LAG_PAUSE_MS: Millis = 250
 
+const AT_ONCE_MS: Millis = 100
+
 /**
  * Whether the leader must confirm a stale read's reply. A lower index comes from a lagging server or from a restore, and
  * only the leader can tell which. Without a leader even a higher index is in doubt, because in Consul a deletion can
@@ -79,6 +81,8 @@ export class LiveQuery {
   #revoked = false
   #asksLeader: boolean
   #failures = 0
+  /** The failures before the latest result. */
+  #earlierFailures = 0
   /** Consecutive stale reads that returned a lower index. */
   #lags = 0
 
@@ -142,6 +146,7 @@ export class LiveQuery {
 
   /** Call when the consumer has processed a result. @returns the pause before the next read */
   onApplied(): Millis {
+    this.#earlierFailures = this.#failures
     this.#failures = 0
     return this.#policy.intervalMs ?? (this.#lags > 1 ? LAG_PAUSE_MS : 0)
   }
@@ -149,10 +154,20 @@ export class LiveQuery {
   /**
    * Call when a read has failed, or the processing of its result.
    * @param random uniform in [0, 1)
+   * @param lastedMs how long the read took to fail
    * @returns the pause before the next read; undefined if the query is over
    */
-  onFailure(failure: Failure, random?: number): Millis | undefined {
-    const { source, backoff, backoffAfter, retryMsMin = 0, retriesMax = Number.POSITIVE_INFINITY } = this.#policy
+  onFailure(failure: Failure, random?: number, lastedMs = Number.POSITIVE_INFINITY): Millis | undefined {
+    const {
+      source,
+      waitMs,
+      backoff,
+      backoffAfter,
+      retryMsMin = 0,
+      retriesMax = Number.POSITIVE_INFINITY,
+    } = this.#policy
+    // A server that is stopping returns results, but fails every read that would block. That is no recovery.
+    if (this.#failures === 0 && waitMs !== undefined && lastedMs < AT_ONCE_MS) this.#failures = this.#earlierFailures
     // The servers may come back with an older state, which would never reach the index.
     this.#after = 0
     // Without a leader, any server's state is better than none.
