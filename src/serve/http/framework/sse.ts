@@ -8,6 +8,7 @@
  * `failure` event and ends the stream. Non-blocking endpoints respond as usual. A browser's `EventSource` never
  * reconnects after a status other than 200, so transient errors (no leader yet) are sent as events too.
  */
+
 import { crc32 } from 'node:zlib'
 import type { HttpRequest, HttpResponse } from '../../../host/host.ts'
 import { ConsulError, type ErrorCode } from '../../../model/errors.ts'
@@ -15,6 +16,7 @@ import type { Backend } from '../../backend.ts'
 import type { Route } from './endpoint.ts'
 import { failureOf, HttpError } from './errors.ts'
 import { Exchange, type Handler, type HttpContext, isFiltered } from './exchange.ts'
+import { token } from './options.ts'
 import { openStream, type Stream } from './stream.ts'
 
 /** Keepalive interval: without a change, a comment is sent this often so that proxies keep the connection open. */
@@ -210,6 +212,9 @@ class Source {
   readonly #handler: Handler
   /** Abort listeners of the current subrequest. */
   #abortListeners: (() => void)[] = []
+  #isAborted = false
+  /** Identifies the permissions with which the latest result was read. */
+  #rules: object | undefined
 
   constructor(exchange: Exchange, context: HttpContext, handler: Handler) {
     this.#exchange = exchange
@@ -226,11 +231,47 @@ class Source {
   }
 
   abort(): void {
+    this.#isAborted = true
+    this.#cancelRead()
+  }
+
+  /**
+   * New permissions change a result but not its cursor, so the read after such a change does not block.
+   * @param cursor from the latest response; "" reads without blocking
+   */
+  async poll(cursor: string): Promise<HttpResponse> {
+    const resolved = await this.#resolveToken()
+    let hasChanged = resolved?.authorizer.rules !== this.#rules
+    this.#rules = resolved?.authorizer.rules
+    if (cursor === '' || hasChanged || this.#isAborted) return this.#read('')
+    const unsubscribe = resolved?.onRevoke(() => {
+      hasChanged = true
+      this.#cancelRead()
+    })
+    try {
+      return await this.#read(hasChanged ? '' : cursor)
+    } catch (error) {
+      if (!hasChanged) throw error
+      return await this.poll('')
+    } finally {
+      unsubscribe?.()
+    }
+  }
+
+  async #resolveToken() {
+    try {
+      return await this.#exchange.backend.resolveToken?.(token(this.#exchange))
+    } catch {
+      // The handler reports this, if it needs a token.
+      return undefined
+    }
+  }
+
+  #cancelRead(): void {
     for (const listener of this.#abortListeners.splice(0)) listener()
   }
 
-  /** @param cursor from the latest response; "" reads without blocking */
-  async poll(cursor: string): Promise<HttpResponse> {
+  async #read(cursor: string): Promise<HttpResponse> {
     const { request, path, params, rest } = this.#exchange
     this.#abortListeners = []
     const subrequest: HttpRequest = {
