@@ -212,7 +212,7 @@ function makeBackend(
     now: () => host.now(),
     date: () => host.date(),
     stopping,
-    soon: (run) => host.soon(run),
+    soon: host.soon,
     random: host.random,
     log: host.log,
     registry,

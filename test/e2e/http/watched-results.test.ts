@@ -30,7 +30,8 @@ suite('a watcher', { timeout: 120_000 }, () => {
     return cluster.stop()
   })
 
-  test('gets an event when a change of its policy changes the result', async () => {
+  // Shorter than a stream's keepalive interval, after which any result is read again.
+  test('gets an event when a change of its policy changes the result', { timeout: 25_000 }, async () => {
     for (const key of ['team/a', 'team/b']) await server.must('PUT', `/v1/kv/${key}`, 'x')
     const policy = (key: string) => ({ Name: 'team', Rules: `key "${key}" { policy = "read" }` })
     const { ID } = await server.must<{ ID: string }>('PUT', '/v1/acl/policy', policy('team/a'))
@@ -41,6 +42,9 @@ suite('a watcher', { timeout: 120_000 }, () => {
     assert.equal((await events.next()).value?.data, '["team/a"]')
     await server.must('PUT', `/v1/acl/policy/${ID}`, policy('team/b'))
     assert.equal((await events.next()).value?.data, '["team/b"]')
+    // This one falls between two reads of the stream.
+    await server.must('PUT', `/v1/acl/policy/${ID}`, policy('team/a'))
+    assert.equal((await events.next()).value?.data, '["team/a"]')
   })
 
   test('does not continue from an index of a lost cluster after a restore into new servers', async () => {
