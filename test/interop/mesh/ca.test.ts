@@ -64,7 +64,10 @@ suite('a root CA shared with Consul servers', { skip, timeout: 400_000 }, () => 
     })
     await transferTo('real')
     assert.equal((await sameRoot()).ActiveRootID, ActiveRootID)
-    const { status, body } = await real.ask('GET', '/v1/agent/connect/ca/leaf/web')
+    const askForLeaf = () => real.ask('GET', '/v1/agent/connect/ca/leaf/web')
+    // A new leader initializes its CA only after it has won the election.
+    await quorum.until('it signs certificates', async () => (await askForLeaf()).status === 200)
+    const { status, body } = await askForLeaf()
     assert.equal(status, 200, body)
     const leaf = new X509Certificate((JSON.parse(body) as { CertPEM: string }).CertPEM)
     assert.ok(leaf.verify(new X509Certificate(Roots[0]!.RootCert).publicKey))
