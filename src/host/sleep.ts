@@ -1,7 +1,7 @@
-/** A delay on the host's clock. */
+/** Delays and intervals on the host's clock. */
 import type { Millis } from '../base/units.ts'
 import type { CancelSignal } from '../model/rpc.ts'
-import type { Host } from './host.ts'
+import type { Cancel, Host } from './host.ts'
 
 /** Resolves early, and frees its timer, if the signal is aborted. */
 export function sleep(host: Pick<Host, 'now' | 'wake'>, ms: Millis, signal?: CancelSignal): Promise<void> {
@@ -15,4 +15,14 @@ export function sleep(host: Pick<Host, 'now' | 'wake'>, ms: Millis, signal?: Can
     const cancel = host.wake(host.now() + ms, done)
     signal?.addEventListener('abort', done)
   })
+}
+
+/** Calls `run` after each interval, until it is cancelled. */
+export function every(host: Pick<Host, 'now' | 'wake'>, ms: Millis, run: () => void): Cancel {
+  const tick = () => {
+    cancel = host.wake(host.now() + ms, tick)
+    run()
+  }
+  let cancel = host.wake(host.now() + ms, tick)
+  return () => cancel()
 }

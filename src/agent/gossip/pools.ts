@@ -29,7 +29,6 @@ export interface Pools extends PoolSubscriptions {
   readonly ports: { serfLan: number; serfWan: number }
   members(pool: PoolName): Member[]
   lanMembers(): SerfMember[]
-  isRejoiningLan(): boolean
   /** The pools themselves. A client agent has no WAN. */
   readonly lan: Pick<GossipPool, 'serf' | 'key'>
   readonly wan: Pick<GossipPool, 'serf' | 'receivePacket' | 'acceptStream'> | undefined
@@ -132,7 +131,6 @@ export async function openPools(deps: PoolsDeps, wanTunnel?: GossipTunnel): Prom
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
     members: (pool) => (pool === 'lan' ? lan : wan)?.members() ?? [],
     lanMembers: () => lan.serf.members(),
-    isRejoiningLan: () => lan.serf.isRejoining(),
     lan,
     wan,
     stats: (pool) => (pool === 'lan' ? lan : wan)?.serf.stats() ?? {},

@@ -24,7 +24,7 @@ import {
 import { assess, type ClusterHealth, type HealthSummary } from '../../core/leader/health.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
+import { every, sleep } from '../../host/sleep.ts'
 import { Cancellation } from '../../model/cancellation.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { OperatorHealthReply } from '../../model/cluster/operator.ts'
@@ -86,13 +86,14 @@ export class Autopilot implements Duty {
   }
 
   start(): void {
+    const repeat = (ms: Millis, run: () => void) => this.#timers.push(every(this.#deps.host, ms, run))
     this.#leading = true
     this.#lastHealth = null
     this.#reconcileAll()
-    this.#every(RECONCILE_MS, () => this.#reconcileAll())
+    repeat(RECONCILE_MS, () => this.#reconcileAll())
     this.#firstCheck = this.#updateHealth()
-    this.#every(HEALTH_MS, () => this.#updateHealth())
-    this.#every(DISK_MS, () => {
+    repeat(HEALTH_MS, () => this.#updateHealth())
+    repeat(DISK_MS, () => {
       if (this.#handingOver) return
       this.#handingOver = true
       const handover = { replica: this.#deps.replica, statsOf: this.#statsOf, log: this.#log }
@@ -100,7 +101,7 @@ export class Autopilot implements Duty {
         this.#handingOver = false
       })
     })
-    this.#every(PROMOTE_MS, () => this.#promoteAndPrune())
+    repeat(PROMOTE_MS, () => this.#promoteAndPrune())
   }
 
   stop(): void {
@@ -246,18 +247,6 @@ export class Autopilot implements Duty {
       await this.#deps.forceLeave(name)
     }
     await this.#applyChanges(changes, '', '')
-  }
-
-  #every(ms: Millis, run: () => void): void {
-    const slot = this.#timers.length
-    const arm = () => {
-      this.#timers[slot] = this.#deps.host.wake(this.#deps.host.now() + ms, () => {
-        if (!this.#leading) return
-        run()
-        arm()
-      })
-    }
-    arm()
   }
 
   #servers(): ServerIdentity[] {

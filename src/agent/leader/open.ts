@@ -69,7 +69,8 @@ export function openLeader(agent: LeaderDeps, components: Components): RunningLe
   const { id: nodeId, store, replica } = raft
   const { pool } = forwarding
   const { propose } = replica
-  const { lanMembers: members, isRejoiningLan: isRejoining } = pools
+  const members = pools.lanMembers
+  const isRejoining = () => pools.lan.serf.isRejoining()
   const log = host.log.named('server')
   const adopt = <T extends { stop(): void; end?(): void }>(duty: T) =>
     disposables.adopt(duty, () => {

@@ -3,11 +3,13 @@
  * `server_rejoin_age_max` has a stale state and refuses to start, unless it is the only server of its cluster. Source:
  * Consul's agent/agent.go (checkServerLastSeen).
  */
+
 import { formatGoDuration } from '../../base/go-duration.ts'
 import type { Log } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/units.ts'
-import type { Cancel, Disk, Host } from '../../host/host.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import { every } from '../../host/sleep.ts'
 import { ConsulError } from '../../model/errors.ts'
 
 const FILE = 'server_metadata.json'
@@ -36,16 +38,14 @@ export async function checkRejoinAge({ host, disk, dataDir, servers, ageMaxMs }:
 
 /** @returns a stop function */
 export function startRecordingLastSeen({ host, disk, log }: LastSeenDeps): () => void {
-  let cancel: Cancel = () => {}
   const write = () => {
     const text = JSON.stringify({ last_seen_unix: Math.floor(host.date() / 1000) })
     disk.writeFile(FILE, Buffer.from(text)).catch((error: unknown) => {
       log.error('failed to write server metadata', { file: FILE, error: messageOf(error) })
     })
-    cancel = host.wake(host.now() + WRITE_INTERVAL_MS, write)
   }
   write()
-  return () => cancel()
+  return every(host, WRITE_INTERVAL_MS, write)
 }
 
 /** Returns undefined for a missing or malformed file. */

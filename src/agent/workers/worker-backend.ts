@@ -20,6 +20,8 @@ import type { SharedStatus } from './shared-status.ts'
 import { importState } from './state-copy.ts'
 import { workerCaller } from './worker-caller.ts'
 
+type ReloadHandler = (reloaded: Settings['reloadable']) => void
+
 export interface WorkerBackendDeps {
   data: WorkerData
   host: Host
@@ -27,27 +29,17 @@ export interface WorkerBackendDeps {
   channel: Channel<WorkerApi, MainApi>
 }
 
-export interface WorkerBackend {
-  backend: RpcBackend
-  /** Applies all that the main thread has published. @returns false if this worker must not serve reads now */
-  catchUp(): boolean
-  /** Resolves once the first copy of the state is loaded. */
-  loaded: Promise<void>
-  onReload(handler: (reloaded: Settings['reloadable']) => void): void
-  /** Ends blocking queries. */
-  stop(): void
-}
-
-export function workerBackend({ data, host, status, channel }: WorkerBackendDeps): WorkerBackend {
+export function workerBackend({ data, host, status, channel }: WorkerBackendDeps) {
   const { config } = data
   let { settings } = data
-  const reloadHandlers: ((reloaded: Settings['reloadable']) => void)[] = []
-  const onReload: WorkerBackend['onReload'] = (handler) => {
+  const reloadHandlers: ReloadHandler[] = []
+  const onReload = (handler: ReloadHandler) => {
     reloadHandlers.push(handler)
     handler(settings.reloadable)
   }
   const store = makeStore(memoryRows())
   const chunks = new ChunkAssembler()
+  /** Resolves once the first copy of the state is loaded. */
   const loaded = new Promise<void>((resolve) => store.onReplace(resolve))
   let restoredAt: Index | undefined
 
@@ -66,6 +58,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     }
     return undefined
   })
+  /** Applies all that the main thread has published. @returns false if this worker must not serve reads now */
   const catchUp = () => feed.catchUp() && !settings.rateLimited
 
   const call: Caller['call'] = async (method, args, context) =>
@@ -118,6 +111,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     catchUp,
     loaded,
     onReload,
+    /** Ends blocking queries. */
     stop() {
       caller.stop()
       stopping.abort()

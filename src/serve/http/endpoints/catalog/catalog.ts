@@ -169,11 +169,8 @@ function nodeArgs(exchange: RpcExchange): ReadOptions & { Node: string } {
   return args
 }
 
-function servicesByName(
-  exchange: RpcExchange,
-  { NodeServices: found }: IndexedNodeServices,
-  datacenter?: string,
-): string {
+function servicesByName(exchange: RpcExchange, reply: IndexedNodeServices, datacenter?: string): string {
+  const found = reply.NodeServices
   if (found === null) return 'null'
   const innerDepth = inside(exchange.depth)
   const ids = sortedKeys(found.Services)
