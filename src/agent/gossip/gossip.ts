@@ -25,7 +25,6 @@ import {
 } from '../../core/gossip/serf.ts'
 import { type Driven, drive } from '../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../host/host.ts'
-import { every } from '../../host/sleep.ts'
 import type { Member } from '../../serve/backend.ts'
 import { SEAL_BYTES, seal } from '../../wire/gossip/crypto.ts'
 import { decodePacket, encodePacket } from '../../wire/gossip/gossip.ts'
@@ -95,11 +94,11 @@ export class GossipPool {
   readonly #streams: ReturnType<typeof makeStreams>
   readonly #serf: Serf
   readonly #driven: Driven<SerfInput>
-  readonly #cancelQueues: Cancel
   readonly #waiting = new Map<number, Waiter>()
   readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
   #nextId = 1
   #stopped = false
+  #cancelQueues: Cancel = () => {}
 
   constructor(deps: PoolDeps, sockets: { udp: UdpPort; tcp: Listener }) {
     const { host, pool } = deps
@@ -150,9 +149,7 @@ export class GossipPool {
     const wake: Host['wake'] = (at, run) => host.wake(at, () => host.soon(run))
     this.#driven = drive(this.#serf, { ...host, wake }, (effect) => this.#perform(effect))
     this.#driven.flush()
-    const measureQueues = () => this.#meters.queues((kind) => this.#serf.queued(kind))
-    measureQueues()
-    this.#cancelQueues = every(host, QUEUES_MS, measureQueues)
+    this.#measureQueues()
   }
 
   get serf(): Pick<Serf, 'members' | 'member' | 'coordinate' | 'coordinateOf' | 'isRejoining' | 'stats'> {
@@ -331,5 +328,11 @@ export class GossipPool {
 
   #sealingKey(): Uint8Array | undefined {
     return this.#deps.verifyOutgoing ? this.key() : undefined
+  }
+
+  #measureQueues(): void {
+    const { host } = this.#deps
+    this.#meters.queues((kind) => this.#serf.queued(kind))
+    this.#cancelQueues = host.wake(host.now() + QUEUES_MS, () => this.#measureQueues())
   }
 }
