@@ -4,6 +4,7 @@ import { joinHostPort } from '../base/host-port.ts'
 import type { ReadOptions } from './client.ts'
 import type { CheckServiceNode, Health, InstanceFilters } from './health.ts'
 import { keepLive, type Live, type LiveOptions } from './live.ts'
+import { warnOnce } from './retry.ts'
 
 /** Instances with a warning are included, as in DNS, unless `passing` is set. */
 export interface DiscoverOptions extends LiveOptions, InstanceFilters, Pick<ReadOptions, 'filter' | 'nodeMeta'> {}
@@ -26,12 +27,20 @@ export interface Discovery extends Live<readonly Instance[]> {
 }
 
 export async function discover(health: Health, service: string, options: DiscoverOptions): Promise<Discovery> {
-  const live = await keepLive<readonly Instance[]>(async (read, previous) => {
-    const { value, meta } = await health.service(service, read)
-    const instances = value.filter((entry) => !hasStatus(entry, 'critical')).map(instanceOf)
-    // The output of a check changes far more often than its instance.
-    return { value: previous !== undefined && deepEqual(previous, instances) ? previous : instances, meta }
-  }, options)
+  const live = await keepLive<readonly Instance[]>(
+    async (read, previous) => {
+      const { value, meta } = await health.service(service, read)
+      const instances = value.filter((entry) => !hasStatus(entry, 'critical')).map(instanceOf)
+      // The output of a check changes far more often than its instance.
+      return {
+        value: previous !== undefined && deepEqual(previous, instances) ? previous : instances,
+        meta,
+        entries: value.length,
+      }
+    },
+    options,
+    warnOnce('discover', service),
+  )
   let picker = makePicker(live.current)
   function pick(): Instance | undefined {
     if (picker.instances !== live.current) picker = makePicker(live.current)

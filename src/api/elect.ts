@@ -10,7 +10,7 @@ import { parseGoDuration } from '../base/go-duration.ts'
 import type { Millis } from '../base/units.ts'
 import { type RequestOptions, requestOptions } from './client.ts'
 import { acquireLock, type CoordinationDeps, type Held, type LockPolicy } from './lock.ts'
-import { Backoff, isTransient, pause } from './retry.ts'
+import { Backoff, isTransient, pause, warnOnce } from './retry.ts'
 import { childOf, disposable } from './signals.ts'
 
 const NANOS_PER_MS = 1e6
@@ -56,6 +56,7 @@ export function elect(deps: CoordinationDeps, key: string, options: ElectOptions
   const stopped = childOf(options.signal)
   const { signal } = stopped
   const backoff = new Backoff()
+  const warn = warnOnce('elect', key)
   let hasStarted = false
   const progress = () => {
     hasStarted = true
@@ -98,6 +99,7 @@ export function elect(deps: CoordinationDeps, key: string, options: ElectOptions
       } catch (error) {
         if (signal.aborted) break
         if (!hasStarted && !isTransient(error)) throw error
+        if (!hasStarted && !options.onError) warn(error)
         onError(error)
         await pause(backoff.next(), signal)
       }

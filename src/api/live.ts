@@ -6,6 +6,14 @@ import { Backoff, isTransient, pause } from './retry.ts'
 import { childOf, disposable, onAbort } from './signals.ts'
 
 const WAIT_MS: Millis = 30_000
+/** Each change transfers and decodes the whole list. Without a rest, a large and busy one would take all CPU time. */
+const REST_MS_PER_ENTRY = 0.02
+const REST_MS_MAX: Millis = 5000
+
+interface Result<T> extends Reply<T> {
+  /** The number of entries in the response. */
+  entries: number
+}
 
 /** The signal ends the wait for the first value, and later the updates. */
 export interface LiveOptions extends RequestOptions {
@@ -26,11 +34,13 @@ export interface Live<T> extends AsyncIterable<T>, AsyncDisposable {
 
 /**
  * @param read returns the previous value itself if nothing has changed
+ * @param warn replaces a missing `onError` until there is a value
  * @throws the signal's reason, or an error that a retry would not cure, if there is no value yet
  */
 export async function keepLive<T>(
-  read: (options: ReadOptions, previous: T | undefined) => Promise<Reply<T>>,
-  { onError = () => {}, waitMs, ...options }: LiveOptions,
+  read: (options: ReadOptions, previous: T | undefined) => Promise<Result<T>>,
+  { onError, waitMs, ...options }: LiveOptions,
+  warn: (error: unknown) => void,
 ): Promise<Live<T>> {
   const stopped = childOf(options.signal)
   const { signal } = stopped
@@ -41,7 +51,7 @@ export async function keepLive<T>(
   }
 
   /** Retries until a read succeeds. */
-  async function next(previous: Reply<T> | undefined): Promise<Reply<T>> {
+  async function next(previous: Reply<T> | undefined): Promise<Result<T>> {
     // An index of 0 would not block.
     let index = previous && Math.max(previous.meta.index, 1)
     for (const backoff = new Backoff(); ; await pause(backoff.next(), signal)) {
@@ -51,7 +61,8 @@ export async function keepLive<T>(
       } catch (error) {
         signal.throwIfAborted()
         if (previous === undefined && !isTransient(error)) throw error
-        onError(error)
+        if (onError) onError(error)
+        else if (previous === undefined) warn(error)
         // The servers may have come back with an older state.
         index = undefined
       }
@@ -66,6 +77,7 @@ export async function keepLive<T>(
   async function update(): Promise<void> {
     try {
       for (;;) {
+        await pause(Math.min(last.entries * REST_MS_PER_ENTRY, REST_MS_MAX), signal)
         last = await next(last)
         wake()
       }

@@ -1,6 +1,7 @@
 /** What everything that reconnects shares: which errors to retry, the backoff, and waiting with a signal. */
 
 import { type BackoffPolicy, backoffMs } from '../base/backoff.ts'
+import { messageOf } from '../base/message-of.ts'
 import type { Millis } from '../base/units.ts'
 import { ApiDecodeError, ApiError } from './client.ts'
 import { UnsupportedFeatureError } from './features.ts'
@@ -8,11 +9,24 @@ import { LockConflict } from './lock-format.ts'
 import { onAbort } from './signals.ts'
 
 const BACKOFF: BackoffPolicy = { firstMs: 100, maxMs: 5000, jitter: 0.5 }
+/** Servers refuse an invalid filter or TTL with the status 500, so only the text tells that from an outage. */
+const INVALID_ARGUMENT = /Failed to create boolean expression evaluator|Session TTL '/
 
 /** True for a missing response, and for a status that may pass, such as that of a cluster without a leader. */
 export function isTransient(error: unknown): boolean {
-  if (error instanceof ApiError) return error.status >= 500 || error.status === 429
+  if (error instanceof ApiError)
+    return error.status === 429 || (error.status >= 500 && !INVALID_ARGUMENT.test(error.body))
   return ![UnsupportedFeatureError, ApiDecodeError, LockConflict, SyntaxError].some((type) => error instanceof type)
+}
+
+/** For a helper without `onError`, which would otherwise wait in silence, on a wrong address or CA for example. */
+export function warnOnce(helper: string, subject: string): (error: unknown) => void {
+  let hasWarned = false
+  return (error) => {
+    if (!hasWarned)
+      console.warn(`proconsul: ${helper}("${subject}") cannot start, and keeps retrying: ${messageOf(error)}`)
+    hasWarned = true
+  }
 }
 
 /** Exponential backoff. Its jitter spreads the reconnects of an agent's clients. */

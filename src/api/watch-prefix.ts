@@ -2,6 +2,7 @@
 import type { KV } from './kv.ts'
 import { decodeValue } from './kv-pairs.ts'
 import { keepLive, type Live, type LiveOptions } from './live.ts'
+import { warnOnce } from './retry.ts'
 
 export interface WatchPrefixOptions<T = string> extends LiveOptions {
   /**
@@ -19,23 +20,31 @@ export function watchPrefix<T>(
   const utf8 = new TextDecoder()
   /** The texts of the last result, so that each is decoded, or reported, only once. */
   let texts = new Map<string, string>()
-  return keepLive<ReadonlyMap<string, T>>(async (read, previous) => {
-    const { value: pairs, meta } = await kv.list(prefix, read)
-    const before = texts
-    // An empty key that ends with a slash is a folder.
-    const entries = pairs.filter(({ Key, Value }) => Value.length > 0 || !Key.endsWith('/'))
-    texts = new Map(entries.map(({ Key, Value }) => [Key, utf8.decode(Value)]))
-    const values = new Map<string, T>()
-    for (const [key, text] of texts) {
-      if (previous?.has(key)) values.set(key, previous.get(key)!)
-      try {
-        if (text !== before.get(key)) values.set(key, decodeValue(key, text, decode))
-      } catch (error) {
-        options.onError?.(error)
+  return keepLive<ReadonlyMap<string, T>>(
+    async (read, previous) => {
+      const { value: pairs, meta } = await kv.list(prefix, read)
+      const before = texts
+      // An empty key that ends with a slash is a folder.
+      const entries = pairs.filter(({ Key, Value }) => Value.length > 0 || !Key.endsWith('/'))
+      texts = new Map(entries.map(({ Key, Value }) => [Key, utf8.decode(Value)]))
+      const values = new Map<string, T>()
+      for (const [key, text] of texts) {
+        if (previous?.has(key)) values.set(key, previous.get(key)!)
+        try {
+          if (text !== before.get(key)) values.set(key, decodeValue(key, text, decode))
+        } catch (error) {
+          options.onError?.(error)
+        }
       }
-    }
-    return { value: previous !== undefined && isSame(previous, values) ? previous : values, meta }
-  }, options)
+      return {
+        value: previous !== undefined && isSame(previous, values) ? previous : values,
+        meta,
+        entries: pairs.length,
+      }
+    },
+    options,
+    warnOnce('watchPrefix', prefix),
+  )
 }
 
 function isSame<T>(a: ReadonlyMap<string, T>, b: ReadonlyMap<string, T>): boolean {

@@ -281,6 +281,14 @@ const LIVE: Cases = {
     const token = '22222222-2222-2222-2222-222222222222'
     await assert.rejects(consul.watchPrefix('app/', { token }), { status: 403 })
     await assert.rejects(nextTerm(await consul.elect('forbidden')), { status: 403 })
+    // The servers refuse these with the status 500.
+    const onError = assert.ifError
+    for (const ttl of ['5s', '15']) {
+      await assert.rejects(nextTerm(await consul.elect('app/ttl', { ttl, onError })), { status: 500, body: /TTL/ })
+    }
+    for (const filter of ['Service.Nope == 1', 'a = ']) {
+      await assert.rejects(consul.discover('db', { filter, onError }), { status: 500, body: /expression/ })
+    }
     await consul.kv.put('app/not-a-lock', '')
     await assert.rejects(nextTerm(await consul.elect('app/not-a-lock')), LockConflict)
     await proxy.set('frozen')
