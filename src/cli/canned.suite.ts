@@ -39,6 +39,8 @@ export interface RecordedRequest {
   url: string
   headers: IncomingMessage['headers']
   body: string
+  /** Identifies the connection. */
+  clientPort: number | undefined
 }
 
 export interface CannedAgent {
@@ -65,7 +67,7 @@ export async function cannedAgent(responses: Record<string, CannedResponse>, soc
     })
     request.on('end', () => {
       const { method = '', url = '', headers } = request
-      requests.push({ method, url, headers, body })
+      requests.push({ method, url, headers, body, clientPort: request.socket.remotePort })
       const canned = responses[`${method} ${url}`] ?? { status: 404 }
       response.writeHead(canned.status ?? 200, canned.headers)
       const isRaw = typeof canned.body === 'string' || canned.body instanceof Uint8Array

@@ -61,9 +61,12 @@ The whole input is checked before the first key is written. A key with "expires_
       entries = parseExport(dataOf(args, io), flags.prefix ?? '', (line) => io.err(line))
     } catch (error) {
       io.err(messageOf(error))
+      if (args.length === 1 && /^[^@[{][^\n]*\.json$/i.test(args[0]!))
+        io.err('Hint: to read a file, put @ before its name.')
       return 1
     }
-    return withAgent(io, flags, 'Error! Failed writing data', (consul) => writeEntries(io, consul, entries))
+    const write = (consul: Consul) => writeEntries(io, consul, entries)
+    return withAgent(io, flags, 'Error! Failed writing data', write, undefined, { keepAlive: true })
   },
 })
 

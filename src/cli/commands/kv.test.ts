@@ -265,6 +265,7 @@ suite('export and import', () => {
     'GET /v1/kv/a?recurse=': { body: big },
     'PUT /v1/kv/a%3Cb%3E?flags=18446744073709551615': { body: 'true' },
     'PUT /v1/kv/b': { body: 'true' },
+    'PUT /v1/kv//b': { body: 'true' },
     'PUT /v1/kv/b?flags=1200': { body: 'true' },
     'PUT /v1/kv/new/place/b': { body: 'true' },
     'PUT /v1/kv/new/place/dir//x/': { body: 'true' },
@@ -284,6 +285,21 @@ suite('export and import', () => {
       requests.slice(before).map(({ body }) => body),
       ['hi', ''],
     )
+  })
+  test('imports over one connection', async () => {
+    const { env, requests } = await agent
+    await run(['kv', 'import', '-'], { env, stdin: exported })
+    assert.equal(requests.at(-1)!.clientPort, requests.at(-2)!.clientPort)
+  })
+  test('null is an empty list, as in Go', async () => {
+    assert.deepEqual(await run(['kv', 'import', 'null'], await agent), { code: 0, out: '', err: '' })
+  })
+  test('keeps the leading slash of keys, with one warning', async () => {
+    const { out, err } = await run(['kv', 'import', '[{"key":"/b"},\n{"key":"/b"}]'], await agent)
+    assert.equal(out, 'Imported: /b\nImported: /b\n')
+    assert.match(err, /^Warning: the key "\/b" begins with a slash \(line 1\).*-prefix=\/.*\n$/)
+    const stripped = await run(['kv', 'import', '-prefix=/', '[{"key":"/b"}]'], await agent)
+    assert.deepEqual(stripped, { code: 0, out: 'Imported: b\n', err: '' })
   })
   test('imports flags that are integers in another spelling', async () => {
     const { env } = await agent
@@ -318,7 +334,7 @@ suite('export and import', () => {
   test('-prefix is joined to each key with one slash', async () => {
     const { env } = await agent
     const stdin = '[{"key":"b"},{"key":"/dir//x/"}]'
-    for (const prefix of ['new/place', 'new/place/']) {
+    for (const prefix of ['new/place', 'new/place/', '/new/place']) {
       const result = await run(['kv', 'import', `-prefix=${prefix}`, '-'], { env, stdin })
       assert.deepEqual(result, { code: 0, out: 'Imported: new/place/b\nImported: new/place/dir//x/\n', err: '' })
     }
@@ -334,6 +350,8 @@ suite('export and import', () => {
       [`[{"key":"a","flags":${flags}}]`],
       /^Cannot unmarshal data: entry 1: flags must be an integer from 0 to 18446744073709551615 \(line 1; /,
     ]),
+    [['tree.json'], /^Cannot unmarshal data: .*\nHint: to read a file, put @ before its name\.\n$/],
+    [['-prefix=/', '[{"key":"/"}]'], /key must not be empty/],
     [['{}'], /^Cannot unmarshal data: /],
     [['[{"key":1}]'], /^Cannot unmarshal data: /],
     [['[{"key":"a","flags":"x"}]'], /^Cannot unmarshal data: /],

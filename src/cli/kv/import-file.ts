@@ -26,11 +26,12 @@ const RFC_3339 = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/
 const FLAGS_MAX = 2n ** 64n - 1n
 
 /**
- * @param warn receives each probable misspelling of an optional field, once
+ * @param warn receives each probable misspelling of an optional field, and a leading slash, once
  * @throws ImportError with the line
  */
 export function parseExport(text: string, prefix: string, warn: (line: string) => void): ImportEntry[] {
   const seen = new Set<string>()
+  let hasSeenSlash = false
   return parseList(text).map((item, at) => {
     const line = (field?: string) => `line ${lineAt(text, offsetOf(text, at, field))}`
     const refuse = (message: string, field?: string) =>
@@ -53,10 +54,16 @@ export function parseExport(text: string, prefix: string, warn: (line: string) =
       }
     }
     const { key, value, ...others } = readFields(fields, invalid)
-    if (key === '' && prefix === '') throw invalid('key must not be empty', 'key')
+    const fullKey = withPrefix(prefix, key)
+    if (fullKey === '') throw invalid('key must not be empty', 'key')
+    if (fullKey.startsWith('/') && !hasSeenSlash) {
+      hasSeenSlash = true
+      const remedy = 'Most clients cannot read such keys. -prefix=/ imports them without it.'
+      warn(`Warning: the key ${quoteGo(key)} begins with a slash (${line('key')}). ${remedy}`)
+    }
     const decoded = decodeBase64(value)
     if (!decoded.ok) throw refuse(`Error base 64 decoding value for key ${key}: ${decoded.problem}`, 'value')
-    return { ...others, key: withPrefix(prefix, key), value: decoded.bytes }
+    return { ...others, key: fullKey, value: decoded.bytes }
   })
 }
 
@@ -76,9 +83,9 @@ function readFields(fields: ReadonlyMap<string, unknown>, invalid: (reason: stri
   return { key, flags, value, namespace: typeof namespace === 'string' ? namespace : undefined, expiresAt }
 }
 
-/** Joins prefix and key with one slash. Other slashes in the key are preserved. */
+/** Joins prefix and key with one slash, and drops leading ones. Other slashes in the key are preserved. */
 function withPrefix(prefix: string, key: string): string {
-  return prefix === '' ? key : `${trimTrailing(prefix, '/')}/${key.replace(/^\/+/, '')}`
+  return prefix === '' ? key : `${trimTrailing(prefix, '/')}/${key.replace(/^\/+/, '')}`.replace(/^\/+/, '')
 }
 
 /** Keeps all 64 bits. Tools that rewrite JSON may spell an integer as `1234.0` or `1e3`; other numbers stay as they are. */
@@ -97,6 +104,7 @@ function parseList(text: string): unknown[] {
     const line = error instanceof JsonError && error.at !== undefined ? ` (line ${lineAt(text, error.at)})` : ''
     throw new ImportError(`Cannot unmarshal data: ${messageOf(error)}${line}`, { cause: error })
   }
+  if (parsed === null) return []
   if (!Array.isArray(parsed)) throw new ImportError('Cannot unmarshal data: expected a JSON array')
   return parsed
 }
