@@ -8,7 +8,7 @@ import { command } from '../command.ts'
 import { boolFlag, intFlag, namedFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { counted, showBytes, showKey } from '../kv/display.ts'
-import { exclusionWarnings, readableRules } from '../kv/exclusions.ts'
+import { exclusionWarnings, readableRules, versionsWarning } from '../kv/exclusions.ts'
 import { keyArgument, suggest, withHistory } from '../kv/history-command.ts'
 import { parseAge, parsePoint, pointFlag } from '../kv/point.ts'
 
@@ -100,7 +100,7 @@ List the rules and their usage:
 
 Set the rule for a prefix, or with / for the whole store. It replaces all limits of an earlier rule for that prefix:
 
-    $ consul kv retention -versions=20 -age=30d -bytes=1GiB app/
+    $ consul kv retention -age=30d -bytes=1GiB app/
 
 Keep no history under one prefix, or remove a rule:
 
@@ -127,6 +127,7 @@ A restore of app/ then leaves app/secrets/ as it is. With -versions, a tree can 
       if (sets) {
         await kv.retention.set(prefix, limits)
         io.out(`Success! Set the retention for ${name}`)
+        if ((flags.versions ?? 0) > 1) io.err(versionsWarning(prefix, flags.versions!))
         const rules = await readableRules(kv)
         for (const line of exclusionWarnings(
           rules,
@@ -141,7 +142,7 @@ A restore of app/ then leaves app/secrets/ as it is. With -versions, a tree can 
       }
       const rules = rulesFor(prefix, (await kv.retention.list({ stale: flags.stale })).value)
       if (rules.length > 0) io.out(ruleTable(rules))
-      else io.err(`No history is kept. To keep some: ${suggest(flags, ['retention', '-versions=20'], prefix)}`)
+      else io.err(`No history is kept. To keep some: ${suggest(flags, ['retention', '-age=30d'], prefix)}`)
       for (const line of exclusionWarnings(rules)) io.err(line)
     }),
 })

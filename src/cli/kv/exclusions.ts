@@ -1,4 +1,4 @@
-/** A retention rule of one version keeps no history, so no tree that contains its prefix can be read in the past. */
+/** Warnings about retention rules that keep a tree from being read or restored: one version, or too few for a busy key. */
 import type { KV, KVRetentionRule } from '../../api/index.ts'
 import { showKey } from './display.ts'
 
@@ -18,6 +18,10 @@ export async function readableRules(kv: KV): Promise<KVRetentionRule[]> {
 export function excludedIn(tree: string, rules: readonly KVRetentionRule[]): string {
   const found = rules.filter((rule) => excludes(rule) && isBelow(rule.Prefix, tree))
   return found.map(({ Prefix }) => showKey(Prefix)).join(', ')
+}
+
+export function versionsWarning(prefix: string, versions: number): string {
+  return `Warning: once a key ${prefix === '' ? 'in the store' : `under ${showKey(prefix)}`} has changed ${versions} times since a point, no tree that contains it can be restored to that point. For trees that you want to restore, set only -age and -bytes.`
 }
 
 /** @param changed limits the warnings to the trees that the rule for this prefix affects */

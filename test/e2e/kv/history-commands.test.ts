@@ -33,11 +33,11 @@ suite('the commands for the KV history', { timeout: 300_000 }, () => {
 
   test('a prefix without history is named when its rule is set, listed, and left out of a restore', async () => {
     const warning = /^Warning: no history is kept for shop\/secrets\/, so a restore of shop\/ will leave/
-    assert.equal((await cli('retention -versions=20 shop/')).err, '')
+    assert.equal((await cli('retention -age=1d shop/')).err, '')
     assert.match((await cli('retention -versions=1 shop/secrets/')).err, warning)
-    assert.match((await cli('retention -versions=30 shop/')).err, warning)
+    assert.match((await cli('retention -age=2d shop/')).err, warning)
     assert.match((await cli('retention')).err, warning)
-    assert.equal((await cli('retention -versions=5 shop/cart/')).err, '')
+    assert.equal((await cli('retention -age=5d shop/cart/')).err, '')
     const { kv } = cluster.consul
     await cluster.fill(['shop/cart/size', 'shop/name', 'shop/secrets/key'], 'old')
     const at = await indexOf('shop/cart/size')
@@ -56,6 +56,17 @@ suite('the commands for the KV history', { timeout: 300_000 }, () => {
     assert.equal((await cli('get -recurse shop/')).out, `shop/cart/size:old\nshop/name:old\n${secrets}`)
     await follow(restored)
     assert.equal((await cli('get -recurse shop/')).out, `shop/added:new\n${secrets}`)
+  })
+
+  test('a limit of versions warns that one busy key can prevent the restore of its tree', async () => {
+    const { err } = await cli('retention -versions=2 busy/')
+    assert.match(err, /^Warning: once a key under busy\/ has changed 2 times.*-age/)
+    await cluster.fill(['busy/key'], '0')
+    const restore = `restore -at=${await indexOf('busy/key')} -recurse -dry-run busy/`
+    await cluster.fill(['busy/key'], '1')
+    assert.equal((await cli(restore)).code, 0)
+    await cluster.fill(['busy/key'], '2')
+    assert.equal((await cli(restore)).code, 1)
   })
 
   test('history names the author, and its suggestion undoes an overwrite', async () => {
