@@ -44,7 +44,7 @@ export interface UiService {
   /** Node names, one per instance. */
   Nodes: string[]
   InstanceCount: number
-  /** Instances by health, each with its sidecar. Only in the list of all services, with `?instance-health`. */
+  /** Instances by health, each with its sidecar. Only with `?instance-health`. */
   InstanceHealth?: { Passing: number; Warning: number; Critical: number; Maintenance: number }
   /** For proxies: the destination services. */
   ProxyFor?: string[]

@@ -72,6 +72,27 @@ suite('availability and maintenance', { skip, timeout: 300_000 }, () => {
     assert.ok(plain.every((service) => !('InstanceHealth' in service)))
   })
 
+  test("a topology and a gateway's services keep maintenance apart too", async () => {
+    const proxyOf = (name: string, Upstreams: object[]) => ({
+      Kind: 'connect-proxy',
+      Port: 21_001,
+      Proxy: { DestinationServiceName: name, DestinationServiceID: name, Upstreams },
+    })
+    const Upstreams = ['batch', 'api'].map((DestinationName, at) => ({ DestinationName, LocalBindPort: 9000 + at }))
+    await register('web-proxy', 'web-proxy', 'passing', proxyOf('web', Upstreams))
+    await register('batch-proxy', 'batch-proxy', 'passing', proxyOf('batch', []))
+    await go('services/web/topology')
+    const called = page.locator('.topology-called').getByRole('listitem')
+    await called.filter({ hasText: /Maintenance.*batch/ }).waitFor()
+    await called.filter({ hasText: /Degraded.*api/ }).waitFor()
+    await register('exit', 'exit', 'passing', { Kind: 'terminating-gateway', Port: 8443 })
+    const Services = [{ Name: 'batch' }, { Name: 'web' }]
+    await ui.must('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: 'exit', Services })
+    await go('services/exit/services')
+    await rowOf(page, 'batch').filter({ hasText: 'Maintenance' }).waitFor()
+    await rowOf(page, 'web').filter({ hasText: 'Down' }).waitFor()
+  })
+
   test('an instance is deregistered at its agent, or in the catalog if it has none', async () => {
     await go('services/batch/instances/dc1-client/batch')
     await button(page, 'End maintenance').click()

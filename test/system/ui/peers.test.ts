@@ -109,7 +109,7 @@ suite('peers in the web UI', { skip, timeout: 500_000 }, () => {
     await west.register('local', 'local-1')
     await east.export(west, ['web', 'db'])
     await dialing.goto(urlOf(west, 'peers/east/imported-services'))
-    await dialing.getByRole('row', { name: /^db Critical/ }).waitFor()
+    await dialing.getByRole('row', { name: /^db Down/ }).waitFor()
     await dialing.getByRole('row', { name: /^web Passing/ }).waitFor()
     assert.deepEqual(await dialing.locator('tbody .row-link').allTextContents(), ['db', 'web'])
     assert.match((await dialing.getByRole('link', { name: 'web', exact: true }).getAttribute('href'))!, /peer=east/)

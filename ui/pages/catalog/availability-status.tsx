@@ -5,11 +5,12 @@ import { type Availability, type InstanceHealth, totalOf } from './availability.
 import { ConditionStatus } from './parts.tsx'
 import { useTexts } from './texts.ts'
 
-export function AvailabilityStatus({ availability }: { availability: Availability }) {
+export function AvailabilityStatus({ availability, compact }: { availability: Availability; compact?: boolean }) {
   const texts = useTexts()
-  if (availability !== 'down' && availability !== 'degraded') return <ConditionStatus condition={availability} />
+  if (availability !== 'down' && availability !== 'degraded')
+    return <ConditionStatus condition={availability} compact={compact} />
   return (
-    <Status health="critical" icon={availability === 'degraded' ? HEALTH_ICONS.warning : undefined}>
+    <Status health="critical" icon={availability === 'degraded' ? HEALTH_ICONS.warning : undefined} compact={compact}>
       {texts[availability]}
     </Status>
   )

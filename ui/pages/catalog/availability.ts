@@ -1,5 +1,6 @@
 /** How much of a service is available, by the health of its instances. */
 import type { UiService } from '../../../src/api/index.ts'
+import { statusValues } from './filters.ts'
 import { conditionOf, countsOfService, type Health, healthOfService, rankOf } from './health.ts'
 import type { Instance } from './instances.ts'
 
@@ -23,6 +24,13 @@ export function availabilityOf(counts: InstanceHealth | undefined, byChecks: Hea
 
 export function availabilityOfService(service: UiService): Availability {
   return availabilityOf(service.InstanceHealth, healthOfService(service))
+}
+
+/** The values of the health filter that match a service. */
+export function statusValuesOf(service: UiService): string[] {
+  const availability = availabilityOfService(service)
+  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
+  return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
 }
 
 export function severityOf(availability: Availability): 'critical' | 'warning' | undefined {

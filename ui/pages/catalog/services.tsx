@@ -21,10 +21,17 @@ import {
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
-import { availabilityOfService, rankOfService, severityOf, UNKNOWN_RANK, WITH_INSTANCE_HEALTH } from './availability.ts'
+import {
+  availabilityOfService,
+  rankOfService,
+  severityOf,
+  statusValuesOf,
+  UNKNOWN_RANK,
+  WITH_INSTANCE_HEALTH,
+} from './availability.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { isProxy, proxyFinder } from './failures.ts'
-import { GATEWAY_KINDS, isSelected, kindValues, SERVICE_SEARCH, sourceValues, statusValues, tally } from './filters.ts'
+import { GATEWAY_KINDS, isSelected, kindValues, SERVICE_SEARCH, sourceValues, tally } from './filters.ts'
 import { countsOfService, withoutMaintenance } from './health.ts'
 import { serviceLink } from './links.ts'
 import {
@@ -63,12 +70,6 @@ function useFailingPeers(datacenter: string, all: readonly UiService[]): Readonl
   const hasImports = useMemo(() => all.some(({ PeerName }) => PeerName), [all])
   const { value } = useRead<Peering[]>(datacenter, hasImports ? 'peerings' : undefined)
   return useMemo(() => new Set(value?.filter(({ State }) => State === 'FAILING').map(({ Name }) => Name)), [value])
-}
-
-function statusValuesOf(service: UiService): string[] {
-  const availability = availabilityOfService(service)
-  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
-  return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
 }
 
 function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiService[]; live: Live<unknown> }) {

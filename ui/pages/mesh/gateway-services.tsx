@@ -23,7 +23,8 @@ import {
 } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
-import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { availabilityOfService, rankOfService } from '../catalog/availability.ts'
+import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { serviceLink } from '../catalog/links.ts'
 import { Listeners } from './listeners.tsx'
 import type { ServiceTabProps } from './service-tabs.ts'
@@ -40,7 +41,7 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const texts = all.gateway
   const isIngress = kind === 'ingress-gateway'
   const suffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(datacenter)}`
-  const live = useLive<UiService[]>(`/v1/internal/ui/gateway-services-nodes/${suffix}`)
+  const live = useLive<UiService[]>(`/v1/internal/ui/gateway-services-nodes/${suffix}&instance-health`)
   const { value: mappings } = useLive<GatewayServiceRow[] | null>(`/v1/catalog/gateway-services/${suffix}`)
   const mappingOf = useMemo(() => new Map(mappings?.map((each) => [each.Service.Name, each])), [mappings])
   const search = useQuery('filter').trim().toLowerCase()
@@ -73,10 +74,13 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
       id: 'Status',
       header: common.health,
       width: '10rem',
-      sortBy: (each) => HEALTHS.indexOf(healthOfService(each)),
-      cell: (each) => (
-        <Status health={healthOfService(each)}>{each.InstanceCount > 0 ? undefined : all.noInstances}</Status>
-      ),
+      sortBy: rankOfService,
+      cell: (each) =>
+        each.InstanceCount > 0 ? (
+          <AvailabilityStatus availability={availabilityOfService(each)} />
+        ) : (
+          <Status health="none">{all.noInstances}</Status>
+        ),
     },
     { id: 'instances', header: texts.instances, width: '7rem', cell: ({ InstanceCount }) => InstanceCount },
     isIngress && {

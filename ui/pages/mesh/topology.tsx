@@ -2,12 +2,13 @@
 import { Network } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { ServiceTopology, TopologyEnd } from '../../../src/api/index.ts'
-import { Badge, Button, LiveValue, Notice, Status } from '../../components/kit/index.ts'
+import { Badge, Button, LiveValue, Notice } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { hasMetrics, type Stat, type StatsByName } from '../../metrics/provider.ts'
 import { type ServiceMetrics, useServiceMetrics } from '../../metrics/use-service-metrics.ts'
 import { linkTo } from '../../router.ts'
-import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { availabilityOfService, rankOfService } from '../catalog/availability.ts'
+import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { serviceLink } from '../catalog/links.ts'
 import { Decision } from './decision.tsx'
 import { SeriesChart, Stats } from './metrics.tsx'
@@ -20,7 +21,7 @@ const NEIGHBORS_SHOWN = 12
 export default function Topology({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const texts = useTexts()
   const live = useLive<ServiceTopology>(
-    `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&dc=${encodeURIComponent(datacenter)}`,
+    `/v1/internal/ui/service-topology/${encodeURIComponent(name)}?kind=${kind}&instance-health&dc=${encodeURIComponent(datacenter)}`,
   )
   const { metrics, failure } = useServiceMetrics(name, datacenter, live.value?.Protocol)
   const own = { datacenter, name }
@@ -83,8 +84,7 @@ function Neighbors({
   const title = side.isCaller ? texts.callers : texts.called
   // What is denied or failing comes first, so that it is never among the hidden.
   const isDenied = ({ Intention }: TopologyEnd) => Number(!Intention.Allowed && !Intention.HasPermissions)
-  const rank = (end: TopologyEnd) => HEALTHS.indexOf(healthOfService(end))
-  const sorted = ends.toSorted((a, b) => isDenied(b) - isDenied(a) || rank(a) - rank(b))
+  const sorted = ends.toSorted((a, b) => isDenied(b) - isDenied(a) || rankOfService(a) - rankOfService(b))
   const shown = showsAll ? sorted : sorted.slice(0, NEIGHBORS_SHOWN)
   const statsOf = ({ Name, Datacenter }: TopologyEnd) =>
     [`${Name}.default.${Datacenter || side.datacenter}`, Name].map((key) => stats?.[key]).find(Array.isArray) ?? []
@@ -128,7 +128,7 @@ function Neighbor({
   return (
     <>
       <div class="topology-name">
-        <Status health={healthOfService(end)} compact />
+        <AvailabilityStatus availability={availabilityOfService(end)} compact />
         <a href={href}>{Name}</a>
         {InstanceCount > 0 && <span class="quiet small">{texts.instances(InstanceCount)}</span>}
       </div>

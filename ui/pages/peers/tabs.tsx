@@ -9,12 +9,10 @@ import {
   Copy,
   Empty,
   Facts,
-  Filter,
   LiveValue,
   NoMatch,
   RowName,
   SearchBox,
-  Status,
   Table,
   TagList,
   Toolbar,
@@ -25,8 +23,11 @@ import {
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { settings } from '../../settings.ts'
-import { HEALTHS, healthOfService } from '../catalog/health.ts'
+import { availabilityOfService, rankOfService, statusValuesOf } from '../catalog/availability.ts'
+import { AvailabilityStatus } from '../catalog/availability-status.tsx'
+import { isSelected, tally } from '../catalog/filters.ts'
 import { serviceLink } from '../catalog/links.ts'
+import { HealthFilter } from '../catalog/parts.tsx'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
 import { useTexts } from './texts.ts'
@@ -36,7 +37,7 @@ const EXPORTS = { kind: 'exported-services', name: 'default' }
 export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const live = useLive<UiService[]>(`/v1/internal/ui/services?peer=${encodeURIComponent(peer)}`)
+  const live = useLive<UiService[]>(`/v1/internal/ui/services?instance-health&peer=${encodeURIComponent(peer)}`)
   const all = useMemo(() => (live.value ?? []).filter(({ Kind }) => Kind !== 'connect-proxy'), [live.value])
   const search = useQuery('filter').trim().toLowerCase()
   const statuses = useQueryList('status')
@@ -44,7 +45,7 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
     () =>
       all.filter(
         (each) =>
-          (statuses.length === 0 || statuses.includes(healthOfService(each))) &&
+          isSelected(statuses, statusValuesOf(each)) &&
           [each.Name, ...(each.Tags ?? [])].some((text) => text.toLowerCase().includes(search)),
       ),
     [all, search, statuses],
@@ -62,8 +63,8 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
       show: 'always',
       width: '10rem',
       narrowWidth: '7.5rem',
-      sortBy: (each) => HEALTHS.indexOf(healthOfService(each)),
-      cell: (each) => <Status health={healthOfService(each)} />,
+      sortBy: rankOfService,
+      cell: (each) => <AvailabilityStatus availability={availabilityOfService(each)} />,
     },
     { id: 'instances', header: texts.instances, width: '7rem', cell: ({ InstanceCount }) => InstanceCount },
     { id: 'tags', header: common.tags, show: 'wide', cell: ({ Tags }) => <TagList tags={Tags} max={3} /> },
@@ -79,11 +80,7 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
           <>
             <Toolbar count={[rows.length, all.length]}>
               <SearchBox placeholder={texts.serviceSearch} />
-              <Filter
-                name="status"
-                label={common.health}
-                options={HEALTHS.map((value) => ({ value, label: common.healths[value] }))}
-              />
+              <HealthFilter counts={tally(all, statusValuesOf)} />
             </Toolbar>
             <Table
               label={texts.tabs['imported-services']}

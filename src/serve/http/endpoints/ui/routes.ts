@@ -59,7 +59,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
       GET: {
         summary: 'List summaries of the services linked to a gateway',
         permission: viaRpc('Internal.GatewayServiceDump'),
-        parameters: BLOCKING_PARAMS,
+        parameters: [...BLOCKING_PARAMS, 'instance-health'],
         response: 'UiService[]',
         headers: QUERY_HEADERS,
         blocking: true,
@@ -127,7 +127,7 @@ export const UI_ENDPOINTS: readonly Endpoint[] = [
       GET: {
         summary: 'List the upstreams and downstreams of a service',
         permission: viaRpc('Internal.ServiceTopology'),
-        parameters: [...BLOCKING_PARAMS, 'kind'],
+        parameters: [...BLOCKING_PARAMS, 'kind', 'instance-health'],
         response: 'ServiceTopology',
         headers: QUERY_HEADERS,
         blocking: true,

@@ -5,7 +5,7 @@ import type { CheckStatus } from '../../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../../model/catalog/health-methods.ts'
 import type { GatewayService } from '../../../../model/mesh/gateway.ts'
 import { atDepth, type Depth, jsonText, jsonTexts } from '../../../../wire/json/json.ts'
-import type { InstanceHealth } from './instance-health.ts'
+import { type InstanceHealth, instanceHealth } from './instance-health.ts'
 
 /** Service metadata key that names the external system a service comes from. */
 const EXTERNAL_SOURCE = 'external-source'
@@ -39,7 +39,7 @@ export interface Summary {
 }
 
 /** Returns one summary per service name and peer, sorted by name. */
-export function summaries(instances: readonly CheckServiceNode[]): Summary[] {
+export function summaries(instances: readonly CheckServiceNode[], withInstanceHealth = false): Summary[] {
   const byName = new Map<string, Summary>()
   const summaryOf = (name: string, peer = '') => {
     const key = `${name}\0${peer}`
@@ -65,6 +65,10 @@ export function summaries(instances: readonly CheckServiceNode[]): Summary[] {
     const source =
       Service.Meta !== null && Object.hasOwn(Service.Meta, EXTERNAL_SOURCE) && Service.Meta[EXTERNAL_SOURCE]
     if (source) summary.sources.add(source)
+  }
+  if (withInstanceHealth) {
+    const healthOf = instanceHealth(instances)
+    for (const summary of byName.values()) summary.instanceHealth = healthOf(summary.name, summary.peer)
   }
   return [...byName.values()].sort((a, b) => inByteOrder(a.name, b.name))
 }
@@ -105,8 +109,7 @@ export function summaryJson(summary: Summary, depth: Depth): string {
 
 export function listingJson(summary: Summary, depth: Depth): string {
   const connected = `"ConnectedWithProxy":${summary.transparent !== undefined},"ConnectedWithGateway":${summary.behindGateway}`
-  const health = summary.instanceHealth ? `,"InstanceHealth":${JSON.stringify(summary.instanceHealth)}` : ''
-  return atDepth(`{${summaryFields(summary)},${connected}${health}}`, depth)
+  return atDepth(`{${summaryFields(summary)},${connected}}`, depth)
 }
 
 export function summaryFields(summary: Summary): string {
@@ -128,6 +131,7 @@ export function summaryFields(summary: Summary): string {
     `"Nodes":${orNull([...summary.nodes].sort(inByteOrder))}`,
     `"ExternalSources":${orNull(summary.sources)}`,
     `"InstanceCount":${summary.instances}`,
+    ...(summary.instanceHealth ? [`"InstanceHealth":${JSON.stringify(summary.instanceHealth)}`] : []),
     ...(summary.proxyFor.size === 0 ? [] : [`"ProxyFor":${orNull(summary.proxyFor)}`]),
     `"ChecksPassing":${counts.passing},"ChecksWarning":${counts.warning},"ChecksCritical":${counts.critical}`,
     `"GatewayConfig":{${gateway.join(',')}}`,

@@ -8,7 +8,7 @@ import { indentJson, jsonText } from '../../../../wire/json/json.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { type Exchange, jsonWithMeta, refuseNamespace } from '../../framework/exchange.ts'
 import { readOptions } from '../../framework/options.ts'
-import { emptySummary, inByteOrder, summaries, summaryFields } from './summary.ts'
+import { emptySummary, inByteOrder, type Summary, summaries, summaryFields } from './summary.ts'
 import { callWithStaleFallback } from './ui.ts'
 
 /** Service kinds shown in the topology: neither proxies nor intermediate gateways. */
@@ -33,13 +33,19 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
   const args = { ...options, ServiceName: exchange.rest, ServiceKind }
   return callWithStaleFallback(exchange, 'Internal.ServiceTopology', args, (reply) => {
     const topology = reply.ServiceTopology
+    const summarize = (ends?: CheckServiceNode[] | null) =>
+      summaries(ends ?? [], exchange.params.has('instance-health'))
     const upstreams = neighborsJson(
-      topology?.Upstreams,
+      summarize(topology?.Upstreams),
       topology?.UpstreamSources,
       topology?.UpstreamDecisions,
       options.Datacenter,
     )
-    const downstreams = neighborsJson(topology?.Downstreams, topology?.DownstreamSources, topology?.DownstreamDecisions)
+    const downstreams = neighborsJson(
+      summarize(topology?.Downstreams),
+      topology?.DownstreamSources,
+      topology?.DownstreamDecisions,
+    )
     const text =
       `{"Protocol":${jsonText(topology?.MetricsProtocol ?? '')},"TransparentProxy":${topology?.TransparentProxy ?? false},` +
       `"Upstreams":${upstreams},"Downstreams":${downstreams},"FilteredByACLs":${reply.FilteredByACLs}}`
@@ -52,14 +58,14 @@ export function uiServiceTopology(exchange: Exchange): HttpResponse | Promise<Ht
  * @param datacenter reported for services that exist only in routing config entries
  */
 function neighborsJson(
-  instances: CheckServiceNode[] | null = [],
+  services: readonly Summary[],
   sources: Record<string, TopologySource> | null = {},
   decisions: Record<string, IntentionDecision> | null = {},
   datacenter = '',
 ): string {
   const sourceOf = new Map(Object.entries(sources ?? {}))
   const decisionOn = new Map(Object.entries(decisions ?? {}))
-  const running = summaries(instances ?? []).filter(({ kind }) => KINDS.includes(kind))
+  const running = services.filter(({ kind }) => KINDS.includes(kind))
   const routed = [...sourceOf.keys()]
     .filter((name) => sourceOf.get(name) === 'routing-config')
     .sort(inByteOrder)

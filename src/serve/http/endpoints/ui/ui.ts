@@ -14,7 +14,6 @@ import { type Exchange, jsonWithMeta, plain, refuseNamespace } from '../../frame
 import { listWithMeta } from '../../framework/lists.ts'
 import { readFilter, readOptions } from '../../framework/options.ts'
 import { callRpc, type IndexedMethod } from '../../framework/read.ts'
-import { instanceHealth } from './instance-health.ts'
 import { emptySummary, inByteOrder, listingJson, summaries, summaryJson, withGateways } from './summary.ts'
 
 export function uiNodes(exchange: Exchange): HttpResponse | Promise<HttpResponse> {
@@ -41,11 +40,7 @@ export function uiServices(exchange: Exchange): HttpResponse | Promise<HttpRespo
   refuseNamespace(exchange)
   return callWithStaleFallback(exchange, 'Internal.ServiceDump', args, (reply) => {
     const instances = [...(reply.Nodes ?? []), ...(reply.ImportedNodes ?? [])]
-    const all = withGateways(summaries(instances), reply.Gateways ?? [])
-    if (exchange.params.has('instance-health')) {
-      const healthOf = instanceHealth(instances)
-      for (const summary of all) summary.instanceHealth = healthOf(summary.name, summary.peer)
-    }
+    const all = withGateways(summaries(instances, exchange.params.has('instance-health')), reply.Gateways ?? [])
     return listWithMeta(exchange, reply, all, listingJson)
   })
 }
@@ -61,7 +56,8 @@ export function uiGatewayServices(exchange: Exchange): HttpResponse | Promise<Ht
     const instances = dump.flatMap(({ Node, Service, Checks }) =>
       Node === null || Service === null ? [] : [{ Node, Service, Checks: Checks ?? [] }],
     )
-    const byName = new Map(summaries(instances).map((summary) => [summary.name, summary]))
+    const running = summaries(instances, exchange.params.has('instance-health'))
+    const byName = new Map(running.map((summary) => [summary.name, summary]))
     for (const { GatewayService: row } of dump) {
       if (row === null) continue
       const { Name } = row.Service

@@ -72,7 +72,7 @@ const SUMMARY = {
   PeerName: string,
 }
 const INSTANCE_HEALTH = object({ Passing: integer, Warning: integer, Critical: integer, Maintenance: integer })
-const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName']
+const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName', 'InstanceHealth']
 
 export const CATALOG_SCHEMAS = {
   CatalogOverview: object({
@@ -139,7 +139,7 @@ export const CATALOG_SCHEMAS = {
   UiNode: row(nodeInfo, { as: { Services: services, Checks: checks } }),
   UiService: object(
     { ...SUMMARY, ConnectedWithProxy: boolean, ConnectedWithGateway: boolean, InstanceHealth: INSTANCE_HEALTH },
-    [...SUMMARY_OPTIONAL, ...['ConnectedWithProxy', 'ConnectedWithGateway', 'InstanceHealth']],
+    [...SUMMARY_OPTIONAL, 'ConnectedWithProxy', 'ConnectedWithGateway'],
   ),
   ServiceTopology: object({
     Protocol: string,
@@ -151,6 +151,7 @@ export const CATALOG_SCHEMAS = {
   TopologyEnd: object(
     {
       ...SUMMARY,
+      InstanceHealth: INSTANCE_HEALTH,
       Source: string,
       Intention: object({
         Allowed: boolean,
