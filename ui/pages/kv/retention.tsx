@@ -33,9 +33,7 @@ export function HistoryOff({ datacenter, name, compact, onChange }: KvProps & { 
       {texts.turnOn}
     </Button>
   )
-  const command = /^\w[\w./-]*$|^$/.test(folder)
-    ? `consul kv retention -versions=20 -age=30d ${folder || '/'}`
-    : undefined
+  const command = /^\w[\w./-]*$|^$/.test(folder) ? `consul kv retention -age=30d ${folder || '/'}` : undefined
   return (
     <>
       {compact ? (
