@@ -2,7 +2,7 @@
 import type { Consul } from '../api/index.ts'
 import { messageOf } from '../base/message-of.ts'
 import { type ConnectOptions, connect } from '../client/index.ts'
-import type { Io } from './command.ts'
+import { fail, type Io } from './command.ts'
 import type { HttpFlagValues } from './http-flags.ts'
 import { makeObserver } from './observer.ts'
 
@@ -31,8 +31,7 @@ export async function withAgent(
   try {
     consul = agentClient(flags, io, { keepAlive, intercept: observer.intercept })
   } catch (error) {
-    io.err(`${connectErrorPrefix}: ${messageOf(error)}`)
-    return 1
+    return fail(io, `${connectErrorPrefix}: ${messageOf(error)}`)
   }
   const warnIfFiltered = () => observer.reportFiltered(consul)
   let code = 1

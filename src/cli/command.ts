@@ -56,3 +56,9 @@ export async function suggestFlag(io: Io, flags: readonly Flag[], error = ''): P
 export function group(usage: string, about: string): Command {
   return { usage, about, flags: [], run: (_io, _argv, help) => help() }
 }
+
+/** Prints an error to stderr and returns the exit code of a failed command. */
+export function fail(io: Pick<Io, 'err'>, message: string): number {
+  io.err(message)
+  return 1
+}

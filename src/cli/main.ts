@@ -9,7 +9,7 @@ import { escapeControlsInLines } from '../base/controls.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux } from '../host/process/platform/os.ts'
 import { onSignals } from '../host/process/platform/signals.ts'
-import type { Command, Io } from './command.ts'
+import { type Command, fail, type Io } from './command.ts'
 import { type OutputQueue, queueOutput } from './output-queue.ts'
 import { makeStatusLine } from './status-line.ts'
 import { TABLE } from './table.ts'
@@ -88,8 +88,7 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
     io.err(
       'Invalid flags before the subcommand. If these flags are for\nthe subcommand, please put them after the subcommand.\n',
     )
-    io.err(await help())
-    return 1
+    return fail(io, await help())
   }
   return command.run(io, invocation.argv, async () => {
     io.err(await help())
@@ -258,8 +257,7 @@ export async function start(argv: string[]): Promise<number> {
   try {
     rawArgv = rawArguments(argv)
   } catch (error) {
-    io.err(`Error! ${(error as Error).message}`)
-    return 1
+    return fail(io, `Error! ${(error as Error).message}`)
   }
   setProcessName(argv)
   return main(rawArgv, io)

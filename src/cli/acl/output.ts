@@ -1,5 +1,6 @@
 /** Prints the result of a `consul acl` command as text or JSON. */
 import { type Plain, writePlain } from '../../api/index.ts'
+import { fail } from '../command.ts'
 import type { Io } from '../command-types.ts'
 import { listedFields } from '../terminal.ts'
 
@@ -22,10 +23,7 @@ export function show<T>(
   pretty: (found: T) => string,
   json: () => unknown,
 ): number {
-  if (format !== 'pretty' && format !== 'json') {
-    io.err(`Unknown format: ${format}`)
-    return 1
-  }
+  if (format !== 'pretty' && format !== 'json') return fail(io, `Unknown format: ${format}`)
   const output =
     format === 'json' ? writePlain(json() as Plain, '    ') : pretty(listedFields(io, found, ['Rules', 'Config']))
   if (output !== '') io.out(output)

@@ -5,7 +5,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { CommandError, requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { showAuthMethod, showAuthMethods } from '../acl/login-text.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, durationFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
@@ -151,10 +151,7 @@ const read = command({
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, stringFlag('name', `${NAME} to show.`)],
   async run(io, flags) {
     const { name = '', stale } = flags
-    if (name === '') {
-      io.err('Must specify the -name parameter')
-      return 1
-    }
+    if (name === '') return fail(io, 'Must specify the -name parameter')
     return runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name, { stale })
       return showAuthMethod(
@@ -181,10 +178,7 @@ const update = command({
   ],
   async run(io, flags) {
     const { name = '', description = '', 'display-name': display = '', 'token-locality': locality = '' } = flags
-    if (name === '') {
-      io.err('Cannot update an auth method without specifying the -name parameter')
-      return 1
-    }
+    if (name === '') return fail(io, 'Cannot update an auth method without specifying the -name parameter')
     return runWithAgent(io, flags, async ({ acl }) => {
       const found = acl.authMethods.read(name)
       const before = await requireFound('Error when retrieving current auth method', notFound(name), found)
@@ -215,10 +209,7 @@ const remove = command({
   flags: [...ALL_HTTP_FLAGS, stringFlag('name', `${NAME} to delete.`)],
   async run(io, flags) {
     const { name = '' } = flags
-    if (name === '') {
-      io.err('Must specify the -name parameter')
-      return 1
-    }
+    if (name === '') return fail(io, 'Must specify the -name parameter')
     return runWithAgent(io, flags, async ({ acl }) => {
       await withContext(`Error deleting auth method ${quoteGo(name)}`, acl.authMethods.delete(name))
       io.out(`Auth method ${quoteGo(name)} deleted successfully`)

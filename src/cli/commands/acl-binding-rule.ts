@@ -7,7 +7,7 @@ import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { bindingRuleId } from '../acl/ids.ts'
 import { showBindingRule, showBindingRules } from '../acl/login-text.ts'
 import { templateVariables } from '../acl/templated.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, FORMAT, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
@@ -93,10 +93,7 @@ const read = command({
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show')],
   async run(io, flags) {
     const { id: prefix = '', stale } = flags
-    if (prefix === '') {
-      io.err('Must specify the -id parameter.')
-      return 1
-    }
+    if (prefix === '') return fail(io, 'Must specify the -id parameter.')
     return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, prefix)
       const found = consul.acl.bindingRules.read(ID, { stale })
@@ -121,10 +118,7 @@ const update = command({
   async run(io, flags, _args, help) {
     const { id: prefix = '', description = '', selector } = flags
     const { 'bind-type': type, 'bind-name': name = '', 'no-merge': noMerge } = flags
-    if (prefix === '') {
-      io.err('Cannot update a binding rule without specifying the -id parameter')
-      return 1
-    }
+    if (prefix === '') return fail(io, 'Cannot update a binding rule without specifying the -id parameter')
     return runWithAgent(io, flags, async (consul) => {
       const { bindingRules } = consul.acl
       const ID = await idOf(consul, prefix)
@@ -158,10 +152,7 @@ const remove = command({
   flags: [...ALL_HTTP_FLAGS, id('delete')],
   async run(io, flags) {
     const { id: prefix = '' } = flags
-    if (prefix === '') {
-      io.err('Must specify the -id parameter')
-      return 1
-    }
+    if (prefix === '') return fail(io, 'Must specify the -id parameter')
     return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, prefix)
       await withContext(`Error deleting binding rule ${quoteGo(ID)}`, consul.acl.bindingRules.delete(ID))

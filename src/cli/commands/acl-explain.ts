@@ -4,7 +4,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { runWithAgent, withContext } from '../acl/errors.ts'
 import { tokenAccessor } from '../acl/ids.ts'
 import { show } from '../acl/output.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
@@ -49,10 +49,8 @@ RESOURCE is an ACL resource type (key, service, node, session, operator, …) an
     async run(io, flags, args) {
       const [permission = '', Segment = '', more] = args
       const [Resource = '', Access = '', rest] = permission.split(':')
-      if (Access === '' || rest !== undefined || more !== undefined) {
-        io.err('Expected a permission such as service:write, optionally followed by a resource name')
-        return 1
-      }
+      if (Access === '' || rest !== undefined || more !== undefined)
+        return fail(io, 'Expected a permission such as service:write, optionally followed by a resource name')
       return runWithAgent(io, flags, async (consul) => {
         const prefix = flags['accessor-id'] ?? ''
         const accessor = prefix && (await withContext('Error determining token ID', tokenAccessor(consul, prefix)))

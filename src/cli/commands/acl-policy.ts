@@ -4,7 +4,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { policyId } from '../acl/ids.ts'
 import { showPolicies, showPolicy } from '../acl/policy-text.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, FORMAT, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
@@ -72,10 +72,7 @@ const read = command({
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), stringFlag('name', 'Name of the policy to show.')],
   async run(io, flags) {
     const { id: prefix = '', name = '' } = flags
-    if (prefix === '' && name === '') {
-      io.err(MISSING_ID_OR_NAME)
-      return 1
-    }
+    if (prefix === '' && name === '') return fail(io, MISSING_ID_OR_NAME)
     return runWithAgent(io, flags, async (consul) => {
       const { policies } = consul.acl
       const options = { stale: flags.stale }
@@ -108,10 +105,7 @@ const update = command({
   ],
   async run(io, flags) {
     const { id: prefix = '', name = '', description, 'valid-datacenter': Datacenters } = flags
-    if (prefix === '' && name === '') {
-      io.err(MISSING_ID_OR_NAME)
-      return 1
-    }
+    if (prefix === '' && name === '') return fail(io, MISSING_ID_OR_NAME)
     return runWithAgent(io, flags, async (consul) => {
       const { policies } = consul.acl
       const ID = await idOf(consul, flags)
@@ -139,10 +133,7 @@ const remove = command({
   about: 'Deletes a policy.',
   flags: [...ALL_HTTP_FLAGS, id('delete'), stringFlag('name', 'Name of the policy to delete.')],
   async run(io, flags) {
-    if (!flags.id && !flags.name) {
-      io.err(MISSING_ID_OR_NAME)
-      return 1
-    }
+    if (!flags.id && !flags.name) return fail(io, MISSING_ID_OR_NAME)
     return runWithAgent(io, flags, async (consul) => {
       const ID = await idOf(consul, flags)
       await withContext(`Error deleting policy ${quoteGo(ID)}`, consul.acl.policies.delete(ID))

@@ -21,7 +21,7 @@ import {
   updatedTemplates,
   VAR_FLAG,
 } from '../acl/templated.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
@@ -104,10 +104,7 @@ const read = command({
   flags: [...ALL_HTTP_FLAGS, FORMAT, META, id('show'), stringFlag('name', 'Name of the role to show.')],
   async run(io, flags) {
     const { id: prefix = '', name = '', stale } = flags
-    if (prefix === '' && name === '') {
-      io.err('Must specify either the -id or -name parameters')
-      return 1
-    }
+    if (prefix === '' && name === '') return fail(io, 'Must specify either the -id or -name parameters')
     return runWithAgent(io, flags, async (consul) => {
       const { roles } = consul.acl
       const found = async () => {
@@ -141,10 +138,7 @@ const update = command({
   ],
   async run(io, flags) {
     const { id: prefix = '', name = '', description = '' } = flags
-    if (prefix === '') {
-      io.err('Cannot update a role without specifying the -id parameter')
-      return 1
-    }
+    if (prefix === '') return fail(io, 'Cannot update a role without specifying the -id parameter')
     return runWithAgent(io, flags, async (consul) => {
       const { roles } = consul.acl
       const ID = await withContext('Error determining role ID', roleId(consul, prefix))
@@ -173,10 +167,7 @@ const remove = command({
   flags: [...ALL_HTTP_FLAGS, id('delete'), stringFlag('name', 'Name of the role to delete.')],
   async run(io, flags) {
     const { id: prefix = '', name = '' } = flags
-    if (prefix === '' && name === '') {
-      io.err('Must specify the -id or -name parameters')
-      return 1
-    }
+    if (prefix === '' && name === '') return fail(io, 'Must specify the -id or -name parameters')
     return runWithAgent(io, flags, async (consul) => {
       const found = prefix === '' ? roleIdByName(consul, name) : roleId(consul, prefix)
       const ID = await withContext('Error determining role ID', found)

@@ -7,7 +7,7 @@ import { labelled, type Row } from '../acl/lines.ts'
 import { show } from '../acl/output.ts'
 import { showPolicy } from '../acl/policy-text.ts'
 import { FILE_HELP, templatedPolicies, VAR_FLAG } from '../acl/templated.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
@@ -51,10 +51,7 @@ const read = command({
   flags: [...ALL_HTTP_FLAGS, FORMAT, NAME, boolFlag('meta', "Also show the template's schema and rules.")],
   async run(io, flags) {
     const { name = '' } = flags
-    if (name === '') {
-      io.err('Must specify the -name parameter')
-      return 1
-    }
+    if (name === '') return fail(io, 'Must specify the -name parameter')
     return runWithAgent(io, flags, async ({ acl }) => {
       const missing = `Templated policy not found with name ${quoteGo(name)}`
       const step = `Error reading templated policy ${quoteGo(name)}`

@@ -4,7 +4,7 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
 import { showToken } from '../acl/token-text.ts'
-import { type Command, command, group, type Io } from '../command.ts'
+import { type Command, command, fail, group, type Io } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { readTextArgument, readTokenArgument } from '../input.ts'
@@ -17,10 +17,7 @@ const bootstrap = command({
     "Creates the cluster's first management token. This works only once, unless the bootstrap is reset on the servers. SECRET is the path of a file, or - for standard input, whose content, a UUID, becomes the token's secret ID. Without it, the servers generate one.",
   flags: [...HTTP, FORMAT],
   async run(io, flags, args) {
-    if (args.length > 1) {
-      io.err('This command takes up to one argument')
-      return 1
-    }
+    if (args.length > 1) return fail(io, 'This command takes up to one argument')
     return runWithAgent(io, flags, async ({ acl }) => {
       const [source] = args
       const secret =
@@ -61,16 +58,12 @@ const setAgentToken = command({
   async run(io, flags, args) {
     const [type = '', token = ''] = args
     const problem = argumentError(args)
-    if (problem !== undefined) {
-      io.err(`Error! ${problem}`)
-      return 1
-    }
+    if (problem !== undefined) return fail(io, `Error! ${problem}`)
     let secret: string
     try {
       secret = readTokenArgument(io, token)
     } catch (error) {
-      io.err(`Error! ${messageOf(error)}`)
-      return 1
+      return fail(io, `Error! ${messageOf(error)}`)
     }
     return runWithAgent(io, flags, async ({ agent }) => {
       const kind = Object.hasOwn(AGENT_TOKENS, type) ? AGENT_TOKENS[type] : undefined
@@ -96,8 +89,7 @@ const translateRules: Command = {
   about: REMOVED_NOTICE,
   flags: [],
   async run(io) {
-    io.err(REMOVED_NOTICE)
-    return 1
+    return fail(io, REMOVED_NOTICE)
   },
 }
 

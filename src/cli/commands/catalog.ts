@@ -4,7 +4,7 @@ import type { Node, ServiceNode } from '../../api/catalog.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, PARTITION_FLAG, SERVER_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
 import { listed, listedRows, printColumns } from '../terminal.ts'
@@ -90,8 +90,7 @@ Filter by service or metadata, or sort by distance from a node:
     try {
       filter = readTextArgument(io, flags.filter)
     } catch (error) {
-      io.err(`Could not process filter argument: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Could not process filter argument: ${messageOf(error)}`)
     }
     const { service = '' } = flags
     const errorPrefix = service === '' ? 'Error listing nodes' : 'Error listing nodes for service'

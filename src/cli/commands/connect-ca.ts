@@ -2,7 +2,7 @@
 import type { CaConfigurationInput } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, namedFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { InputError, readTextFile } from '../input.ts'
@@ -49,16 +49,15 @@ Each subcommand has its own help.`,
         'Error setting CA configuration',
         async ({ connect }) => {
           const file = flags['config-file'] ?? ''
-          if (file === '') {
-            io.err('The -config-file flag is required')
-            return 1
-          }
+          if (file === '') return fail(io, 'The -config-file flag is required')
           let request: CaConfigurationInput
           try {
             request = parseJsonObject(readTextFile(file, 'Error reading config file')) as CaConfigurationInput
           } catch (error) {
-            io.err(error instanceof InputError ? error.message : `Error parsing config file: ${messageOf(error)}`)
-            return 1
+            return fail(
+              io,
+              error instanceof InputError ? error.message : `Error parsing config file: ${messageOf(error)}`,
+            )
           }
           const ForceWithoutCrossSigning = flags['force-without-cross-signing'] ?? false
           await connect.setConfiguration({ ...request, ForceWithoutCrossSigning })

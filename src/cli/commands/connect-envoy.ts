@@ -5,7 +5,7 @@ import { textLine } from '../../base/log-lines.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { bootstrapJson } from '../../core/xds/bootstrap/bootstrap.ts'
 import { withLookups } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { configure } from '../envoy/configure.ts'
 import { checkVersion, findEnvoy, runEnvoy } from '../envoy/exec.ts'
 import { ENVOY_FLAGS, normalizeFlags } from '../envoy/flags.ts'
@@ -67,8 +67,7 @@ const pipeBootstrap = command({
       unlinkSync(path)
       return 0
     } catch (error) {
-      io.err(`Error passing the bootstrap configuration: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Error passing the bootstrap configuration: ${messageOf(error)}`)
     }
   },
 })

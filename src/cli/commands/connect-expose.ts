@@ -2,7 +2,7 @@
 import { ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
@@ -34,25 +34,21 @@ const expose = command({
       flags,
       'Error exposing the service',
       async (consul) => {
-        const fail = (reason: string) => {
-          io.err(reason)
-          return 1
-        }
         const { service = '', 'ingress-gateway': gateway = '', port = 0, protocol = 'tcp', host: Hosts = [] } = flags
-        if (service === '') return fail('A service name must be given via the -service flag.')
-        if (gateway === '') return fail('An ingress gateway service must be given via the -ingress-gateway flag.')
-        if (port === 0) return fail('A port must be provided via the -port flag.')
+        if (service === '') return fail(io, 'A service name must be given via the -service flag.')
+        if (gateway === '') return fail(io, 'An ingress gateway service must be given via the -ingress-gateway flag.')
+        if (port === 0) return fail(io, 'A port must be provided via the -port flag.')
         let entry: { ModifyIndex?: number; Listeners?: Listener[] | null }
         try {
           entry = await entryOf(consul, gateway)
         } catch (error) {
-          return fail(`Error fetching existing ingress gateway configuration: ${messageOf(error)}`)
+          return fail(io, `Error fetching existing ingress gateway configuration: ${messageOf(error)}`)
         }
         const listeners = entry.Listeners ?? []
         const listener = listeners.find(({ Port }) => Port === port)
         if (listener !== undefined && listener.Protocol !== protocol) {
           const other = JSON.stringify(listener.Protocol)
-          return fail(`Listener on port ${port} already configured with conflicting protocol ${other}`)
+          return fail(io, `Listener on port ${port} already configured with conflicting protocol ${other}`)
         }
         const exposed = { Name: service, ...(Hosts.length > 0 && { Hosts }) }
         const others = (listener?.Services ?? []).filter(({ Name }) => Name !== service)
@@ -64,7 +60,7 @@ const expose = command({
           listener === undefined ? [...listeners, changed] : listeners.with(listeners.indexOf(listener), changed)
         const next = { ...entry, Kind: KIND, Name: gateway, Listeners }
         if (!(await consul.config.set(next, { cas: entry.ModifyIndex ?? 0 }))) {
-          return fail('Ingress config entry was changed while attempting to update, please try again.')
+          return fail(io, 'Ingress config entry was changed while attempting to update, please try again.')
         }
         io.out(`Successfully updated config entry for ingress service ${JSON.stringify(gateway)}`)
         const pair = `${JSON.stringify(gateway)} -> ${JSON.stringify(service)}`

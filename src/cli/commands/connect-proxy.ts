@@ -9,7 +9,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { makeProxy } from '../../mesh/proxy.ts'
 import { type ProxySettings, publicListener, settingsOf, upstreamTo } from '../../mesh/proxy-settings.ts'
 import { withAgent } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
@@ -58,15 +58,13 @@ const proxy = command({
     ),
   ],
   async run(io, flags, args) {
-    if (args.length > 0) {
-      io.err('Should have no non-flag arguments.')
-      return 1
-    }
+    if (args.length > 0) return fail(io, 'Should have no non-flag arguments.')
     const level = (flags['log-level'] ?? 'INFO').toLowerCase()
-    if (!isLevel(level)) {
-      io.err(`Invalid log level: ${flags['log-level']}. Valid log levels are: ${LEVELS.join(', ').toUpperCase()}`)
-      return 1
-    }
+    if (!isLevel(level))
+      return fail(
+        io,
+        `Invalid log level: ${flags['log-level']}. Valid log levels are: ${LEVELS.join(', ').toUpperCase()}`,
+      )
     if (flags['pprof-addr']) io.err('-pprof-addr is ignored: the proxy is not a Go program.')
     const line = flags['log-json'] ? jsonLine : textLine
     const log = makeLog(

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process'
 import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withLookups } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { DEFAULT_OUTBOUND_PORT, type ProxyPorts, proxyPorts, restoreInput } from '../envoy/redirect.ts'
 import { fetchRegistration } from '../envoy/registration.ts'
 import { intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -39,14 +39,11 @@ const redirectTraffic = command({
     const { 'proxy-uid': proxyUid, 'proxy-id': proxyId, 'node-name': nodeName } = flags
     const inboundPort = flags['proxy-inbound-port'] ?? 0
     const outboundPort = flags['proxy-outbound-port'] || DEFAULT_OUTBOUND_PORT
-    const fail = (message: string) => {
-      io.err(message)
-      return 1
-    }
-    if (!proxyUid) return fail('-proxy-uid is required')
-    if (!proxyId && inboundPort === 0) return fail('either -proxy-id or -proxy-inbound-port are required')
+    if (!proxyUid) return fail(io, '-proxy-uid is required')
+    if (!proxyId && inboundPort === 0) return fail(io, 'either -proxy-id or -proxy-inbound-port are required')
     if (proxyId && (inboundPort !== 0 || outboundPort !== DEFAULT_OUTBOUND_PORT)) {
       return fail(
+        io,
         '-proxy-inbound-port or -proxy-outbound-port cannot be provided together with -proxy-id: the ports are read from its registration',
       )
     }
@@ -66,7 +63,7 @@ const redirectTraffic = command({
         const current = execute([...inNamespace, 'iptables', '-w', '-t', 'nat', '-S'], '', io)
         execute([...inNamespace, 'iptables-restore', '-w', '--noflush'], restoreInput(redirection, current), io)
       } catch (error) {
-        return fail(`Error setting up traffic redirection rules: ${messageOf(error)}`)
+        return fail(io, `Error setting up traffic redirection rules: ${messageOf(error)}`)
       }
       io.out('Successfully applied traffic redirection rules')
       return 0

@@ -17,7 +17,7 @@ import { rename } from '../../host/process/platform/files.ts'
 import { onSignals, STOP_SIGNALS } from '../../host/process/platform/signals.ts'
 import { startChild } from '../child.ts'
 import { withAgent } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
@@ -61,10 +61,7 @@ export const commands = {
     ],
     parseErrorPrefix: '==> Error parsing flags',
     async run(io, flags, args) {
-      if (args.length > 0) {
-        io.err('==> debug: Too many arguments provided, expected 0')
-        return 1
-      }
+      if (args.length > 0) return fail(io, '==> debug: Too many arguments provided, expected 0')
       if (flags.since) return runHcdiag(io, flags.since)
       const options: DebugOptions = {
         interval: flags.interval ?? 30 * NANOS_PER_SECOND,
@@ -100,8 +97,7 @@ async function runHcdiag(io: Io, since: string): Promise<number> {
     const child = await startChild({ args: ['hcdiag', '-consul', `-since=${since}`], shell: false, env: io.env })
     return (await child.exited).code ?? 1
   } catch (error) {
-    io.err(`==> -since needs the program hcdiag: ${messageOf(error)}`)
-    return 1
+    return fail(io, `==> -since needs the program hcdiag: ${messageOf(error)}`)
   }
 }
 
@@ -144,8 +140,7 @@ export async function gather(io: Io, consul: Consul, options: DebugOptions, stop
     try {
       await archive(options.output, saved)
     } catch (error) {
-      io.err(`Archive creation failed: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Archive creation failed: ${messageOf(error)}`)
     }
   }
   io.out(`    Saved debug archive: ${saved}`)

@@ -2,7 +2,7 @@
 import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { type Command, command } from '../command.ts'
+import { type Command, command, fail } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
@@ -21,24 +21,19 @@ const event: Command = command({
   ],
   async run(io, flags, args) {
     const { name = '', node = '', service = '', tag = '' } = flags
-    const fail = async (message: string) => {
-      io.err(message)
-      return 1
-    }
     const withHelp = async (message: string) => {
       const { commandHelp } = await import('../help.ts')
-      io.err(`${message}\n\n${commandHelp('event', event, {})}`)
-      return 1
+      return fail(io, `${message}\n\n${commandHelp('event', event, {})}`)
     }
     if (name === '') return withHelp('Event name must be specified')
     for (const [kind, expression] of Object.entries({ node, service, tag })) {
       try {
         compileGoRegexp(expression)
       } catch (error) {
-        return fail(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
+        return fail(io, `Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
       }
     }
-    if (tag !== '' && service === '') return fail('Cannot provide tag filter without service filter.')
+    if (tag !== '' && service === '') return fail(io, 'Cannot provide tag filter without service filter.')
     if (args.length > 1) return withHelp('Too many command line arguments.')
     return withAgent(io, flags, 'Error firing event', async (consul) => {
       const { ID } = await consul.event.fire({ name, payload: args[0], node, service, tag })

@@ -9,7 +9,7 @@ import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
-import { type Command, command, type Io } from '../command.ts'
+import { type Command, command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { readStdin } from '../input.ts'
@@ -44,33 +44,29 @@ const exec: Command = command({
   ],
   async run(io, flags, args) {
     const { node = '', service = '', tag = '', shell = true } = flags
-    const fail = (message: string) => {
-      io.err(message)
-      return 1
-    }
     const waitMs = flags.wait === undefined ? WAIT_MS : Number(flags.wait) / NANOS_PER_MS
     const job: Spec = { Wait: Math.round(waitMs * NANOS_PER_MS) }
     if (args.join(' ') === '-') {
-      if (!shell) return fail('Cannot configure -shell=false when reading from stdin')
+      if (!shell) return fail(io, 'Cannot configure -shell=false when reading from stdin')
       try {
         job.Script = Buffer.from(readStdin(io)).toString('base64')
       } catch (error) {
-        return fail(messageOf(error))
+        return fail(io, messageOf(error))
       }
     } else if (shell) job.Command = args.join(' ')
     else job.Args = args
     if (!job.Command && !job.Script && !job.Args?.length) {
       const { commandHelp } = await import('../help.ts')
-      return fail(`Must specify a command to execute\n\n${commandHelp('exec', exec, {})}`)
+      return fail(io, `Must specify a command to execute\n\n${commandHelp('exec', exec, {})}`)
     }
     for (const [kind, expression] of Object.entries({ node, service, tag })) {
       try {
         compileGoRegexp(expression)
       } catch (error) {
-        return fail(`Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
+        return fail(io, `Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
       }
     }
-    if (tag !== '' && service === '') return fail('Cannot provide tag filter without service filter.')
+    if (tag !== '' && service === '') return fail(io, 'Cannot provide tag filter without service filter.')
     return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
       const { Config } = await consul.agent.self()
       const isForeign =
@@ -223,8 +219,7 @@ async function streamResults(
       index = found.meta.index
     } catch (error) {
       if (signal.aborted) return 1
-      io.err(`Failed to read results: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Failed to read results: ${messageOf(error)}`)
     }
     for (const key of keys) {
       if (seen.has(key)) continue

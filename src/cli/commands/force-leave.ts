@@ -1,6 +1,6 @@
 /** `consul force-leave`: marks a failed member as left. */
 import { withAgent } from '../client.ts'
-import { type Command, command } from '../command.ts'
+import { type Command, command, fail } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
@@ -18,8 +18,10 @@ const forceLeave: Command = command({
     const [name] = names
     if (name === undefined || names.length > 1) {
       const { commandHelp } = await import('../help.ts')
-      io.err(`A single node name must be specified to force leave.\n\n${commandHelp('force-leave', forceLeave, {})}`)
-      return 1
+      return fail(
+        io,
+        `A single node name must be specified to force leave.\n\n${commandHelp('force-leave', forceLeave, {})}`,
+      )
     }
     return withAgent(io, flags, 'Error force leaving', async (consul) => {
       await consul.agent.forceLeave(name, { prune: flags.prune, wan: flags.wan })

@@ -1,6 +1,6 @@
 /** `consul info`: prints the agent's statistics by section. */
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
 const info = command({
@@ -10,17 +10,11 @@ const info = command({
   async run(io, flags) {
     return withAgent(io, flags, 'Error querying agent', async (consul) => {
       const { Stats: stats } = await consul.agent.self()
-      if (stats === undefined) {
-        io.err("Agent response did not contain 'Stats' key")
-        return 1
-      }
+      if (stats === undefined) return fail(io, "Agent response did not contain 'Stats' key")
       for (const section of Object.keys(stats).sort()) {
         io.out(`${section}:`)
         const values = stats[section]
-        if (typeof values !== 'object' || values === null) {
-          io.err(`Got invalid subkey in stats: ${section}`)
-          return 1
-        }
+        if (typeof values !== 'object' || values === null) return fail(io, `Got invalid subkey in stats: ${section}`)
         for (const [name, value] of Object.entries(values).sort(([a], [b]) => (a < b ? -1 : 1))) {
           io.out(`\t${name} = ${value}`)
         }

@@ -4,7 +4,7 @@ import type { Intention, IntentionInput } from '../../api/intention.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextFile } from '../input.ts'
@@ -60,18 +60,14 @@ const create = command({
     boolFlag('replace', 'Replace an existing intention with the same source and destination.'),
   ],
   async run(io, flags, args) {
-    if (flags.allow && flags.deny) {
-      io.err('Only one of -allow or -deny may be specified.')
-      return 1
-    }
+    if (flags.allow && flags.deny) return fail(io, 'Only one of -allow or -deny may be specified.')
     let requests: IntentionInput[]
     try {
       requests = flags.file
         ? args.map(requestFromFile)
         : [requestFromArgs(args, flags.deny ? 'deny' : 'allow', flags.meta)]
     } catch (error) {
-      io.err(`Error: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Error: ${messageOf(error)}`)
     }
     return withAgent(io, flags, 'Error', async (consul) => {
       for (const request of requests) {
@@ -93,8 +89,7 @@ const create = command({
           }
           await withContext(`creating intention ${quoteGo(describe(request))}`, () => consul.intention.create(request))
         } catch (error) {
-          io.err(`Error ${messageOf(error)}`)
-          return 1
+          return fail(io, `Error ${messageOf(error)}`)
         }
         io.out(`Created: ${describe(request)}`)
       }
@@ -214,8 +209,7 @@ const get = command({
           destination === undefined
             ? `ID ${quoteGo(source)}`
             : `source ${quoteGo(source)} and destination ${quoteGo(destination)}`
-        io.err(`Intention not found with ${which}`)
-        return 1
+        return fail(io, `Intention not found with ${which}`)
       }
       printColumns(io, detailsOf(found))
       if (found.Permissions?.length) io.out(`Permissions:\n${JSON.stringify(found.Permissions, null, 2)}`)
@@ -294,14 +288,10 @@ const match = command({
   ],
   async run(io, flags, args) {
     const [name] = args
-    if (name === undefined || args.length > 1) {
-      io.err('Error: command requires exactly one argument: src or dst')
-      return 1
-    }
-    if (flags.source && flags.destination) {
-      io.err('Error: only one of -source or -destination may be specified')
-      return 1
-    }
+    if (name === undefined || args.length > 1)
+      return fail(io, 'Error: command requires exactly one argument: src or dst')
+    if (flags.source && flags.destination)
+      return fail(io, 'Error: only one of -source or -destination may be specified')
     return withAgent(io, flags, 'Error matching the connection', async (consul) => {
       const by = flags.source ? 'source' : 'destination'
       for (const row of await consul.intention.match(by, name, { stale: flags.stale }))

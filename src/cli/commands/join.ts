@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import { joinRemedy } from '../../model/cluster/join-remedy.ts'
 import { withAgent } from '../client.ts'
-import { type Command, command } from '../command.ts'
+import { type Command, command, fail } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 
@@ -18,8 +18,7 @@ const join: Command = command({
   async run(io, flags, addresses) {
     if (addresses.length === 0) {
       const { commandHelp } = await import('../help.ts')
-      io.err(`At least one address to join must be specified.\n\n${commandHelp('join', join, {})}`)
-      return 1
+      return fail(io, `At least one address to join must be specified.\n\n${commandHelp('join', join, {})}`)
     }
     return withAgent(io, flags, 'Error joining', async (consul) => {
       let joined = 0
@@ -33,10 +32,7 @@ const join: Command = command({
           if (remedy !== undefined) io.err(`Hint: ${remedy}.`)
         }
       }
-      if (joined === 0) {
-        io.err('Failed to join any nodes.')
-        return 1
-      }
+      if (joined === 0) return fail(io, 'Failed to join any nodes.')
       io.out(`Successfully joined cluster by contacting ${joined} nodes.`)
       return 0
     })

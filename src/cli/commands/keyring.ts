@@ -1,7 +1,7 @@
 /** `consul keyring`: manages gossip encryption keys. */
 import type { KeyringResponse } from '../../api/keyring.ts'
 import { withAgent } from '../client.ts'
-import { type Command, command } from '../command.ts'
+import { type Command, command, fail } from '../command.ts'
 import { boolFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 import { listedFields } from '../terminal.ts'
@@ -27,23 +27,14 @@ const keyring: Command = command({
     const actionCount = [list, primary, install, use, remove].filter(Boolean).length
     if (actionCount === 0) {
       const { commandHelp } = await import('../help.ts')
-      io.err(commandHelp('keyring', keyring, {}))
-      return 1
+      return fail(io, commandHelp('keyring', keyring, {}))
     }
-    if (actionCount > 1) {
-      io.err('Only a single action is allowed')
-      return 1
-    }
+    if (actionCount > 1) return fail(io, 'Only a single action is allowed')
     const relayFactor = flags['relay-factor'] ?? 0
-    if (relayFactor < 0 || relayFactor > RELAY_FACTOR_MAX) {
-      io.err(`Error parsing relay factor: Relay factor must be in range: [0, ${RELAY_FACTOR_MAX}]`)
-      return 1
-    }
+    if (relayFactor < 0 || relayFactor > RELAY_FACTOR_MAX)
+      return fail(io, `Error parsing relay factor: Relay factor must be in range: [0, ${RELAY_FACTOR_MAX}]`)
     const localOnly = flags['local-only']
-    if (localOnly && !list) {
-      io.err('Error validating local-only: local-only can only be set for list requests')
-      return 1
-    }
+    if (localOnly && !list) return fail(io, 'Error validating local-only: local-only can only be set for list requests')
     return withAgent(io, flags, 'error', async ({ keyring: keys }) => {
       if (list || primary) {
         io.out(`==> Gathering installed ${primary ? 'primary ' : ''}encryption keys...`)

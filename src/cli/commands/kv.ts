@@ -9,7 +9,7 @@ import { NANOS_PER_MS } from '../../base/units.ts'
 import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv/expiry.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { AT_FLAG, parseAge, parsePoint } from '../kv/point.ts'
@@ -76,10 +76,7 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
   async run(io, flags, args) {
     const key = oneKey(io, args)
     if (key === undefined) return 1
-    if (key === '' && !flags.recurse && !flags.keys) {
-      io.err('Error! Missing KEY argument')
-      return 1
-    }
+    if (key === '' && !flags.recurse && !flags.keys) return fail(io, 'Error! Missing KEY argument')
     const pageSize = flags['page-size'] || undefined
     if (pageSize !== undefined && !flags.recurse && !flags.keys) {
       return fail(io, 'Error! -page-size requires -recurse or -keys')
@@ -274,11 +271,6 @@ export function oneKey(io: Io, args: string[]): string | undefined {
   if (args.length <= 1) return (args[0] ?? '').replace(/^\//, '')
   io.err(`Too many arguments (expected 1, got ${args.length})`)
   return undefined
-}
-
-function fail(io: Io, message: string): number {
-  io.err(message)
-  return 1
 }
 
 async function* keyPages(

@@ -7,7 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
@@ -49,10 +49,7 @@ export const commands = {
               : monitorRetries < 0
                 ? "Number for 'monitor-retry' must be >= 0"
                 : undefined
-      if (failure !== undefined) {
-        io.err(failure)
-        return 1
-      }
+      if (failure !== undefined) return fail(io, failure)
       return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
         await consul.agent.self()
         const options: LockCommandOptions = {
@@ -96,37 +93,28 @@ async function runWithLock(io: Io, consul: Consul, options: LockCommandOptions, 
   logVerbose(
     limit === 1 ? `Setting up lock at path: ${path}` : `Setting up semaphore (limit ${limit}) at prefix: ${prefix}`,
   )
-  if (path === '') {
-    io.err('Lock setup failed: missing prefix')
-    return 1
-  }
+  if (path === '') return fail(io, 'Lock setup failed: missing prefix')
   const lock = makeLock(consul, { ...options, path })
   logVerbose('Attempting lock acquisition')
   let held: Held | null
   try {
     held = await lock.acquire(signal)
   } catch (error) {
-    io.err(`Lock acquisition failed: ${lock.describe(error)}`)
-    return 1
+    return fail(io, `Lock acquisition failed: ${lock.describe(error)}`)
   }
-  if (held === null) {
-    io.err('Shutdown triggered or timeout during lock acquisition')
-    return 1
-  }
+  if (held === null) return fail(io, 'Shutdown triggered or timeout during lock acquisition')
   let code = 0
   if (signal.aborted) io.err('Shutdown triggered during lock acquisition')
   else code = await runChild(io, options, held, signal, logVerbose)
   try {
     await held.release()
   } catch (error) {
-    io.err(`Lock release failed: ${lock.describe(error)}`)
-    return 1
+    return fail(io, `Lock release failed: ${lock.describe(error)}`)
   }
   try {
     logVerbose((await lock.destroy()) ? 'Cleanup succeeded' : 'Cleanup aborted, lock in use')
   } catch (error) {
-    io.err(`Lock cleanup failed: ${lock.describe(error)}`)
-    return 1
+    return fail(io, `Lock cleanup failed: ${lock.describe(error)}`)
   }
   return options.childExitCode ? code : 0
 }

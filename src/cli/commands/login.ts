@@ -12,7 +12,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
 import { rename } from '../../host/process/platform/files.ts'
 import { withAgent } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
 import { readTextFile } from '../input.ts'
@@ -132,11 +132,6 @@ function awsFlagsError(flags: BearerFlags): string | undefined {
   if (secret && !keyId) return "Missing '-aws-access-key-id' flag"
   if (flags['aws-session-token'] && !keyId) return "Missing '-aws-access-key-id' and '-aws-secret-access-key' flags"
   return undefined
-}
-
-function fail(io: Io, reason: string): number {
-  io.err(reason)
-  return 1
 }
 
 /**

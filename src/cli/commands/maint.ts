@@ -3,7 +3,7 @@ import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import { withAgent } from '../client.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 import { listed } from '../terminal.ts'
@@ -24,10 +24,7 @@ Without -enable or -disable, lists what is currently in maintenance mode.`,
     async run(io, flags) {
       const { enable = false, disable = false, reason = '', service = '' } = flags
       const conflict = conflictOf({ enable, disable, reason, service })
-      if (conflict !== undefined) {
-        io.err(conflict)
-        return 1
-      }
+      if (conflict !== undefined) return fail(io, conflict)
       if (!enable && !disable) {
         return withAgent(io, flags, 'Error querying Consul agent', (consul) => list(io, consul))
       }

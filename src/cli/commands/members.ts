@@ -5,7 +5,7 @@ import { compileGoRegexp, type GoRegexp } from '../../base/go-regexp.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
 
@@ -48,8 +48,7 @@ const members = command({
     try {
       status = compileGoRegexp(flags.status ?? '')
     } catch (error) {
-      io.err(`Failed to compile status regexp: ${messageOf(error)}`)
-      return 1
+      return fail(io, `Failed to compile status regexp: ${messageOf(error)}`)
     }
     const segment = flags.segment ?? ALL_SEGMENTS
     return withAgent(io, flags, 'Error retrieving members', async (consul) => {

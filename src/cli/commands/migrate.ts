@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import type { Finding } from '../migrate/finding.ts'
@@ -33,15 +33,9 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
     ],
     async run(io, flags, paths) {
       const format = flags.format ?? 'pretty'
-      if (!['pretty', 'json'].includes(format)) {
-        io.err(`Invalid format "${format}": must be pretty or json`)
-        return 1
-      }
+      if (!['pretty', 'json'].includes(format)) return fail(io, `Invalid format "${format}": must be pretty or json`)
       const configFormat = flags['config-format'] ?? ''
-      if (!['', 'json', 'hcl'].includes(configFormat)) {
-        io.err("-config-format must be either 'hcl' or 'json'")
-        return 1
-      }
+      if (!['', 'json', 'hcl'].includes(configFormat)) return fail(io, "-config-format must be either 'hcl' or 'json'")
       return withAgent(io, flags, 'Error querying the agent', async (consul) => {
         const { checkDatacenter } = await import('../migrate/datacenter.ts')
         const { isSafe, formatFindings } = await import('../migrate/finding.ts')
@@ -81,10 +75,11 @@ The new directory must be empty or not exist. Run this command as root or as the
     ],
     async run(io, { nested }, paths) {
       const [from, to] = paths
-      if (from === undefined || to === undefined || paths.length > 2) {
-        io.err('This command takes two arguments: the Consul data directory and the new Proconsul data directory')
-        return 1
-      }
+      if (from === undefined || to === undefined || paths.length > 2)
+        return fail(
+          io,
+          'This command takes two arguments: the Consul data directory and the new Proconsul data directory',
+        )
       const { interruptible } = await import('../interrupt.ts')
       const { progressLines, migrationSummary } = await import('../migrate/data.ts')
       const { migrateDataDir } = await import('../../agent/migrate/migrate.ts')

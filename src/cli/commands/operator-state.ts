@@ -2,7 +2,7 @@
 import type { AutopilotServer, AutopilotState } from '../../api/operator.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { listedFields } from '../terminal.ts'
@@ -15,10 +15,7 @@ export const commands = {
     parseErrorPrefix: 'Failed to parse args',
     async run(io, flags) {
       const { format = 'pretty' } = flags
-      if (format !== 'pretty' && format !== 'json') {
-        io.err(`Unknown format: ${format}`)
-        return 1
-      }
+      if (format !== 'pretty' && format !== 'json') return fail(io, `Unknown format: ${format}`)
       return withAgent(
         io,
         flags,

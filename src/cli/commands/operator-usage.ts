@@ -5,7 +5,7 @@
 import type { ServiceUsage } from '../../api/operator.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 
@@ -34,8 +34,7 @@ Each subcommand has its own help.`,
       const { billable, connect, 'all-datacenters': allDatacenters = false } = flags
       if (args.length > 0 || (billable && connect)) {
         const problem = args.length > 0 ? `Too many arguments (expected 0, got ${args.length})` : undefined
-        io.err(problem ?? 'Cannot specify both -billable and -connect flags')
-        return 1
+        return fail(io, problem ?? 'Cannot specify both -billable and -connect flags')
       }
       return withAgent(io, flags, 'Error fetching usage information', async ({ operator }) => {
         const found = await operator.usage({ global: allDatacenters, stale: flags.stale })

@@ -4,7 +4,7 @@ import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
@@ -141,8 +141,7 @@ Each subcommand has its own help.`,
           try {
             changed = await operator.setAutopilot(wanted, { cas })
           } catch (error) {
-            io.err(`Error setting Autopilot configuration: ${messageOf(error)}`)
-            return 1
+            return fail(io, `Error setting Autopilot configuration: ${messageOf(error)}`)
           }
           io.out(changed ? 'Configuration updated!' : 'Configuration could not be atomically updated, please try again')
           return changed ? 0 : 1

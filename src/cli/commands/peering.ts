@@ -2,7 +2,7 @@
 import type { Peering } from '../../api/peering.ts'
 import { withAgent } from '../client.ts'
 import { columnize } from '../columns.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import type { Io } from '../command-types.ts'
 import { FORMAT, pairsFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
@@ -25,8 +25,7 @@ function reportInvalidFlags(io: Io, { name, format = 'pretty' }: { name?: string
 }
 
 function reportMissing(io: Io, name: string): number {
-  io.err(`No peering with name ${name} found.`)
-  return 1
+  return fail(io, `No peering with name ${name} found.`)
 }
 
 export const commands = {
@@ -81,10 +80,7 @@ Each subcommand has its own help.`,
     async run(io, flags) {
       const { name = '', meta, 'peering-token': PeeringToken = '' } = flags
       if (reportInvalidFlags(io, { name })) return 1
-      if (PeeringToken === '') {
-        io.err('Missing the required -peering-token flag')
-        return 1
-      }
+      if (PeeringToken === '') return fail(io, 'Missing the required -peering-token flag')
       return withAgent(io, flags, `Error establishing peering for ${name}`, async ({ peering }) => {
         await peering.establish({ PeerName: name, PeeringToken, ...(meta !== undefined && { Meta: meta }) })
         io.out(`Successfully established peering connection with ${name}`)

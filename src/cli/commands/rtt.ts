@@ -5,7 +5,7 @@ import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withLookups } from '../client.ts'
-import { type Command, command, type Io } from '../command.ts'
+import { type Command, command, fail, type Io } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
@@ -17,8 +17,7 @@ const rtt: Command = command({
   async run(io, flags, names) {
     if (names.length < 1 || names.length > 2) {
       const { commandHelp } = await import('../help.ts')
-      io.err(`One or two node names must be specified\n\n${commandHelp('rtt', rtt, {})}`)
-      return 1
+      return fail(io, `One or two node names must be specified\n\n${commandHelp('rtt', rtt, {})}`)
     }
     return withLookups(io, flags, 'Error getting coordinates', async (consul) => {
       const [first, second = await ownName(io, consul, flags.wan === true)] = names as [string, string?]
@@ -28,10 +27,8 @@ const rtt: Command = command({
       if (found === undefined) return 1
       const missing = nodes.find((_, i) => found[i] === undefined)
       const [a, b] = found
-      if (a === undefined || b === undefined) {
-        io.err(`Could not find a coordinate for node ${quoteGo(missing ?? '')}`)
-        return 1
-      }
+      if (a === undefined || b === undefined)
+        return fail(io, `Could not find a coordinate for node ${quoteGo(missing ?? '')}`)
       const area = flags.wan ? 'WAN' : 'LAN'
       io.out(`Estimated ${first} <-> ${second} rtt: ${roundTripMs(a, b).toFixed(3)} ms (using ${area} coordinates)`)
       return 0

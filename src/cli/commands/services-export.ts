@@ -2,7 +2,7 @@
 import { ApiError } from '../../api/client.ts'
 import type { ConfigEntries } from '../../api/config.ts'
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, NAMESPACE_FLAG, PARTITION_FLAG } from '../http-flags.ts'
 
@@ -35,17 +35,13 @@ const exportService = command({
   ],
   async run(io, flags) {
     const { name = '', 'consumer-peers': peers = '', 'consumer-partitions': partitions = '' } = flags
-    const fail = (reason: string) => {
-      io.err(reason)
-      return 1
-    }
-    if (name === '') return fail('-name is required')
+    if (name === '') return fail(io, '-name is required')
     if (peers === '' && partitions === '') {
-      return fail('-consumer-peers or -consumer-partitions is required')
+      return fail(io, '-consumer-peers or -consumer-partitions is required')
     }
     const listed = (text: string) => (text === '' ? [] : text.split(','))
-    if (listed(peers).includes('')) return fail('-consumer-peers has an empty name')
-    if (listed(partitions).includes('')) return fail('-consumer-partitions has an empty name')
+    if (listed(peers).includes('')) return fail(io, '-consumer-peers has an empty name')
+    if (listed(partitions).includes('')) return fail(io, '-consumer-partitions has an empty name')
     const wanted = [
       ...listed(peers).map((Peer) => ({ Peer })),
       ...listed(partitions).map((Partition) => ({ Partition })),
@@ -59,7 +55,7 @@ const exportService = command({
         Services: withConsumers(entry, name, wanted),
       })
       if (!(await config.set(written, { cas: entry.ModifyIndex ?? 0 }))) {
-        return fail(`${KIND}/${ENTRY} was modified concurrently: run the command again`)
+        return fail(io, `${KIND}/${ENTRY} was modified concurrently: run the command again`)
       }
       const to = [peers && `cluster peers "${peers}"`, partitions && `partitions "${partitions}"`].filter(Boolean)
       io.out(`Exported service "${name}" to ${to.join(' and to ')}`)

@@ -1,7 +1,7 @@
 /** `consul services exported-services`: lists the exported services with their consumers. */
 
 import { withAgent } from '../client.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { FORMAT, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
@@ -15,10 +15,7 @@ export const commands = {
     flags: [...CLIENT_FLAGS, PARTITION_FLAG, FORMAT, stringFlag('filter', 'Filter on Service and Consumers.Peers.')],
     async run(io, flags) {
       const { format = 'pretty', filter } = flags
-      if (format !== 'pretty' && format !== 'json') {
-        io.err('Invalid format, valid formats are {json|pretty}')
-        return 1
-      }
+      if (format !== 'pretty' && format !== 'json') return fail(io, 'Invalid format, valid formats are {json|pretty}')
       return withAgent(io, flags, 'Error listing exported services', async ({ peering }) => {
         const { value } = await peering.exportedServices(filter === undefined ? {} : { filter })
         const rows = value.map(({ Service, Consumers }) => [Service, (Consumers.Peers ?? []).join(', ')])

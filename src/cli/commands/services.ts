@@ -2,7 +2,7 @@
 import type { ServiceDefinition } from '../../api/agent.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
-import { command, group, type Io } from '../command.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 const services = group(
@@ -154,11 +154,6 @@ function taggedAddresses(given: Record<string, string>): ServiceDefinition['Tagg
       return [name, { Address: match[1] ?? match[2] ?? '', Port: Number(match[3] ?? 0) }]
     }),
   )
-}
-
-function fail(io: Io, message: string): number {
-  io.err(message)
-  return 1
 }
 
 function unknownServiceWarning(id: string): string {

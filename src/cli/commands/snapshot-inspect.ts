@@ -7,7 +7,7 @@ import type { Inspected, Tally } from '../../agent/raft/archive.ts'
 import { openError } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { tabbed } from '../columns.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { boolFlag, FORMAT, intFlag, stringFlag } from '../flag-kinds.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 import { listedFields } from '../terminal.ts'
@@ -46,13 +46,9 @@ FILE may also be a state.bin in a server's data directory, with its meta.json in
   async run(io, flags, args) {
     const file = oneFile(io, args)
     if (file === undefined) return 1
-    const fail = (message: string) => {
-      io.err(message)
-      return 1
-    }
     const { format = 'pretty', kvdetails, kvdepth = DEPTH, kvfilter = '' } = flags
-    if (format !== 'pretty' && format !== 'json') return fail(`Unknown format: ${format}`)
-    if (kvdepth < 0) return fail('-kvdepth must not be negative')
+    if (format !== 'pretty' && format !== 'json') return fail(io, `Unknown format: ${format}`)
+    if (kvdepth < 0) return fail(io, '-kvdepth must not be negative')
     if (!(await canRead(io, file))) return 1
     try {
       const grouping = kvdetails ? { depth: kvdepth, prefix: kvfilter } : undefined
@@ -63,7 +59,7 @@ FILE may also be a state.bin in a server's data directory, with its meta.json in
       io.out(format === 'json' ? json(found) : pretty(listedFields(io, found)))
       return 0
     } catch (error) {
-      return fail(`Error reading snapshot: ${messageOf(error)}`)
+      return fail(io, `Error reading snapshot: ${messageOf(error)}`)
     }
   },
 })

@@ -3,7 +3,7 @@ import { createPublicKey } from 'node:crypto'
 import { messageOf } from '../../base/message-of.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
 import { newKey, pemOfKey } from '../../host/x509/keys.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { boolFlag, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { createFiles, fileExists } from '../new-files.ts'
 import { daysAfter } from '../signing.ts'
@@ -34,10 +34,7 @@ const create = command({
     const domain = flags.domain ?? 'consul'
     const [certificateFile, keyFile] = [`${domain}-agent-ca.pem`, `${domain}-agent-ca-key.pem`]
     const existing = [certificateFile, keyFile].find(fileExists)
-    if (existing !== undefined) {
-      io.err(`${existing} already exists.`)
-      return 1
-    }
+    if (existing !== undefined) return fail(io, `${existing} already exists.`)
     const clusterId = flags['cluster-id'] ?? ''
     const [now, serial, key] = [Date.now(), newSerial(), await newKey()]
     try {
@@ -59,8 +56,7 @@ const create = command({
         { path: keyFile, text: pemOfKey(key), secret: true },
       ])
     } catch (error) {
-      io.err(messageOf(error))
-      return 1
+      return fail(io, messageOf(error))
     }
     io.out(`==> Saved ${certificateFile}`)
     io.out(`==> Saved ${keyFile}`)

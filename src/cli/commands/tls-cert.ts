@@ -5,7 +5,7 @@ import { textOfFile } from '../../base/file-text.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { makeCertificate, newSerial } from '../../host/x509/certificate.ts'
 import { newKey, pemOfKey } from '../../host/x509/keys.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 import { boolFlag, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { readFileBytes } from '../input.ts'
 import { createFiles, fileExists } from '../new-files.ts'
@@ -79,21 +79,17 @@ const create = command({
   ],
   parseErrorPrefix: 'Failed to parse args',
   async run(io, flags) {
-    const fail = (reason: string) => {
-      io.err(reason)
-      return 1
-    }
     const { ca = '#DOMAIN#-agent-ca.pem', key = '#DOMAIN#-agent-ca-key.pem', domain = 'consul', dc = 'dc1' } = flags
     const { node = '', days = DAYS } = flags
-    if (ca === '') return fail('Please provide the ca')
-    if (key === '') return fail('Please provide the key')
+    if (ca === '') return fail(io, 'Please provide the ca')
+    if (key === '') return fail(io, 'Please provide the key')
     const roles = ROLES.filter((role) => flags[role])
     const [role] = roles
-    if (role === undefined || roles.length > 1) return fail('Please provide either -server, -client, or -cli')
-    if (node !== '' && role !== 'server') return fail('-node requires -server')
+    if (role === undefined || roles.length > 1) return fail(io, 'Please provide either -server, -client, or -cli')
+    if (node !== '' && role !== 'server') return fail(io, '-node requires -server')
     const addresses = trimmed(flags['additional-ipaddress'])
     const invalid = addresses.find((address) => isIP(address) === 0)
-    if (invalid !== undefined) return fail(`-additional-ipaddress: "${invalid}" is not an IP address`)
+    if (invalid !== undefined) return fail(io, `-additional-ipaddress: "${invalid}" is not an IP address`)
     const dnsNames = trimmed(flags['additional-dnsname'])
     const names = namesOf({ role, datacenter: dc, domain, node, dnsNames, addresses })
     const [caFile, caKeyFile] = [ca.replace('#DOMAIN#', () => domain), key.replace('#DOMAIN#', () => domain)]
@@ -117,7 +113,7 @@ const create = command({
         names: names.all,
       })
       const reason = verificationError(signer, certificate, now)
-      if (reason !== undefined) return fail(reason)
+      if (reason !== undefined) return fail(io, reason)
       createFiles([
         { path: files.certificate, text: certificate },
         { path: files.key, text: pemOfKey(own), secret: true },
@@ -126,7 +122,7 @@ const create = command({
       io.out(`==> Saved ${files.key}`)
       return 0
     } catch (error) {
-      return fail(messageOf(error))
+      return fail(io, messageOf(error))
     }
   },
 })

@@ -1,7 +1,7 @@
 /** `consul troubleshoot`: diagnoses connectivity problems. */
 import { connect } from 'node:net'
 import { systemErrorMessage } from '../../base/errno.ts'
-import { command, group } from '../command.ts'
+import { command, fail, group } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 
 /** DNS, HTTP, HTTPS, gRPC, gRPC with TLS, LAN gossip, WAN gossip, server RPC. */
@@ -20,16 +20,11 @@ const ports = command({
   ],
   async run(io, flags) {
     const host = hostOf(flags.host || io.env.CONSUL_HTTP_ADDR || '')
-    if (host === '') {
-      io.err('-host is required unless CONSUL_HTTP_ADDR is set')
-      return 1
-    }
+    if (host === '') return fail(io, '-host is required unless CONSUL_HTTP_ADDR is set')
     const requested = flags.ports ? flags.ports.split(',').map((port) => port.trim()) : DEFAULT_PORTS
     const invalid = requested.find((port) => !/^\d{1,5}$/.test(port) || Number(port) > 65_535 || Number(port) === 0)
-    if (invalid !== undefined) {
-      io.err(`Invalid port ${JSON.stringify(invalid)}: expected a number from 1 to 65535`)
-      return 1
-    }
+    if (invalid !== undefined)
+      return fail(io, `Invalid port ${JSON.stringify(invalid)}: expected a number from 1 to 65535`)
     const attempts = requested.map((port) => ({ port, failure: tryPort(host, Number(port)) }))
     for (const { port, failure } of attempts) {
       const reason = await failure

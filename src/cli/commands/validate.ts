@@ -3,7 +3,7 @@
  * (agent/config) without starting an agent.
  */
 import { messageOf } from '../../base/message-of.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 
 const VALID = 'Configuration is valid!'
@@ -46,11 +46,6 @@ Pass all the files that the agent is started with, since a setting missing from 
       )
     },
   }),
-}
-
-function fail(io: Io, reason: string): number {
-  io.err(reason)
-  return 1
 }
 
 async function validate(io: Io, args: string[], quiet: boolean): Promise<number> {

@@ -3,7 +3,7 @@
  * own version follows.
  */
 import { BUILD_DATE, CONSUL_API_VERSION, PROCONSUL_VERSION } from '../../agent/version.ts'
-import { command } from '../command.ts'
+import { command, fail } from '../command.ts'
 
 const PROTOCOL = { Default: 2, Min: 2, Max: 3 }
 
@@ -31,8 +31,7 @@ const version = command({
           `Proconsul v${PROCONSUL_VERSION}\n`,
       )
     } else {
-      io.err(`Unknown format: ${format}`)
-      return 1
+      return fail(io, `Unknown format: ${format}`)
     }
     return 0
   },

@@ -16,6 +16,7 @@ import { homedir } from 'node:os'
 import { delimiter, dirname, join, resolve } from 'node:path'
 import { isSea } from 'node:sea'
 import { messageOf } from '../../base/message-of.ts'
+import { fail } from '../command.ts'
 import type { Io } from '../command-types.ts'
 
 /** `complete` is a bash builtin; zsh needs its completion system and bashcompinit loaded first. */
@@ -36,10 +37,8 @@ interface Shell {
 /** @returns the exit code */
 export function setUpShells(io: Io, action: 'install' | 'uninstall'): number {
   const shells = shellsOf(io.env.HOME || homedir(), commandPath(io.env.PATH ?? ''))
-  if (shells.length === 0) {
-    io.err('No bash, zsh or fish configuration found: ~/.bashrc, ~/.zshrc and ~/.config/fish do not exist')
-    return 1
-  }
+  if (shells.length === 0)
+    return fail(io, 'No bash, zsh or fish configuration found: ~/.bashrc, ~/.zshrc and ~/.config/fish do not exist')
   let failed = 0
   for (const shell of shells) {
     try {

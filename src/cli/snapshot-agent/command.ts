@@ -7,7 +7,7 @@ import { readKeyFile } from '../../host/encryption/key-file.ts'
 import { nodeHost } from '../../host/node.ts'
 import { onSignals } from '../../host/process/platform/signals.ts'
 import { openSyslog } from '../agent/syslog.ts'
-import { command, type Io } from '../command.ts'
+import { command, fail, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
 import { logLosses } from '../output-queue.ts'
 import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
@@ -30,10 +30,7 @@ Take one snapshot and exit, without a lock or a service:
 The token needs acl:write. A daemon also needs write access to the lock key, to sessions of its agent's node, and to its service.`,
   flags: FLAGS,
   async run(io, flags, args) {
-    if (args.length > 0) {
-      io.err(`Too many arguments (expected 0, got ${args.length})`)
-      return 1
-    }
+    if (args.length > 0) return fail(io, `Too many arguments (expected 0, got ${args.length})`)
     let log: Log | undefined
     try {
       const config = loadSnapshotAgentConfig(flags)
@@ -42,8 +39,7 @@ The token needs acl:write. A daemon also needs write access to the lock key, to 
       const deps = { config, log, env: io.env, host: nodeHost(log) }
       return await interruptible((signal) => (config.backup.intervalMs === 0 ? runOnce : runUntilStopped)(deps, signal))
     } catch (error) {
-      io.err(`Error running the snapshot agent: ${log?.secrets.redact(messageOf(error)) ?? messageOf(error)}`)
-      return 1
+      return fail(io, `Error running the snapshot agent: ${log?.secrets.redact(messageOf(error)) ?? messageOf(error)}`)
     }
   },
 })
