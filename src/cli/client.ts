@@ -46,6 +46,12 @@ export async function withAgent(
   return code
 }
 
+/** Returns a `withAgent` for commands that have their own prefix for errors in creating the client. */
+export function withConnectError(connectErrorPrefix: string) {
+  return (io: Io, flags: HttpFlagValues, errorPrefix: string, action: (consul: Consul) => Promise<number>) =>
+    withAgent(io, flags, errorPrefix, action, connectErrorPrefix)
+}
+
 /** `withAgent` for a command that `looksUp`. */
 export function withLookups(
   io: Io,

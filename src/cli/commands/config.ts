@@ -4,8 +4,8 @@ import type { ConfigEntry } from '../../api/config.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { isConfigKind, MESH_NAME } from '../../model/config-entries/config-entry.ts'
-import { withAgent } from '../client.ts'
-import { command, group, type Io } from '../command.ts'
+import { withConnectError } from '../client.ts'
+import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, stringFlag, uint64Flag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
@@ -14,7 +14,7 @@ import { listed } from '../terminal.ts'
 const KIND = stringFlag('kind', 'Kind of the config entry, such as service-defaults.')
 const NAME = stringFlag('name', 'Name of the config entry.')
 /** "Error connect" is Consul's own typo, which only its `config` commands have. */
-const CONNECT_ERROR = 'Error connect to Consul agent'
+const withAgent = withConnectError('Error connect to Consul agent')
 
 const config = group(
   'consul config <subcommand> [options] [args]',
@@ -38,34 +38,22 @@ const write = command({
     uint64Flag('modify-index', 'Expected ModifyIndex for -cas.'),
   ],
   async run(io, flags, args) {
-    if (args.length !== 1) {
-      io.err('Must provide exactly one positional argument to specify the config entry to write')
-      return 1
-    }
+    if (args.length !== 1)
+      return fail(io, 'Must provide exactly one positional argument to specify the config entry to write')
     let entry: ConfigEntry
     try {
       entry = await decodeEntry(readSource(args[0]!, io))
     } catch (error) {
-      io.err(messageOf(error))
-      return 1
+      return fail(io, messageOf(error))
     }
     const name = titleOf(entry)
     const errorPrefix = `Error writing config entry ${name}`
-    return withAgent(
-      io,
-      flags,
-      errorPrefix,
-      async (consul) => {
-        const cas = flags.cas ? Number(flags['modify-index'] ?? 0n) : undefined
-        if (!(await consul.config.set(entry, { cas }))) {
-          io.err(`Config entry not updated: ${name}`)
-          return 1
-        }
-        io.out(`Config entry written: ${name}`)
-        return 0
-      },
-      CONNECT_ERROR,
-    )
+    return withAgent(io, flags, errorPrefix, async (consul) => {
+      const cas = flags.cas ? Number(flags['modify-index'] ?? 0n) : undefined
+      if (!(await consul.config.set(entry, { cas }))) return fail(io, `Config entry not updated: ${name}`)
+      io.out(`Config entry written: ${name}`)
+      return 0
+    })
   },
 })
 
@@ -75,29 +63,29 @@ function titleOf({ Kind, Name }: ConfigEntry): string {
 }
 
 function readSource(source: string, io: Io): string {
-  const fail = (reason: string) => new Error(`Failed to load data: ${reason}`)
-  if (source === '') throw fail("Failed to load data: must specify a file path or '-' for stdin")
+  const failure = (reason: string) => new Error(`Failed to load data: ${reason}`)
+  if (source === '') throw failure("Failed to load data: must specify a file path or '-' for stdin")
   try {
     return readTextArgument(io, source === '-' ? source : `@${source}`)
   } catch (error) {
-    throw fail(messageOf(error))
+    throw failure(messageOf(error))
   }
 }
 
 /** Parses a config entry. Fields other than kind and name are validated by the server. */
 async function decodeEntry(source: string): Promise<ConfigEntry> {
-  const fail = (reason: string) => new Error(`Failed to decode config entry input: ${reason}`)
+  const failure = (reason: string) => new Error(`Failed to decode config entry input: ${reason}`)
   const { plainConfig } = await import('../../agent/config/plain.ts')
   let raw: Record<string, unknown>
   try {
     raw = plainConfig(source)
   } catch (error) {
-    throw fail(`Failed to decode config entry input: ${messageOf(error)}`)
+    throw failure(`Failed to decode config entry input: ${messageOf(error)}`)
   }
   const kind = 'Kind' in raw ? raw.Kind : raw.kind
-  if (kind === undefined) throw fail('Payload does not contain a kind/Kind key at the top level')
-  if (typeof kind !== 'string') throw fail('Kind value in payload is not a string')
-  if (!isConfigKind(kind)) throw fail(`invalid config entry kind: ${kind}`)
+  if (kind === undefined) throw failure('Payload does not contain a kind/Kind key at the top level')
+  if (typeof kind !== 'string') throw failure('Kind value in payload is not a string')
+  if (!isConfigKind(kind)) throw failure(`invalid config entry kind: ${kind}`)
   const { kind: _kind, name: _name, ...others } = raw
   const name = raw.Name ?? raw.name ?? ''
   return { ...others, Kind: kind, Name: name as string }
@@ -111,17 +99,11 @@ const read = command({
     const { kind = '', name = '' } = flags
     if (!requireKindAndName(io, kind, name)) return 1
     const errorPrefix = `Error reading config entry ${kind}/${name}`
-    return withAgent(
-      io,
-      flags,
-      errorPrefix,
-      async (consul) => {
-        const { value } = await consul.config.get(kind, name, { stale: flags.stale }).catch(rethrowKindError)
-        io.out(formatEntry(value))
-        return 0
-      },
-      CONNECT_ERROR,
-    )
+    return withAgent(io, flags, errorPrefix, async (consul) => {
+      const { value } = await consul.config.get(kind, name, { stale: flags.stale }).catch(rethrowKindError)
+      io.out(formatEntry(value))
+      return 0
+    })
   },
 })
 
@@ -158,17 +140,11 @@ const list = command({
   async run(io, flags) {
     const { kind = '', filter } = flags
     if (!requireKindAndName(io, kind)) return 1
-    return withAgent(
-      io,
-      flags,
-      `Error listing config entries for kind ${quoteGo(kind)}`,
-      async (consul) => {
-        const { value } = await consul.config.list(kind, { stale: flags.stale, filter })
-        for (const { Name } of value) io.out(listed(io, Name))
-        return 0
-      },
-      CONNECT_ERROR,
-    )
+    return withAgent(io, flags, `Error listing config entries for kind ${quoteGo(kind)}`, async (consul) => {
+      const { value } = await consul.config.list(kind, { stale: flags.stale, filter })
+      for (const { Name } of value) io.out(listed(io, Name))
+      return 0
+    })
   },
 })
 
@@ -206,25 +182,16 @@ const remove = command({
     try {
       if (filename !== '') entry = await decodeEntry(readSource(filename, io))
     } catch (error) {
-      io.err(messageOf(error))
-      return 1
+      return fail(io, messageOf(error))
     }
     const title = titleOf(entry)
-    return withAgent(
-      io,
-      flags,
-      `Error deleting config entry ${title}`,
-      async (consul) => {
-        const Name = title.slice(entry.Kind.length + 1)
-        if (!(await consul.config.delete(entry.Kind, Name, { cas: flags.cas ? cas : undefined }))) {
-          io.err(`Config entry not deleted: ${title}`)
-          return 1
-        }
-        io.out(`Config entry deleted: ${title}`)
-        return 0
-      },
-      CONNECT_ERROR,
-    )
+    return withAgent(io, flags, `Error deleting config entry ${title}`, async (consul) => {
+      const Name = title.slice(entry.Kind.length + 1)
+      if (!(await consul.config.delete(entry.Kind, Name, { cas: flags.cas ? cas : undefined })))
+        return fail(io, `Config entry not deleted: ${title}`)
+      io.out(`Config entry deleted: ${title}`)
+      return 0
+    })
   },
 })
 

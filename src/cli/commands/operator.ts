@@ -3,14 +3,14 @@
 import { formatGoDuration } from '../../base/go-duration.ts'
 import { quoteGo } from '../../base/go-flags.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withAgent } from '../client.ts'
+import { withConnectError } from '../client.ts'
 import { command, fail, group } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
 
 const PARSE_ERROR = 'Failed to parse args'
-const CONNECT_ERROR = 'Error initializing client'
+const withAgent = withConnectError('Error initializing client')
 const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 const ENTERPRISE = 'Consul Enterprise only.'
 
@@ -39,24 +39,18 @@ Each subcommand has its own help.`,
     flags: HTTP,
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
-      withAgent(
-        io,
-        flags,
-        'Error querying Autopilot configuration',
-        async (consul) => {
-          const config = await consul.operator.autopilot({ stale: flags.stale })
-          io.out(`CleanupDeadServers = ${config.CleanupDeadServers}`)
-          io.out(`LastContactThreshold = ${config.LastContactThreshold}`)
-          io.out(`MaxTrailingLogs = ${config.MaxTrailingLogs}`)
-          io.out(`MinQuorum = ${config.MinQuorum}`)
-          io.out(`ServerStabilizationTime = ${config.ServerStabilizationTime}`)
-          io.out(`RedundancyZoneTag = ${quoteGo(config.RedundancyZoneTag)}`)
-          io.out(`DisableUpgradeMigration = ${config.DisableUpgradeMigration}`)
-          io.out(`UpgradeVersionTag = ${quoteGo(config.UpgradeVersionTag)}`)
-          return 0
-        },
-        CONNECT_ERROR,
-      ),
+      withAgent(io, flags, 'Error querying Autopilot configuration', async (consul) => {
+        const config = await consul.operator.autopilot({ stale: flags.stale })
+        io.out(`CleanupDeadServers = ${config.CleanupDeadServers}`)
+        io.out(`LastContactThreshold = ${config.LastContactThreshold}`)
+        io.out(`MaxTrailingLogs = ${config.MaxTrailingLogs}`)
+        io.out(`MinQuorum = ${config.MinQuorum}`)
+        io.out(`ServerStabilizationTime = ${config.ServerStabilizationTime}`)
+        io.out(`RedundancyZoneTag = ${quoteGo(config.RedundancyZoneTag)}`)
+        io.out(`DisableUpgradeMigration = ${config.DisableUpgradeMigration}`)
+        io.out(`UpgradeVersionTag = ${quoteGo(config.UpgradeVersionTag)}`)
+        return 0
+      }),
   }),
   'operator autopilot set-config': command({
     usage: 'consul operator autopilot set-config [options]',
@@ -118,36 +112,30 @@ Each subcommand has its own help.`,
       ),
     ],
     run: (io, flags) =>
-      withAgent(
-        io,
-        flags,
-        'Error querying Autopilot configuration',
-        async ({ operator }) => {
-          const config = await operator.autopilot()
-          const { ModifyIndex: cas } = config
-          const durationOf = (nanos: number | undefined) => nanos !== undefined && formatGoDuration(nanos)
-          const wanted = {
-            ...config,
-            CleanupDeadServers: flags['cleanup-dead-servers'] ?? config.CleanupDeadServers,
-            DisableUpgradeMigration: flags['disable-upgrade-migration'] ?? config.DisableUpgradeMigration,
-            LastContactThreshold: durationOf(flags['last-contact-threshold']) || config.LastContactThreshold,
-            MaxTrailingLogs: Number(flags['max-trailing-logs'] ?? config.MaxTrailingLogs),
-            MinQuorum: Number(flags['min-quorum'] ?? config.MinQuorum),
-            RedundancyZoneTag: flags['redundancy-zone-tag'] ?? config.RedundancyZoneTag,
-            ServerStabilizationTime: durationOf(flags['server-stabilization-time']) || config.ServerStabilizationTime,
-            UpgradeVersionTag: flags['upgrade-version-tag'] ?? config.UpgradeVersionTag,
-          }
-          let changed: boolean
-          try {
-            changed = await operator.setAutopilot(wanted, { cas })
-          } catch (error) {
-            return fail(io, `Error setting Autopilot configuration: ${messageOf(error)}`)
-          }
-          io.out(changed ? 'Configuration updated!' : 'Configuration could not be atomically updated, please try again')
-          return changed ? 0 : 1
-        },
-        CONNECT_ERROR,
-      ),
+      withAgent(io, flags, 'Error querying Autopilot configuration', async ({ operator }) => {
+        const config = await operator.autopilot()
+        const { ModifyIndex: cas } = config
+        const durationOf = (nanos: number | undefined) => nanos !== undefined && formatGoDuration(nanos)
+        const wanted = {
+          ...config,
+          CleanupDeadServers: flags['cleanup-dead-servers'] ?? config.CleanupDeadServers,
+          DisableUpgradeMigration: flags['disable-upgrade-migration'] ?? config.DisableUpgradeMigration,
+          LastContactThreshold: durationOf(flags['last-contact-threshold']) || config.LastContactThreshold,
+          MaxTrailingLogs: Number(flags['max-trailing-logs'] ?? config.MaxTrailingLogs),
+          MinQuorum: Number(flags['min-quorum'] ?? config.MinQuorum),
+          RedundancyZoneTag: flags['redundancy-zone-tag'] ?? config.RedundancyZoneTag,
+          ServerStabilizationTime: durationOf(flags['server-stabilization-time']) || config.ServerStabilizationTime,
+          UpgradeVersionTag: flags['upgrade-version-tag'] ?? config.UpgradeVersionTag,
+        }
+        let changed: boolean
+        try {
+          changed = await operator.setAutopilot(wanted, { cas })
+        } catch (error) {
+          return fail(io, `Error setting Autopilot configuration: ${messageOf(error)}`)
+        }
+        io.out(changed ? 'Configuration updated!' : 'Configuration could not be atomically updated, please try again')
+        return changed ? 0 : 1
+      }),
   }),
   'operator raft': group(
     'consul operator raft <subcommand> [options]',
@@ -165,38 +153,23 @@ Each subcommand has its own help.`,
     flags: HTTP,
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
-      withAgent(
-        io,
-        flags,
-        'Error getting peers: Failed to retrieve raft configuration',
-        async ({ operator }) => {
-          const servers = await operator.raftServers({ stale: flags.stale })
-          const leaderIndex = servers.find(({ Leader }) => Leader)?.LastIndex ?? 0
-          const rows = servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion, LastIndex = 0 }) => [
-            Node,
-            ID,
-            Address,
-            Leader ? 'leader' : 'follower',
-            String(Voter),
-            ProtocolVersion === '' ? '<=1' : ProtocolVersion,
-            String(LastIndex),
-            trailing(Leader, leaderIndex, LastIndex),
-          ])
-          const heading = [
-            'Node',
-            'ID',
-            'Address',
-            'State',
-            'Voter',
-            'RaftProtocol',
-            'Commit Index',
-            'Trails Leader By',
-          ]
-          printColumns(io, [heading, ...rows])
-          return 0
-        },
-        CONNECT_ERROR,
-      ),
+      withAgent(io, flags, 'Error getting peers: Failed to retrieve raft configuration', async ({ operator }) => {
+        const servers = await operator.raftServers({ stale: flags.stale })
+        const leaderIndex = servers.find(({ Leader }) => Leader)?.LastIndex ?? 0
+        const rows = servers.map(({ Node, ID, Address, Leader, Voter, ProtocolVersion, LastIndex = 0 }) => [
+          Node,
+          ID,
+          Address,
+          Leader ? 'leader' : 'follower',
+          String(Voter),
+          ProtocolVersion === '' ? '<=1' : ProtocolVersion,
+          String(LastIndex),
+          trailing(Leader, leaderIndex, LastIndex),
+        ])
+        const heading = ['Node', 'ID', 'Address', 'State', 'Voter', 'RaftProtocol', 'Commit Index', 'Trails Leader By']
+        printColumns(io, [heading, ...rows])
+        return 0
+      }),
   }),
   'operator raft transfer-leader': command({
     usage: 'consul operator raft transfer-leader [options]',
@@ -205,21 +178,15 @@ Each subcommand has its own help.`,
     flags: [...HTTP, stringFlag('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
-      withAgent(
-        io,
-        flags,
-        'Error transfering leadership',
-        async ({ operator }) => {
-          try {
-            await operator.transferLeader({ id: flags.id || undefined })
-          } catch (error) {
-            throw new Error(`Failed to transfer leadership ${messageOf(error)}`, { cause: error })
-          }
-          io.out('Success')
-          return 0
-        },
-        CONNECT_ERROR,
-      ),
+      withAgent(io, flags, 'Error transfering leadership', async ({ operator }) => {
+        try {
+          await operator.transferLeader({ id: flags.id || undefined })
+        } catch (error) {
+          throw new Error(`Failed to transfer leadership ${messageOf(error)}`, { cause: error })
+        }
+        io.out('Success')
+        return 0
+      }),
   }),
   'operator raft remove-peer': command({
     usage: 'consul operator raft remove-peer [options]',
@@ -232,20 +199,14 @@ Each subcommand has its own help.`,
     ],
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
-      withAgent(
-        io,
-        flags,
-        'Error removing peer',
-        async ({ operator }) => {
-          const { address = '', id = '' } = flags
-          if (address === '' && id === '') throw new Error('an address or id is required for the peer to remove')
-          if (address !== '' && id !== '') throw new Error('cannot give both an address and id')
-          await operator.removePeer(address === '' ? { id } : { address })
-          io.out(`Removed peer with ${address === '' ? `id ${quoteGo(id)}` : `address ${quoteGo(address)}`}`)
-          return 0
-        },
-        CONNECT_ERROR,
-      ),
+      withAgent(io, flags, 'Error removing peer', async ({ operator }) => {
+        const { address = '', id = '' } = flags
+        if (address === '' && id === '') throw new Error('an address or id is required for the peer to remove')
+        if (address !== '' && id !== '') throw new Error('cannot give both an address and id')
+        await operator.removePeer(address === '' ? { id } : { address })
+        io.out(`Removed peer with ${address === '' ? `id ${quoteGo(id)}` : `address ${quoteGo(address)}`}`)
+        return 0
+      }),
   }),
 }
 

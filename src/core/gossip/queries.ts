@@ -4,6 +4,7 @@
  * pool's owner. Source: docs/internals/serf.md.
  */
 
+import { attempt } from '../../base/attempt.ts'
 import { compileGoRegexp, limitedTest } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
@@ -314,9 +315,5 @@ function conflictResponse(member: SerfMember): SerfMessage {
 /** Unanchored match in linear time, since the expression is untrusted. An invalid expression matches nothing. */
 function matches(expression: string, value: string): boolean {
   if (expression.length > EXPRESSION_MAX) return false
-  try {
-    return limitedTest(compileGoRegexp(expression))(value)
-  } catch {
-    return false
-  }
+  return attempt(() => limitedTest(compileGoRegexp(expression))(value)) ?? false
 }

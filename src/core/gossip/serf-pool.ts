@@ -2,6 +2,8 @@
  * The implementation behind serf.ts: dispatches inputs to Serf's components and collects their effects in order.
  * Source: docs/internals/serf.md.
  */
+
+import { attempt } from '../../base/attempt.ts'
 import type { Tick } from '../../base/core.ts'
 import type { Level } from '../../base/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -452,11 +454,7 @@ export class Pool implements Serf, Delegate {
   // ---- helpers
 
   #isQueryResponse(body: Uint8Array): boolean {
-    try {
-      return this.#options.codec.decodeSerf(body).type === 'queryResponse'
-    } catch {
-      return false
-    }
+    return attempt(() => this.#options.codec.decodeSerf(body).type === 'queryResponse') ?? false
   }
 
   #handleEvent(event: { LTime: number; Name: string; Payload: Uint8Array | null }): boolean {

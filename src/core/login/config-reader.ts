@@ -4,6 +4,7 @@
  */
 import { parseGoBool } from '../../base/go-flags.ts'
 import { quoteGo } from '../../base/go-quote.ts'
+import { isMap } from '../../base/is-map.ts'
 import { textFromBytes } from '../../base/text.ts'
 
 export type Kind = 'string' | 'strings' | 'map' | 'object' | 'boolean' | 'optional-boolean' | 'integer' | 'nanos'
@@ -140,10 +141,6 @@ const READERS: { [K in Kind]: Reader<Values[K]> } = {
 /** Strings decoded from the Raft log may be byte arrays. */
 function plain(value: unknown): unknown {
   return value instanceof Uint8Array ? textFromBytes(value) : value
-}
-
-function isMap(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 const KINDS: Record<string, string> = { string: 'string', number: 'float64', bigint: 'int64', boolean: 'bool' }

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from 'node:fs'
 import { networkInterfaces } from 'node:os'
+import { attempt } from '../../base/attempt.ts'
 import type { NetworkInterface } from '../host.ts'
 
 const ROUTES_FILE = '/proc/net/route'
@@ -35,9 +36,5 @@ export function defaultInterface(routes: string): string | undefined {
 }
 
 function readRoutes(file: string): string {
-  try {
-    return readFileSync(file, 'utf8')
-  } catch {
-    return ''
-  }
+  return attempt(() => readFileSync(file, 'utf8')) ?? ''
 }

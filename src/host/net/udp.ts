@@ -5,6 +5,7 @@
 
 import type { Socket } from 'node:dgram'
 import { readFileSync } from 'node:fs'
+import { attempt } from '../../base/attempt.ts'
 import type { Address, UdpOptions, UdpPort } from '../host.ts'
 import { loadLibc } from './libc.ts'
 import { receiveDestinations, UdpBatch } from './udp-batch.ts'
@@ -57,11 +58,7 @@ export function descriptorOf(port: UdpPort): UdpDescriptor | undefined {
 
 /** Whether Linux is set to keep IPv4 off IPv6 sockets. libuv overrides that for TCP only. */
 function isIpv6Only(): boolean {
-  try {
-    return readFileSync('/proc/sys/net/ipv6/bindv6only', 'latin1').startsWith('1')
-  } catch {
-    return false
-  }
+  return attempt(() => readFileSync('/proc/sys/net/ipv6/bindv6only', 'latin1').startsWith('1')) ?? false
 }
 
 /** Stops libuv's reads, so that all packets can be read with their destination. Undefined where that is impossible. */

@@ -7,6 +7,7 @@
 import { STATUS_CODES } from 'node:http'
 import { type ClientHttp2Session, connect } from 'node:http2'
 import type { Socket } from 'node:net'
+import { attempt } from '../../base/attempt.ts'
 import { quoteGo } from '../../base/go-quote.ts'
 import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -246,9 +247,5 @@ function servingStatus(reply: Buffer): number {
 }
 
 function percentDecoded(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
-  }
+  return attempt(() => decodeURIComponent(text)) ?? text
 }

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism, freemem } from 'node:os'
 import { posix } from 'node:path'
+import { attempt } from '../../base/attempt.ts'
 
 /** The operating system's view. Tests replace it. */
 export interface SystemInfo {
@@ -20,11 +21,7 @@ const SYSTEM: SystemInfo = {
   cores: availableParallelism,
   availableBytes: freemem,
   read(path) {
-    try {
-      return readFileSync(path, 'utf8')
-    } catch {
-      return ''
-    }
+    return attempt(() => readFileSync(path, 'utf8')) ?? ''
   },
 }
 

@@ -1,6 +1,7 @@
 /** Runtime metrics of this process: memory, garbage collection and event loop utilization. */
 import { type EventLoopUtilization, PerformanceObserver, performance } from 'node:perf_hooks'
 import { getHeapStatistics } from 'node:v8'
+import { attempt } from '../../base/attempt.ts'
 import { INTERVAL_MS, type Metrics } from '../../base/metrics.ts'
 import type { Instant } from '../../base/units.ts'
 
@@ -30,11 +31,7 @@ export function measureProcess(metrics: Metrics): () => void {
 
 /** Returns 0 if unavailable: a container or chroot may lack /proc. */
 export function residentBytes(): number {
-  try {
-    return process.memoryUsage.rss()
-  } catch {
-    return 0
-  }
+  return attempt(() => process.memoryUsage.rss()) ?? 0
 }
 
 /**

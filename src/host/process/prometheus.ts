@@ -5,6 +5,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { getHeapStatistics } from 'node:v8'
+import { attempt } from '../../base/attempt.ts'
 import { residentBytes } from './process-stats.ts'
 
 interface ProcessMetric {
@@ -57,11 +58,7 @@ function processMetrics(): ProcessMetric[] {
 
 /** These values come from /proc, which exists only on Linux. */
 function read<T>(of: () => T): T | undefined {
-  try {
-    return of()
-  } catch {
-    return undefined
-  }
+  return attempt(() => of())
 }
 
 const openFiles = () => read(() => readdirSync('/proc/self/fd').length)

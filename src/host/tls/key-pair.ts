@@ -1,5 +1,6 @@
 /** Validates a certificate and its private key before they are used for serving. */
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto'
+import { attempt } from '../../base/attempt.ts'
 
 /** Envoy silently rejects shorter keys. */
 const RSA_BITS_MIN = 2048
@@ -27,11 +28,7 @@ export function validateKeyPair(certificate: string, key: string): string | unde
 
 /** The host names of the first certificate in a PEM text; none if it cannot be parsed. */
 export function certificateHosts(certificate: string): readonly string[] {
-  try {
-    return hostsOf(new X509Certificate(certificate))
-  } catch {
-    return []
-  }
+  return attempt(() => hostsOf(new X509Certificate(certificate))) ?? []
 }
 
 /** The certificate's host names: its Common Name, even if empty, and its DNS SANs. */
@@ -50,9 +47,5 @@ function isDomainName(name: string): boolean {
 
 /** The first certificate of a PEM text, re-encoded and without anything around it; undefined if there is none. */
 export function canonicalCertificate(pem: string): string | undefined {
-  try {
-    return new X509Certificate(pem).toString()
-  } catch {
-    return undefined
-  }
+  return attempt(() => new X509Certificate(pem).toString())
 }

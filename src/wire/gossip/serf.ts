@@ -3,6 +3,7 @@
  * `GossipCodec` that core/gossip uses.
  */
 import { Buffer } from 'node:buffer'
+import { attempt } from '../../base/attempt.ts'
 import type {
   ConflictResponse,
   Filter,
@@ -165,11 +166,7 @@ export function decodeTags(meta: Uint8Array | null): Record<string, string> {
   if (meta === null || meta.length === 0 || meta[0] !== TAGS_MAGIC) {
     return { role: meta === null ? '' : Buffer.from(meta).toString() }
   }
-  try {
-    return tagMap.read(new Reader(meta, 1))
-  } catch {
-    return {}
-  }
+  return attempt(() => tagMap.read(new Reader(meta, 1))) ?? {}
 }
 
 const nodeFilter = filled(list(name), () => [])

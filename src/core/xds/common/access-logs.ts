@@ -1,4 +1,6 @@
 /** Converts the `AccessLogs` of `proxy-defaults` to Envoy's loggers. The bootstrap uses it too: keep its imports light. */
+
+import { attempt } from '../../../base/attempt.ts'
 import type { AccessLogsConfig } from '../../../model/catalog/catalog.ts'
 import type { AccessLog, SubstitutionFormatString } from '../../../model/envoy/types.ts'
 
@@ -71,9 +73,5 @@ function format({ JSONFormat, TextFormat }: Partial<AccessLogsConfig>): Substitu
 
 /** Config entries accept any JSON value as a format, but Envoy only an object. */
 function jsonObject(text: string): Record<string, unknown> | undefined {
-  try {
-    return text.trimStart().startsWith('{') ? JSON.parse(text) : undefined
-  } catch {
-    return undefined
-  }
+  return attempt(() => (text.trimStart().startsWith('{') ? JSON.parse(text) : undefined))
 }

@@ -5,6 +5,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
+import { attempt } from '../../../base/attempt.ts'
 import { killTree } from './kill.ts'
 import { isWindows } from './os.ts'
 
@@ -75,9 +76,5 @@ function startTimeOf(pid: number): string | undefined {
 }
 
 function read(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'latin1')
-  } catch {
-    return undefined
-  }
+  return attempt(() => readFileSync(path, 'latin1'))
 }

@@ -12,6 +12,7 @@ import { saturatedBigInt } from '../../../base/big-int.ts'
 import { goDurationError, parseGoDuration } from '../../../base/go-duration.ts'
 import { parseGoBool } from '../../../base/go-flags.ts'
 import { quoteGo } from '../../../base/go-quote.ts'
+import { isMap } from '../../../base/is-map.ts'
 import { loop } from '../../../base/resumable.ts'
 import { ENTRY_LIST_MAX, LISTED_PROBLEMS_MAX } from '../../../model/request-limits.ts'
 import { isZeroValue } from '../../../wire/json/unset.ts'
@@ -259,10 +260,6 @@ export function asMap(value: unknown, at: string, found: Findings): Record<strin
 /** Unwraps a one-item list. */
 function single(value: unknown): unknown {
   return Array.isArray(value) && value.length === 1 ? value[0] : value
-}
-
-function isMap(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Returns Go's name for the type of a decoded JSON value. */
