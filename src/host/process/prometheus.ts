@@ -58,7 +58,7 @@ function processMetrics(): ProcessMetric[] {
 
 /** These values come from /proc, which exists only on Linux. */
 function read<T>(of: () => T): T | undefined {
-  return attempt(() => of())
+  return attempt(of)
 }
 
 const openFiles = () => read(() => readdirSync('/proc/self/fd').length)

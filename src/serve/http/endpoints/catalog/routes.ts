@@ -8,10 +8,13 @@ import {
   CACHED_HEADERS,
   CACHED_LIST_PARAMS,
   CONSISTENCY_HEADERS,
+  get,
   LIST_PARAMS,
   NODE_LIST_PARAMS,
+  put,
   QUERY_HEADERS,
   READ_PARAMS,
+  workerGet,
 } from '../common.ts'
 import {
   connectNodes,
@@ -30,302 +33,167 @@ import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks,
 import { queries, query } from './query.ts'
 
 export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/catalog/register',
-    handler: counted('catalog_register', register),
-    bodyLimit: REGISTRATION_BODY,
-    methods: {
-      PUT: {
-        summary: 'Register a node, service or check in the catalog',
-        permission: viaRpc('Catalog.Register'),
-        body: 'CatalogRegistration',
-        response: 'Boolean',
-      },
+  put('/v1/catalog/register', counted('catalog_register', register), REGISTRATION_BODY, {
+    summary: 'Register a node, service or check in the catalog',
+    permission: viaRpc('Catalog.Register'),
+    body: 'CatalogRegistration',
+    response: 'Boolean',
+  }),
+  workerGet(
+    '/v1/catalog/connect/{service}',
+    counted('catalog_service_nodes', connectNodes, 'catalog_connect_service_nodes'),
+    {
+      summary: 'List the mesh-capable instances of a service',
+      permission: viaRpc('Catalog.ServiceNodes'),
+      parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+      response: 'ServiceNode[]',
+      headers: CACHED_HEADERS,
+      blocking: true,
     },
-  },
-  {
-    path: '/v1/catalog/connect/{service}',
-    handler: counted('catalog_service_nodes', connectNodes, 'catalog_connect_service_nodes'),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the mesh-capable instances of a service',
-        permission: viaRpc('Catalog.ServiceNodes'),
-        parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
-        response: 'ServiceNode[]',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/deregister',
-    handler: counted('catalog_deregister', deregister),
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      PUT: {
-        summary: 'Deregister a node, service or check from the catalog',
-        permission: viaRpc('Catalog.Deregister'),
-        body: 'CatalogDeregistration',
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/datacenters',
-    handler: counted('catalog_datacenters', datacenters),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List datacenters, nearest first',
-        permission: NO_PERMISSION,
-        parameters: ['cached'],
-        response: 'Text[]',
-        headers: ['Cache', 'Age'],
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/nodes',
-    handler: counted('catalog_nodes', nodes),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List nodes',
-        permission: viaRpc('Catalog.ListNodes'),
-        parameters: NODE_LIST_PARAMS,
-        response: 'Node[]',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/services',
-    handler: counted('catalog_services', services),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List service names and their tags',
-        permission: viaRpc('Catalog.ListServices'),
-        parameters: [...LIST_PARAMS, 'node-meta', 'cached'],
-        response: 'ServiceTags',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/service/{service}',
-    handler: counted('catalog_service_nodes', serviceNodes),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the instances of a service',
-        permission: viaRpc('Catalog.ServiceNodes'),
-        parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
-        response: 'ServiceNode[]',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/node/{node}',
-    handler: counted('catalog_node_services', nodeServices),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'Read a node and its services, keyed by ID',
-        permission: viaRpc('Catalog.NodeServices'),
-        parameters: LIST_PARAMS,
-        response: 'NodeServices',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/node-services/{node}',
-    handler: counted('catalog_node_service_list', nodeServiceList),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'Read a node and its services, as a list',
-        permission: viaRpc('Catalog.NodeServiceList'),
-        parameters: [...LIST_PARAMS, 'merge-central-config'],
-        response: 'NodeServiceList',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/catalog/gateway-services/{gateway}',
-    handler: counted('catalog_gateway_services', gatewayServices),
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the services linked to a gateway',
-        permission: viaRpc('Catalog.GatewayServices'),
-        parameters: BLOCKING_PARAMS,
-        response: 'GatewayService[]?',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  ),
+  put('/v1/catalog/deregister', counted('catalog_deregister', deregister), OBJECT_BODY, {
+    summary: 'Deregister a node, service or check from the catalog',
+    permission: viaRpc('Catalog.Deregister'),
+    body: 'CatalogDeregistration',
+    response: 'Boolean',
+  }),
+  workerGet('/v1/catalog/datacenters', counted('catalog_datacenters', datacenters), {
+    summary: 'List datacenters, nearest first',
+    permission: NO_PERMISSION,
+    parameters: ['cached'],
+    response: 'Text[]',
+    headers: ['Cache', 'Age'],
+  }),
+  workerGet('/v1/catalog/nodes', counted('catalog_nodes', nodes), {
+    summary: 'List nodes',
+    permission: viaRpc('Catalog.ListNodes'),
+    parameters: NODE_LIST_PARAMS,
+    response: 'Node[]',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/catalog/services', counted('catalog_services', services), {
+    summary: 'List service names and their tags',
+    permission: viaRpc('Catalog.ListServices'),
+    parameters: [...LIST_PARAMS, 'node-meta', 'cached'],
+    response: 'ServiceTags',
+    headers: CACHED_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/catalog/service/{service}', counted('catalog_service_nodes', serviceNodes), {
+    summary: 'List the instances of a service',
+    permission: viaRpc('Catalog.ServiceNodes'),
+    parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+    response: 'ServiceNode[]',
+    headers: CACHED_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/catalog/node/{node}', counted('catalog_node_services', nodeServices), {
+    summary: 'Read a node and its services, keyed by ID',
+    permission: viaRpc('Catalog.NodeServices'),
+    parameters: LIST_PARAMS,
+    response: 'NodeServices',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/catalog/node-services/{node}', counted('catalog_node_service_list', nodeServiceList), {
+    summary: 'Read a node and its services, as a list',
+    permission: viaRpc('Catalog.NodeServiceList'),
+    parameters: [...LIST_PARAMS, 'merge-central-config'],
+    response: 'NodeServiceList',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/catalog/gateway-services/{gateway}', counted('catalog_gateway_services', gatewayServices), {
+    summary: 'List the services linked to a gateway',
+    permission: viaRpc('Catalog.GatewayServices'),
+    parameters: BLOCKING_PARAMS,
+    response: 'GatewayService[]?',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
 ]
 
 export const COORDINATE_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/coordinate/datacenters',
-    handler: coordinateDatacenters,
-    methods: {
-      GET: {
-        summary: 'List the WAN coordinates of servers by datacenter',
-        permission: NO_PERMISSION,
-        response: 'DatacenterMap[]',
-      },
-    },
-  },
-  {
-    path: '/v1/coordinate/nodes',
-    handler: coordinateNodes,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the LAN coordinates of all nodes',
-        permission: viaRpc('Coordinate.ListNodes'),
-        parameters: BLOCKING_PARAMS,
-        response: 'NodeCoordinate[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/coordinate/node/{node}',
-    handler: coordinateNode,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'Read the LAN coordinates of a node',
-        permission: viaRpc('Coordinate.Node'),
-        parameters: BLOCKING_PARAMS,
-        response: 'NodeCoordinate[]',
-        headers: QUERY_HEADERS,
-        statuses: { 404: { description: 'The node was not found' } },
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/coordinate/update',
-    handler: coordinateUpdate,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Update the LAN coordinate of a node',
-        permission: viaRpc('Coordinate.Update'),
-        parameters: ['dc'],
-        body: 'CoordinateUpdate',
-      },
-    },
-  },
+  get('/v1/coordinate/datacenters', coordinateDatacenters, {
+    summary: 'List the WAN coordinates of servers by datacenter',
+    permission: NO_PERMISSION,
+    response: 'DatacenterMap[]',
+  }),
+  workerGet('/v1/coordinate/nodes', coordinateNodes, {
+    summary: 'List the LAN coordinates of all nodes',
+    permission: viaRpc('Coordinate.ListNodes'),
+    parameters: BLOCKING_PARAMS,
+    response: 'NodeCoordinate[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/coordinate/node/{node}', coordinateNode, {
+    summary: 'Read the LAN coordinates of a node',
+    permission: viaRpc('Coordinate.Node'),
+    parameters: BLOCKING_PARAMS,
+    response: 'NodeCoordinate[]',
+    headers: QUERY_HEADERS,
+    statuses: { 404: { description: 'The node was not found' } },
+    blocking: true,
+  }),
+  put('/v1/coordinate/update', coordinateUpdate, SMALL_BODY, {
+    summary: 'Update the LAN coordinate of a node',
+    permission: viaRpc('Coordinate.Update'),
+    parameters: ['dc'],
+    body: 'CoordinateUpdate',
+  }),
 ]
 
 export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/health/node/{node}',
-    handler: nodeChecks,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the checks of a node',
-        permission: viaRpc('Health.NodeChecks'),
-        parameters: LIST_PARAMS,
-        response: 'HealthCheck[]',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/health/checks/{service}',
-    handler: serviceChecks,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the checks of a service',
-        permission: viaRpc('Health.ServiceChecks'),
-        parameters: NODE_LIST_PARAMS,
-        response: 'HealthCheck[]',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/health/state/{state}',
-    handler: checksInState,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the checks in a state: any, passing, warning or critical',
-        permission: viaRpc('Health.ChecksInState'),
-        parameters: NODE_LIST_PARAMS,
-        response: 'HealthCheck[]',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/health/service/{service}',
-    handler: serviceHealth,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the instances of a service with their nodes and checks',
-        permission: viaRpc('Health.ServiceNodes'),
-        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
-        response: 'CheckServiceNode[]',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/health/connect/{service}',
-    handler: connectHealth,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the mesh-capable instances of a service with their nodes and checks',
-        permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
-        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
-        response: 'CheckServiceNode[]',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/health/ingress/{service}',
-    handler: ingressHealth,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the ingress gateways of a service with their nodes and checks',
-        permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
-        parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
-        response: 'CheckServiceNode[]',
-        headers: CACHED_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  workerGet('/v1/health/node/{node}', nodeChecks, {
+    summary: 'List the checks of a node',
+    permission: viaRpc('Health.NodeChecks'),
+    parameters: LIST_PARAMS,
+    response: 'HealthCheck[]',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/health/checks/{service}', serviceChecks, {
+    summary: 'List the checks of a service',
+    permission: viaRpc('Health.ServiceChecks'),
+    parameters: NODE_LIST_PARAMS,
+    response: 'HealthCheck[]',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/health/state/{state}', checksInState, {
+    summary: 'List the checks in a state: any, passing, warning or critical',
+    permission: viaRpc('Health.ChecksInState'),
+    parameters: NODE_LIST_PARAMS,
+    response: 'HealthCheck[]',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/health/service/{service}', serviceHealth, {
+    summary: 'List the instances of a service with their nodes and checks',
+    permission: viaRpc('Health.ServiceNodes'),
+    parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+    response: 'CheckServiceNode[]',
+    headers: CACHED_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/health/connect/{service}', connectHealth, {
+    summary: 'List the mesh-capable instances of a service with their nodes and checks',
+    permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
+    parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+    response: 'CheckServiceNode[]',
+    headers: CACHED_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/health/ingress/{service}', ingressHealth, {
+    summary: 'List the ingress gateways of a service with their nodes and checks',
+    permission: { ...requires('service:read'), ...filteredBy('node:read', 'service:read') },
+    parameters: [...CACHED_LIST_PARAMS, 'tag', 'passing', 'peer', 'merge-central-config'],
+    response: 'CheckServiceNode[]',
+    headers: CACHED_HEADERS,
+    blocking: true,
+  }),
 ]
 
 export const QUERY_ENDPOINTS: readonly Endpoint[] = [

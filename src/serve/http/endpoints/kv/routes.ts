@@ -2,7 +2,7 @@
 
 import { KV_VALUE_BODY, OBJECT_BODY, SMALL_BODY, TXN_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, filteredBy, requires, viaRpc } from '../../framework/endpoint.ts'
-import { BLOCKING_PARAMS, QUERY_HEADERS } from '../common.ts'
+import { BLOCKING_PARAMS, put, QUERY_HEADERS, workerGet } from '../common.ts'
 import { kvChanges } from './changes.ts'
 import { changeRetention, listRetention, purgeHistory, restoreKeys } from './history.ts'
 import { kv } from './kv.ts'
@@ -161,117 +161,68 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
 ]
 
 export const SESSION_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/session/create',
-    handler: createSession,
-    bodyLimit: OBJECT_BODY,
-    methods: {
-      PUT: {
-        summary: 'Create a session',
-        permission: viaRpc('Session.Apply'),
-        parameters: ['dc'],
-        body: 'SessionRequest',
-        response: 'Id',
-      },
-    },
-  },
-  {
-    path: '/v1/session/destroy/{id}',
-    handler: destroySession,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Destroy a session',
-        permission: viaRpc('Session.Apply'),
-        parameters: ['dc'],
-        response: 'Boolean',
-      },
-    },
-  },
-  {
-    path: '/v1/session/renew/{id}',
-    handler: renewSession,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Renew the TTL of a session',
-        permission: viaRpc('Session.Renew'),
-        parameters: ['dc'],
-        response: 'Session[]',
-      },
-    },
-  },
-  {
-    path: '/v1/session/info/{id}',
-    handler: sessionInfo,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'Read a session; the list is empty if it does not exist',
-        permission: viaRpc('Session.Get'),
-        parameters: BLOCKING_PARAMS,
-        response: 'Session[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/session/node/{node}',
-    handler: nodeSessions,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List the sessions of a node',
-        permission: viaRpc('Session.NodeSessions'),
-        parameters: BLOCKING_PARAMS,
-        response: 'Session[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/session/list',
-    handler: listSessions,
-    readWorkers: true,
-    methods: {
-      GET: {
-        summary: 'List sessions',
-        permission: viaRpc('Session.List'),
-        parameters: BLOCKING_PARAMS,
-        response: 'Session[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  put('/v1/session/create', createSession, OBJECT_BODY, {
+    summary: 'Create a session',
+    permission: viaRpc('Session.Apply'),
+    parameters: ['dc'],
+    body: 'SessionRequest',
+    response: 'Id',
+  }),
+  put('/v1/session/destroy/{id}', destroySession, SMALL_BODY, {
+    summary: 'Destroy a session',
+    permission: viaRpc('Session.Apply'),
+    parameters: ['dc'],
+    response: 'Boolean',
+  }),
+  put('/v1/session/renew/{id}', renewSession, SMALL_BODY, {
+    summary: 'Renew the TTL of a session',
+    permission: viaRpc('Session.Renew'),
+    parameters: ['dc'],
+    response: 'Session[]',
+  }),
+  workerGet('/v1/session/info/{id}', sessionInfo, {
+    summary: 'Read a session; the list is empty if it does not exist',
+    permission: viaRpc('Session.Get'),
+    parameters: BLOCKING_PARAMS,
+    response: 'Session[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/session/node/{node}', nodeSessions, {
+    summary: 'List the sessions of a node',
+    permission: viaRpc('Session.NodeSessions'),
+    parameters: BLOCKING_PARAMS,
+    response: 'Session[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  workerGet('/v1/session/list', listSessions, {
+    summary: 'List sessions',
+    permission: viaRpc('Session.List'),
+    parameters: BLOCKING_PARAMS,
+    response: 'Session[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
 ]
 
 export const TXN_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/txn',
-    handler: txn,
-    bodyLimit: TXN_BODY,
-    methods: {
-      PUT: {
-        summary: 'Apply several operations atomically',
-        permission: {
-          ...requires('key:read', 'key:write', 'node:write', 'service:write'),
-          ...filteredBy('key:read', 'node:read', 'service:read'),
-        },
-        parameters: ['dc'],
-        body: 'TxnOps',
+  put('/v1/txn', txn, TXN_BODY, {
+    summary: 'Apply several operations atomically',
+    permission: {
+      ...requires('key:read', 'key:write', 'node:write', 'service:write'),
+      ...filteredBy('key:read', 'node:read', 'service:read'),
+    },
+    parameters: ['dc'],
+    body: 'TxnOps',
+    response: 'TxnResponse',
+    headers: ['ReadKnownLeader', 'ReadLastContact', 'FencingToken', 'Feature'],
+    statuses: {
+      409: {
+        description: 'The transaction was rolled back',
         response: 'TxnResponse',
-        headers: ['ReadKnownLeader', 'ReadLastContact', 'FencingToken', 'Feature'],
-        statuses: {
-          409: {
-            description: 'The transaction was rolled back',
-            response: 'TxnResponse',
-            headers: ['ReadKnownLeader', 'ReadLastContact', 'Feature'],
-          },
-        },
+        headers: ['ReadKnownLeader', 'ReadLastContact', 'Feature'],
       },
     },
-  },
+  }),
 ]

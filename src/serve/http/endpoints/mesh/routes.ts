@@ -6,7 +6,10 @@ import {
   BLOCKING_PARAMS,
   CACHED_HEADERS,
   CONSISTENCY_HEADERS,
+  get,
   LIST_PARAMS,
+  post,
+  put,
   QUERY_HEADERS,
   READ_PARAMS,
 } from '../common.ts'
@@ -55,20 +58,13 @@ export const CONFIG_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/config',
-    handler: applyConfig,
-    bodyLimit: DOCUMENT_BODY,
-    methods: {
-      PUT: {
-        summary: 'Create or update a config entry',
-        permission: viaRpc('ConfigEntry.Apply'),
-        parameters: ['dc', 'cas'],
-        body: 'GivenConfigEntry',
-        response: 'Boolean',
-      },
-    },
-  },
+  put('/v1/config', applyConfig, DOCUMENT_BODY, {
+    summary: 'Create or update a config entry',
+    permission: viaRpc('ConfigEntry.Apply'),
+    parameters: ['dc', 'cas'],
+    body: 'GivenConfigEntry',
+    response: 'Boolean',
+  }),
 ]
 
 export const CONNECT_ENDPOINTS: readonly Endpoint[] = [
@@ -91,19 +87,13 @@ export const CONNECT_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/connect/ca/roots',
-    handler: roots,
-    methods: {
-      GET: {
-        summary: 'List the CA root certificates',
-        permission: viaRpc('ConnectCA.Roots'),
-        parameters: [...BLOCKING_PARAMS, 'pem'],
-        response: ['CaRoots', 'text'],
-        headers: QUERY_HEADERS,
-      },
-    },
-  },
+  get('/v1/connect/ca/roots', roots, {
+    summary: 'List the CA root certificates',
+    permission: viaRpc('ConnectCA.Roots'),
+    parameters: [...BLOCKING_PARAMS, 'pem'],
+    response: ['CaRoots', 'text'],
+    headers: QUERY_HEADERS,
+  }),
   {
     path: '/v1/connect/intentions',
     handler: intentionsEndpoint,
@@ -152,32 +142,20 @@ export const CONNECT_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/connect/intentions/match',
-    handler: matchIntentions,
-    methods: {
-      GET: {
-        summary: 'List the intentions that match a source or destination',
-        permission: viaRpc('Intention.Match'),
-        parameters: [...BLOCKING_PARAMS, 'by', 'name'],
-        response: 'IntentionMatches',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/connect/intentions/check',
-    handler: checkIntention,
-    methods: {
-      GET: {
-        summary: 'Check whether intentions allow a connection',
-        permission: viaRpc('Intention.Check'),
-        parameters: [...READ_PARAMS, 'source', 'destination', 'source-type'],
-        response: 'IntentionCheck',
-      },
-    },
-  },
+  get('/v1/connect/intentions/match', matchIntentions, {
+    summary: 'List the intentions that match a source or destination',
+    permission: viaRpc('Intention.Match'),
+    parameters: [...BLOCKING_PARAMS, 'by', 'name'],
+    response: 'IntentionMatches',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  get('/v1/connect/intentions/check', checkIntention, {
+    summary: 'Check whether intentions allow a connection',
+    permission: viaRpc('Intention.Check'),
+    parameters: [...READ_PARAMS, 'source', 'destination', 'source-type'],
+    response: 'IntentionCheck',
+  }),
   {
     path: '/v1/connect/intentions/{id}',
     handler: intentionEndpoint,
@@ -207,48 +185,30 @@ export const CONNECT_ENDPOINTS: readonly Endpoint[] = [
 ]
 
 export const FEDERATION_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/internal/federation-states',
-    handler: federationStates,
-    methods: {
-      GET: {
-        summary: 'List federation states',
-        permission: viaRpc('FederationState.List'),
-        parameters: BLOCKING_PARAMS,
-        response: 'FederationState[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/internal/federation-states/mesh-gateways',
-    handler: federationMeshGateways,
-    methods: {
-      GET: {
-        summary: 'List mesh gateways by datacenter',
-        permission: viaRpc('FederationState.ListMeshGateways'),
-        parameters: BLOCKING_PARAMS,
-        response: 'MeshGatewaysByDatacenter',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/internal/federation-state/{datacenter}',
-    handler: federationState,
-    methods: {
-      GET: {
-        summary: 'Read the federation state of a datacenter',
-        permission: viaRpc('FederationState.Get'),
-        parameters: BLOCKING_PARAMS,
-        response: 'FederationStateAnswer',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  get('/v1/internal/federation-states', federationStates, {
+    summary: 'List federation states',
+    permission: viaRpc('FederationState.List'),
+    parameters: BLOCKING_PARAMS,
+    response: 'FederationState[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  get('/v1/internal/federation-states/mesh-gateways', federationMeshGateways, {
+    summary: 'List mesh gateways by datacenter',
+    permission: viaRpc('FederationState.ListMeshGateways'),
+    parameters: BLOCKING_PARAMS,
+    response: 'MeshGatewaysByDatacenter',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  get('/v1/internal/federation-state/{datacenter}', federationState, {
+    summary: 'Read the federation state of a datacenter',
+    permission: viaRpc('FederationState.Get'),
+    parameters: BLOCKING_PARAMS,
+    response: 'FederationStateAnswer',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
 ]
 
 export const DISCOVERY_CHAIN_ENDPOINTS: readonly Endpoint[] = [
@@ -279,64 +239,37 @@ export const DISCOVERY_CHAIN_ENDPOINTS: readonly Endpoint[] = [
 ]
 
 export const VIRTUAL_IP_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/internal/service-virtual-ip',
-    handler: assignVirtualIps,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      PUT: {
-        summary: 'Assign manual virtual IPs to a service',
-        permission: viaRpc('Internal.AssignManualServiceVIPs'),
-        parameters: ['dc'],
-        body: 'GivenVirtualIps',
-        response: 'VirtualIpsGiven',
-      },
-    },
-  },
+  put('/v1/internal/service-virtual-ip', assignVirtualIps, SMALL_BODY, {
+    summary: 'Assign manual virtual IPs to a service',
+    permission: viaRpc('Internal.AssignManualServiceVIPs'),
+    parameters: ['dc'],
+    body: 'GivenVirtualIps',
+    response: 'VirtualIpsGiven',
+  }),
 ]
 
 export const PEERING_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/peerings',
-    handler: peerings,
-    methods: {
-      GET: {
-        summary: 'List peerings',
-        permission: requires('peering:read'),
-        parameters: BLOCKING_PARAMS,
-        response: 'Peering[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/peering/token',
-    handler: generateToken,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: 'Generate a peering token',
-        permission: viaRpc('Peering.GenerateToken'),
-        body: 'PeeringTokenRequest',
-        response: 'PeeringToken',
-      },
-    },
-  },
-  {
-    path: '/v1/peering/establish',
-    handler: establish,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: "Establish a peering with another cluster's token",
-        permission: viaRpc('Peering.Establish'),
-        body: 'PeeringEstablishRequest',
-        response: 'Nothing',
-        statuses: { 503: { description: 'No server of the peer could be reached', response: 'text' } },
-      },
-    },
-  },
+  get('/v1/peerings', peerings, {
+    summary: 'List peerings',
+    permission: requires('peering:read'),
+    parameters: BLOCKING_PARAMS,
+    response: 'Peering[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
+  post('/v1/peering/token', generateToken, SMALL_BODY, {
+    summary: 'Generate a peering token',
+    permission: viaRpc('Peering.GenerateToken'),
+    body: 'PeeringTokenRequest',
+    response: 'PeeringToken',
+  }),
+  post('/v1/peering/establish', establish, SMALL_BODY, {
+    summary: "Establish a peering with another cluster's token",
+    permission: viaRpc('Peering.Establish'),
+    body: 'PeeringEstablishRequest',
+    response: 'Nothing',
+    statuses: { 503: { description: 'No server of the peer could be reached', response: 'text' } },
+  }),
   {
     path: '/v1/peering/{name}',
     handler: peering,
@@ -356,18 +289,12 @@ export const PEERING_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/exported-services',
-    handler: exportedServices,
-    methods: {
-      GET: {
-        summary: 'List the exported services and their consumers',
-        permission: viaRpc('ConfigEntry.ResolveExports'),
-        parameters: LIST_PARAMS,
-        response: 'ExportedService[]',
-        headers: QUERY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  get('/v1/exported-services', exportedServices, {
+    summary: 'List the exported services and their consumers',
+    permission: viaRpc('ConfigEntry.ResolveExports'),
+    parameters: LIST_PARAMS,
+    response: 'ExportedService[]',
+    headers: QUERY_HEADERS,
+    blocking: true,
+  }),
 ]

@@ -2,7 +2,7 @@
 
 import { SMALL_BODY, STREAMED_BODY } from '../../framework/body-limits.ts'
 import { type Endpoint, NO_PERMISSION, requires, viaRpc } from '../../framework/endpoint.ts'
-import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
+import { BLOCKING_PARAMS, CONSISTENCY_HEADERS, get, post, QUERY_HEADERS, READ_PARAMS } from '../common.ts'
 import { autopilotConfiguration, autopilotState, serverHealth } from './autopilot.ts'
 import { backups } from './backups.ts'
 import { keyring } from './keyring.ts'
@@ -11,18 +11,12 @@ import { snapshot } from './snapshot.ts'
 import { leader, peers } from './status.ts'
 
 export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/operator/raft/configuration',
-    handler: raftConfiguration,
-    methods: {
-      GET: {
-        summary: 'List the Raft peers',
-        permission: viaRpc('Operator.RaftGetConfiguration'),
-        parameters: READ_PARAMS,
-        response: 'RaftConfiguration',
-      },
-    },
-  },
+  get('/v1/operator/raft/configuration', raftConfiguration, {
+    summary: 'List the Raft peers',
+    permission: viaRpc('Operator.RaftGetConfiguration'),
+    parameters: READ_PARAMS,
+    response: 'RaftConfiguration',
+  }),
   {
     path: '/v1/operator/raft/peer',
     handler: raftPeer,
@@ -34,19 +28,12 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/operator/raft/transfer-leader',
-    handler: transferLeader,
-    bodyLimit: SMALL_BODY,
-    methods: {
-      POST: {
-        summary: 'Transfer leadership to the given server, or to the most up-to-date one',
-        permission: viaRpc('Operator.TransferLeader'),
-        parameters: ['dc', 'id'],
-        response: 'LeaderTransfer',
-      },
-    },
-  },
+  post('/v1/operator/raft/transfer-leader', transferLeader, SMALL_BODY, {
+    summary: 'Transfer leadership to the given server, or to the most up-to-date one',
+    permission: viaRpc('Operator.TransferLeader'),
+    parameters: ['dc', 'id'],
+    response: 'LeaderTransfer',
+  }),
   {
     path: '/v1/operator/keyring',
     handler: keyring,
@@ -98,88 +85,52 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
       },
     },
   },
-  {
-    path: '/v1/operator/autopilot/health',
-    handler: serverHealth,
-    methods: {
-      GET: {
-        summary: 'Read the health of the servers: 429 if any is unhealthy',
-        permission: viaRpc('Operator.ServerHealth'),
-        parameters: ['dc'],
-        response: 'AutopilotHealth',
-        statuses: {
-          429: { description: 'A server is unhealthy; the body is the same JSON as for 200', response: 'text' },
-        },
-      },
+  get('/v1/operator/autopilot/health', serverHealth, {
+    summary: 'Read the health of the servers: 429 if any is unhealthy',
+    permission: viaRpc('Operator.ServerHealth'),
+    parameters: ['dc'],
+    response: 'AutopilotHealth',
+    statuses: {
+      429: { description: 'A server is unhealthy; the body is the same JSON as for 200', response: 'text' },
     },
-  },
-  {
-    path: '/v1/operator/autopilot/state',
-    handler: autopilotState,
-    methods: {
-      GET: {
-        summary: 'Read the autopilot state',
-        permission: viaRpc('Operator.AutopilotState'),
-        parameters: ['dc'],
-        response: 'AutopilotState',
-      },
-    },
-  },
-  {
-    path: '/v1/operator/backups',
-    handler: backups,
-    methods: {
-      GET: {
-        summary: 'Read the status of scheduled backups',
-        permission: viaRpc('Operator.Backups'),
-        parameters: BLOCKING_PARAMS,
-        response: 'BackupStatuses',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
-  {
-    path: '/v1/operator/usage',
-    handler: usage,
-    methods: {
-      GET: {
-        summary: 'Count nodes, services and service instances',
-        permission: viaRpc('Operator.Usage'),
-        parameters: [...BLOCKING_PARAMS, 'global'],
-        response: 'Usage',
-        headers: CONSISTENCY_HEADERS,
-        blocking: true,
-      },
-    },
-  },
+  }),
+  get('/v1/operator/autopilot/state', autopilotState, {
+    summary: 'Read the autopilot state',
+    permission: viaRpc('Operator.AutopilotState'),
+    parameters: ['dc'],
+    response: 'AutopilotState',
+  }),
+  get('/v1/operator/backups', backups, {
+    summary: 'Read the status of scheduled backups',
+    permission: viaRpc('Operator.Backups'),
+    parameters: BLOCKING_PARAMS,
+    response: 'BackupStatuses',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  get('/v1/operator/usage', usage, {
+    summary: 'Count nodes, services and service instances',
+    permission: viaRpc('Operator.Usage'),
+    parameters: [...BLOCKING_PARAMS, 'global'],
+    response: 'Usage',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
 ]
 
 export const STATUS_ENDPOINTS: readonly Endpoint[] = [
-  {
-    path: '/v1/status/leader',
-    handler: leader,
-    methods: {
-      GET: {
-        summary: 'Read the address of the Raft leader',
-        permission: NO_PERMISSION,
-        parameters: ['dc'],
-        response: 'Text',
-      },
-    },
-  },
-  {
-    path: '/v1/status/peers',
-    handler: peers,
-    methods: {
-      GET: {
-        summary: 'List the addresses of the Raft peers',
-        permission: NO_PERMISSION,
-        parameters: ['dc'],
-        response: 'Text[]',
-      },
-    },
-  },
+  get('/v1/status/leader', leader, {
+    summary: 'Read the address of the Raft leader',
+    permission: NO_PERMISSION,
+    parameters: ['dc'],
+    response: 'Text',
+  }),
+  get('/v1/status/peers', peers, {
+    summary: 'List the addresses of the Raft peers',
+    permission: NO_PERMISSION,
+    parameters: ['dc'],
+    response: 'Text[]',
+  }),
 ]
 
 export const SNAPSHOT_ENDPOINTS: readonly Endpoint[] = [
