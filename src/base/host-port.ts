@@ -1,5 +1,7 @@
 /** Helpers for network address strings. */
 
+export const PORT_MAX = 65_535
+
 /** `host:port`, with brackets around an IPv6 address. */
 export function joinHostPort(host: string, port: number | string): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`

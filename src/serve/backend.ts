@@ -14,26 +14,13 @@ import type { CheckSettings, ExposedCheck } from '../model/catalog/check-setting
 import type { HealthCheck } from '../model/catalog/health.ts'
 import type { CertificateReport } from '../model/cluster/certificates.ts'
 import type { UserEvent } from '../model/cluster/event.ts'
+import type { Member } from '../model/cluster/member.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../model/rpc.ts'
 
-export interface Member {
-  Name: string
-  /** IP address as text. */
-  Addr: string
-  Port: number
-  Tags: Record<string, string>
-  /** Serf status: 0 none, 1 alive, 2 leaving, 3 left, 4 failed. */
-  Status: number
-  ProtocolMin: number
-  ProtocolMax: number
-  ProtocolCur: number
-  DelegateMin: number
-  DelegateMax: number
-  DelegateCur: number
-}
+export type { Member }
 
 /** A service in the agent's local state. */
 export interface LocalService {

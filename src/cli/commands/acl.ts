@@ -6,16 +6,14 @@ import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
 import { showToken } from '../acl/token-text.ts'
 import { type Command, command, fail, group, type Io } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument, readTokenArgument } from '../input.ts'
-
-const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
 const bootstrap = command({
   usage: 'consul acl bootstrap [options] [SECRET]',
   about:
     "Creates the cluster's first management token. This works only once, unless the bootstrap is reset on the servers. SECRET is the path of a file, or - for standard input, whose content, a UUID, becomes the token's secret ID. Without it, the servers generate one.",
-  flags: [...HTTP, FORMAT],
+  flags: [...HTTP_FLAGS, FORMAT],
   async run(io, flags, args) {
     if (args.length > 1) return fail(io, 'This command takes up to one argument')
     return runWithAgent(io, flags, async ({ acl }) => {
@@ -54,7 +52,7 @@ const setAgentToken = command({
     config_file_service_registration
                  for registering services and checks defined in configuration files
     dns          for DNS queries, instead of the default token`,
-  flags: HTTP,
+  flags: HTTP_FLAGS,
   async run(io, flags, args) {
     const [type = '', token = ''] = args
     const problem = argumentError(args)

@@ -5,7 +5,8 @@ import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, fail, group, type Io } from '../command.ts'
-import { ALL_HTTP_FLAGS, CLIENT_FLAGS, PARTITION_FLAG, SERVER_FLAGS } from '../http-flags.ts'
+import { namedFlag } from '../flag-kinds.ts'
+import { ALL_HTTP_FLAGS, HTTP_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
 import { listed, listedRows, printColumns } from '../terminal.ts'
 
@@ -31,7 +32,7 @@ Each subcommand has its own help.`,
 const datacenters = command({
   usage: 'consul catalog datacenters [options]',
   about: 'Lists the known datacenters, nearest first.',
-  flags: [...CLIENT_FLAGS, ...SERVER_FLAGS],
+  flags: HTTP_FLAGS,
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1
     return withAgent(io, flags, 'Error listing datacenters', async (consul) => {
@@ -57,8 +58,7 @@ Filter by service or metadata, or sort by distance from a node:
     $ consul catalog nodes -node-meta="rack=b7"
     $ consul catalog nodes -near=web-1`,
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     PARTITION_FLAG,
     { name: 'detailed', kind: 'bool', help: 'Also show full IDs, tagged addresses and metadata.' },
     {
@@ -77,12 +77,7 @@ Filter by service or metadata, or sort by distance from a node:
       valueName: 'key=value',
       help: 'Show only nodes with this metadata. If repeated, all pairs must match.',
     },
-    {
-      name: 'service',
-      kind: 'string',
-      valueName: 'id or name',
-      help: 'Show only nodes that provide this service.',
-    },
+    namedFlag('service', 'id or name', 'Show only nodes that provide this service.'),
   ],
   async run(io, flags, args) {
     if (tooMany(io, args)) return 1

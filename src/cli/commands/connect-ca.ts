@@ -4,11 +4,9 @@ import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group } from '../command.ts'
 import { boolFlag, namedFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { InputError, readTextFile } from '../input.ts'
 import { parseJsonObject } from '../json-input.ts'
-
-const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
 export const commands = {
   'connect ca': group(
@@ -23,7 +21,7 @@ Each subcommand has its own help.`,
   'connect ca get-config': command({
     usage: 'consul connect ca get-config [options]',
     about: 'Prints the CA configuration as JSON.',
-    flags: HTTP,
+    flags: HTTP_FLAGS,
     run: (io, flags) =>
       withAgent(io, flags, 'Error querying CA configuration', async ({ connect }) => {
         io.out(JSON.stringify(await connect.configuration({ stale: flags.stale }), null, '\t'))
@@ -34,7 +32,7 @@ Each subcommand has its own help.`,
     usage: 'consul connect ca set-config [options]',
     about: 'Updates the CA configuration. Changing the provider rotates the root certificate.',
     flags: [
-      ...HTTP,
+      ...HTTP_FLAGS,
       namedFlag('config-file', 'value', 'JSON file with the new configuration.'),
       boolFlag(
         'force-without-cross-signing',

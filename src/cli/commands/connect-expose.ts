@@ -4,7 +4,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail } from '../command.ts'
 import { intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 
 interface Listener {
   Port: number
@@ -19,8 +19,7 @@ const expose = command({
   about:
     'Exposes a mesh service through an ingress gateway: adds it to a listener of the gateway, and creates an intention that allows the gateway to connect to it.',
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     stringsFlag('host', 'Additional host name that the gateway routes to the service. May be repeated.'),
     stringFlag('ingress-gateway', 'Name of the ingress gateway. Required.'),
     intFlag('port', 'Port that the gateway listens on. Required.'),

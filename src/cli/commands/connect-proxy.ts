@@ -11,7 +11,7 @@ import { type ProxySettings, publicListener, settingsOf, upstreamTo } from '../.
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { logLosses } from '../output-queue.ts'
 import { PROXY_ID, SIDECAR_FOR, sidecarOf } from '../sidecar.ts'
@@ -34,8 +34,7 @@ const proxy = command({
     $ consul connect proxy -sidecar-for web
     $ consul connect proxy -service web -upstream db:8181`,
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     PROXY_ID,
     SIDECAR_FOR,
     stringFlag(

@@ -1,8 +1,7 @@
 /** `consul event`: fires a user event. */
-import { compileGoRegexp } from '../../base/go-regexp.ts'
-import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, fail } from '../command.ts'
+import { filtersError } from '../event-filters.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS } from '../http-flags.ts'
 
@@ -26,14 +25,8 @@ const event: Command = command({
       return fail(io, `${message}\n\n${commandHelp('event', event, {})}`)
     }
     if (name === '') return withHelp('Event name must be specified')
-    for (const [kind, expression] of Object.entries({ node, service, tag })) {
-      try {
-        compileGoRegexp(expression)
-      } catch (error) {
-        return fail(io, `Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
-      }
-    }
-    if (tag !== '' && service === '') return fail(io, 'Cannot provide tag filter without service filter.')
+    const invalid = filtersError({ node, service, tag })
+    if (invalid !== undefined) return fail(io, invalid)
     if (args.length > 1) return withHelp('Too many command line arguments.')
     return withAgent(io, flags, 'Error firing event', async (consul) => {
       const { ID } = await consul.event.fire({ name, payload: args[0], node, service, tag })

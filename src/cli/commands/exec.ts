@@ -5,13 +5,13 @@
  */
 import type { Consul } from '../../api/index.ts'
 import { pause } from '../../api/retry.ts'
-import { compileGoRegexp } from '../../base/go-regexp.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { NANOS_PER_MS } from '../../base/units.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, fail, type Io } from '../command.ts'
+import { filtersError } from '../event-filters.ts'
 import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { readStdin } from '../input.ts'
 import { interruptible } from '../interrupt.ts'
 
@@ -28,8 +28,7 @@ const exec: Command = command({
   about:
     'Runs a command on the nodes that allow remote execution and prints their output. Use - to read a script from standard input.',
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     stringFlag('node', 'Run only on nodes whose name matches this regular expression.'),
     stringFlag('prefix', 'KV prefix for the job and its results.', '"_rexec"'),
     stringFlag('service', 'Run only on nodes with a service that matches this regular expression.'),
@@ -59,14 +58,8 @@ const exec: Command = command({
       const { commandHelp } = await import('../help.ts')
       return fail(io, `Must specify a command to execute\n\n${commandHelp('exec', exec, {})}`)
     }
-    for (const [kind, expression] of Object.entries({ node, service, tag })) {
-      try {
-        compileGoRegexp(expression)
-      } catch (error) {
-        return fail(io, `Failed to compile ${kind} filter regexp: ${messageOf(error)}`)
-      }
-    }
-    if (tag !== '' && service === '') return fail(io, 'Cannot provide tag filter without service filter.')
+    const invalid = filtersError({ node, service, tag })
+    if (invalid !== undefined) return fail(io, invalid)
     return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
       const { Config } = await consul.agent.self()
       const isForeign =

@@ -10,6 +10,7 @@ import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv/expiry.ts'
 import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, fail, group, type Io } from '../command.ts'
+import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
 import { AT_FLAG, parseAge, parsePoint } from '../kv/point.ts'
@@ -66,12 +67,11 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     { name: 'keys', kind: 'bool', help: 'List the keys with the given prefix, without their values.' },
     PAGE_SIZE_FLAG,
     { name: 'recurse', kind: 'bool', help: 'Print all keys with the given prefix. With -keys, ignore -separator.' },
-    {
-      name: 'separator',
-      kind: 'string',
-      initial: '"/"',
-      help: 'With -keys, truncate each key at the first separator after the prefix, like a directory listing.',
-    },
+    stringFlag(
+      'separator',
+      'With -keys, truncate each key at the first separator after the prefix, like a directory listing.',
+      '"/"',
+    ),
   ],
   async run(io, flags, args) {
     const key = oneKey(io, args)
@@ -151,12 +151,11 @@ Delete the key after 30 seconds, unless it is written again:
       kind: 'bool',
       help: "Check-and-set: write only if the key's ModifyIndex equals -modify-index. If that is 0 or omitted, write only if the key does not exist.",
     },
-    {
-      name: 'expire-after',
-      kind: 'string',
-      valueName: 'duration',
-      help: 'Delete the key after this time, such as "30s" or "7d". A put without it clears the expiry.',
-    },
+    namedFlag(
+      'expire-after',
+      'duration',
+      'Delete the key after this time, such as "30s" or "7d". A put without it clears the expiry.',
+    ),
     {
       name: 'flags',
       kind: 'uint64',

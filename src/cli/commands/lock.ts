@@ -9,7 +9,7 @@ import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
 import { joinPath, makeLock } from '../locking.ts'
 
@@ -21,8 +21,7 @@ export const commands = {
     about:
       'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period. The variable CONSUL_LOCK_FENCING_TOKEN gives the command a number that rises with each holder.',
     flags: [
-      ...CLIENT_FLAGS,
-      ...SERVER_FLAGS,
+      ...HTTP_FLAGS,
       boolFlag('child-exit-code', 'Exit with 2 when the command failed.'),
       intFlag('monitor-retry', 'Number of consecutive errors to retry while monitoring the lock, one per second.', '3'),
       intFlag('n', 'Maximum number of concurrent holders. More than one creates a semaphore.', '1'),

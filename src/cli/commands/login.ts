@@ -14,7 +14,7 @@ import { rename } from '../../host/process/platform/files.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, pairsFlag, stringFlag } from '../flag-kinds.ts'
-import { ALL_HTTP_FLAGS, CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
+import { ALL_HTTP_FLAGS, HTTP_FLAGS, type HttpFlagValues } from '../http-flags.ts'
 import { readTextFile } from '../input.ts'
 
 const AWS_FLAGS = [
@@ -83,7 +83,7 @@ With -type=oidc, you log in to your OIDC provider in a browser instead of supply
 const logout = command({
   usage: 'consul logout [options]',
   about: 'Destroys the token that this command runs with. It must have been created by "consul login".',
-  flags: [...CLIENT_FLAGS, ...SERVER_FLAGS],
+  flags: HTTP_FLAGS,
   async run(io, flags, rest) {
     if (rest.length > 0) return fail(io, 'Should have no non-flag arguments.')
     return withAgent(io, flags, 'Error destroying token', async (consul) => {

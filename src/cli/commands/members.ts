@@ -6,6 +6,7 @@ import { joinHostPort } from '../../base/host-port.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail } from '../command.ts'
+import { stringFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, PARTITION_FLAG } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
 
@@ -29,18 +30,8 @@ const members = command({
       kind: 'string',
       help: 'Show only members that match this filter expression, such as Tags.role == "consul".',
     },
-    {
-      name: 'segment',
-      kind: 'string',
-      initial: `"${ALL_SEGMENTS}"`,
-      help: 'Show only members of this network segment. Consul Enterprise only.',
-    },
-    {
-      name: 'status',
-      kind: 'string',
-      initial: '".*"',
-      help: 'Show only the members whose status matches this regular expression.',
-    },
+    stringFlag('segment', 'Show only members of this network segment. Consul Enterprise only.', `"${ALL_SEGMENTS}"`),
+    stringFlag('status', 'Show only the members whose status matches this regular expression.', '".*"'),
     { name: 'wan', kind: 'bool', help: 'List the WAN pool (the servers of all datacenters) instead of the LAN pool.' },
   ],
   async run(io, flags) {

@@ -4,14 +4,14 @@ import { quoteGo } from '../../base/go-quote.ts'
 import { withAgent } from '../client.ts'
 import { command, fail } from '../command.ts'
 import { FORMAT } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { listedFields } from '../terminal.ts'
 
 export const commands = {
   'operator autopilot state': command({
     usage: 'consul operator autopilot state [options]',
     about: 'Shows the Autopilot state: server health, voters and failure tolerance.',
-    flags: [...CLIENT_FLAGS, ...SERVER_FLAGS, FORMAT],
+    flags: [...HTTP_FLAGS, FORMAT],
     parseErrorPrefix: 'Failed to parse args',
     async run(io, flags) {
       const { format = 'pretty' } = flags

@@ -7,7 +7,7 @@ import { withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, fail, group } from '../command.ts'
 import { boolFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 
 type Usage = [datacenter: string, usage: ServiceUsage][]
 
@@ -24,8 +24,7 @@ Each subcommand has its own help.`,
     usage: 'consul operator usage instances [options]',
     about: 'Counts nodes, services and service instances, and mesh instances by kind.',
     flags: [
-      ...CLIENT_FLAGS,
-      ...SERVER_FLAGS,
+      ...HTTP_FLAGS,
       boolFlag('all-datacenters', 'Include all datacenters.'),
       boolFlag('billable', 'Omit service mesh instances. Cannot be combined with -connect.'),
       boolFlag('connect', 'Show only service mesh instances. Cannot be combined with -billable.'),

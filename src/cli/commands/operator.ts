@@ -6,12 +6,11 @@ import { messageOf } from '../../base/message-of.ts'
 import { withConnectError } from '../client.ts'
 import { command, fail, group } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { printColumns } from '../terminal.ts'
 
 const PARSE_ERROR = 'Failed to parse args'
 const withAgent = withConnectError('Error initializing client')
-const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 const ENTERPRISE = 'Consul Enterprise only.'
 
 export const commands = {
@@ -36,7 +35,7 @@ Each subcommand has its own help.`,
   'operator autopilot get-config': command({
     usage: 'consul operator autopilot get-config [options]',
     about: 'Shows the Autopilot configuration.',
-    flags: HTTP,
+    flags: HTTP_FLAGS,
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(io, flags, 'Error querying Autopilot configuration', async (consul) => {
@@ -57,7 +56,7 @@ Each subcommand has its own help.`,
     about: 'Updates the Autopilot configuration. Settings that are not specified keep their values.',
     parseErrorPrefix: PARSE_ERROR,
     flags: [
-      ...HTTP,
+      ...HTTP_FLAGS,
       {
         name: 'cleanup-dead-servers',
         kind: 'bool',
@@ -150,7 +149,7 @@ Each subcommand has its own help.`,
     usage: 'consul operator raft list-peers [options]',
     about:
       'Lists the Raft peers with their name, ID, address, state, voter status, protocol version and last log index.',
-    flags: HTTP,
+    flags: HTTP_FLAGS,
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(io, flags, 'Error getting peers: Failed to retrieve raft configuration', async ({ operator }) => {
@@ -175,7 +174,7 @@ Each subcommand has its own help.`,
     usage: 'consul operator raft transfer-leader [options]',
     about:
       'Transfers Raft leadership to another server, for example before stopping the leader. This is faster than waiting for an election.',
-    flags: [...HTTP, stringFlag('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
+    flags: [...HTTP_FLAGS, stringFlag('id', 'ID of the server to become leader. Defaults to the most up-to-date one.')],
     parseErrorPrefix: PARSE_ERROR,
     run: (io, flags) =>
       withAgent(io, flags, 'Error transfering leadership', async ({ operator }) => {
@@ -193,7 +192,7 @@ Each subcommand has its own help.`,
     about:
       'Removes a permanently failed server from the Raft configuration. If the server still appears in "consul members", use "consul force-leave" instead.',
     flags: [
-      ...HTTP,
+      ...HTTP_FLAGS,
       stringFlag('address', 'Address of the server, as IP:port.'),
       stringFlag('id', 'ID of the server.'),
     ],

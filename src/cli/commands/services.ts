@@ -3,6 +3,7 @@ import type { ServiceDefinition } from '../../api/agent.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group, type Io } from '../command.ts'
+import { pairsFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 
 const services = group(
@@ -27,22 +28,12 @@ const register = command({
     { name: 'address', kind: 'string', help: "Address of the service. Defaults to the agent's address." },
     { name: 'id', kind: 'string', help: 'ID of the service instance. Defaults to the service name.' },
     { name: 'kind', kind: 'string', help: 'Kind of the service, for proxies and gateways.' },
-    {
-      name: 'meta',
-      kind: 'pairs',
-      valueName: 'value',
-      help: 'Metadata of the service, as key=value. May be repeated.',
-    },
+    pairsFlag('meta', 'Metadata of the service, as key=value. May be repeated.'),
     { name: 'name', kind: 'string', help: 'Name of the service.' },
     { name: 'port', kind: 'int', help: 'Port of the service.' },
     { name: 'socket', kind: 'string', help: "Path of the service's Unix socket, instead of an address and port." },
     { name: 'tag', kind: 'strings', help: 'A tag of the service. May be repeated.' },
-    {
-      name: 'tagged-address',
-      kind: 'pairs',
-      valueName: 'value',
-      help: 'Additional tagged address, as name=address:port. May be repeated.',
-    },
+    pairsFlag('tagged-address', 'Additional tagged address, as name=address:port. May be repeated.'),
   ],
   async run(io, flags, args) {
     const { name = '' } = flags

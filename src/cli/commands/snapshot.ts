@@ -10,12 +10,10 @@ import { rename, rm, syncFolder } from '../../host/process/platform/files.ts'
 import { withAgent } from '../client.ts'
 import { command, group, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { showBytes } from '../kv/display.ts'
 import { counting, withProgress } from '../progress.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
-
-const HTTP = [...CLIENT_FLAGS, ...SERVER_FLAGS] as const
 
 const save = command({
   usage: 'consul snapshot save [options] FILE',
@@ -27,7 +25,7 @@ Use -append-filename to record the snapshot's origin in its name, as in backup-1
 
     $ consul snapshot save -append-filename=version,dc backup.snap`,
   flags: [
-    ...HTTP,
+    ...HTTP_FLAGS,
     stringFlag(
       'append-filename',
       'Comma-separated values to insert before the file extension: version, dc, node, status.',
@@ -134,7 +132,7 @@ const restore = command({
   about: `Replaces the entire state of a datacenter with a snapshot. This is intended for disaster recovery, and is not designed to tolerate server failures while it runs.
 
 A snapshot from a newer version may contain data that this version does not understand. Such data is preserved and included in later snapshots, but has no effect. The command lists it on standard error before restoring; use "consul snapshot inspect" to see it in advance.`,
-  flags: [...HTTP, KEY_FILE_FLAG],
+  flags: [...HTTP_FLAGS, KEY_FILE_FLAG],
   async run(io, flags, args) {
     const file = oneFile(io, args)
     if (file === undefined) return 1

@@ -6,7 +6,7 @@ import { activeConfig, envoyStatus } from '../envoy/admin.ts'
 import { diagnose } from '../envoy/diagnose.ts'
 import { destinationsOf, explicitUpstreams, transparentUpstreams } from '../envoy/upstreams.ts'
 import { stringFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 import { listed, printColumns } from '../terminal.ts'
 
 const DEFAULT_ENDPOINT = 'localhost:19000'
@@ -39,8 +39,7 @@ const proxy = command({
     $ consul troubleshoot proxy -upstream-envoy-id db
     $ consul troubleshoot proxy -upstream-ip 240.0.0.1`,
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     ENVOY_ADMIN,
     stringFlag(
       'upstream-envoy-id',
@@ -74,7 +73,7 @@ const proxy = command({
 const upstreams = command({
   usage: 'consul troubleshoot upstreams [options]',
   about: 'Lists the upstreams of an Envoy proxy, with the IDs and addresses that "consul troubleshoot proxy" accepts.',
-  flags: [...CLIENT_FLAGS, ...SERVER_FLAGS, ENVOY_ADMIN],
+  flags: [...HTTP_FLAGS, ENVOY_ADMIN],
   parseErrorPrefix: 'Failed to parse args',
   run: (io, flags) =>
     withEnvoy(io, flags['envoy-admin-endpoint'], async (endpoint) => {

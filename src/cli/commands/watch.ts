@@ -13,7 +13,7 @@ import { type Child, exitError, startChild, terminateChild } from '../child.ts'
 import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 
 const INDENT = '    '
 
@@ -22,8 +22,7 @@ const watchCommand: Command = command({
   about:
     'Watches for changes and runs a command on each one, passing the new state as JSON on standard input and its index in CONSUL_INDEX. Without a command, prints the current state once.',
   flags: [
-    ...CLIENT_FLAGS,
-    ...SERVER_FLAGS,
+    ...HTTP_FLAGS,
     stringFlag('filter', 'Filter expression for the results. For the types service, services, nodes and checks.'),
     stringFlag('key', 'The key to watch. For the type key.'),
     stringFlag('name', 'Name of the events to watch. For the type event.'),

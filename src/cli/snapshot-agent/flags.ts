@@ -1,7 +1,7 @@
 /** The flags of `consul snapshot agent`, as Consul Enterprise documents them, and the configuration key that each sets. */
 import type { Flag } from '../command.ts'
 import { boolFlag, intFlag, namedFlag, pairsFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
-import { CLIENT_FLAGS, SERVER_FLAGS } from '../http-flags.ts'
+import { HTTP_FLAGS } from '../http-flags.ts'
 
 const aws = (name: string, key: string, help: string) =>
   [`aws_storage.${key}`, stringFlag(`aws-${name}`, help)] as const
@@ -77,8 +77,7 @@ export const FLAG_KEYS: Readonly<Record<string, string>> = {
 }
 
 export const FLAGS: readonly Flag[] = [
-  ...CLIENT_FLAGS,
-  ...SERVER_FLAGS,
+  ...HTTP_FLAGS,
   stringsFlag('config-file', 'JSON or HCL file with a snapshot_agent block. May be repeated.'),
   {
     ...stringsFlag('config-dir', 'Directory of such files, read in alphabetical order. May be repeated.'),

@@ -3,6 +3,7 @@
  * member. The state exchange itself is in push-pull.ts. Source: docs/internals/serf.md.
  */
 import type { Level } from '../../base/log.ts'
+import { multiErrorText } from '../../base/multi-error.ts'
 import type { Random } from '../../base/random.ts'
 import type { SerfConfig } from './config.ts'
 import type { Memberlist } from './memberlist.ts'
@@ -68,7 +69,7 @@ export class Joiner {
     const finish = () => {
       if (ignoreOldEvents) this.#ignoreOldEvents -= 1
       if (joined > 0) announce()
-      done(joined, joined > 0 || errors.length === 0 ? '' : formatErrors(errors))
+      done(joined, joined > 0 || errors.length === 0 ? '' : multiErrorText(errors))
     }
     if (waiting === 0) finish()
     for (const to of addresses) {
@@ -123,9 +124,4 @@ export class Joiner {
       this.scheduleReconnect()
     })
   }
-}
-
-function formatErrors(errors: readonly string[]): string {
-  const lines = errors.map((error) => `\t* ${error}`).join('\n')
-  return `${errors.length} error${errors.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`
 }

@@ -3,6 +3,7 @@
  * (docs/internals/serf.md).
  */
 
+import type { Member } from '../../model/cluster/member.ts'
 import { FEATURE_LEVEL, FEATURE_TAG } from '../../model/features.ts'
 import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
@@ -26,24 +27,10 @@ export interface MemberIdentity {
   ports: { server: number; serfLan: number; serfWan: number; grpc?: number; grpcTls?: number }
 }
 
-export interface PoolMember {
-  Name: string
-  Addr: string
-  Port: number
-  Tags: Record<string, string>
-  Status: number
-  ProtocolMin: number
-  ProtocolMax: number
-  ProtocolCur: number
-  DelegateMin: number
-  DelegateMax: number
-  DelegateCur: number
-}
-
 const STATUS_NUMBERS = { alive: 1, leaving: 2, left: 3, failed: 4 } as const
 
 /** Converts a member to the shape used by the API and by Serf's conflict responses, with Serf's numeric status. */
-export function poolMember({ name, addr, port, tags, status, vsn }: SerfMember): PoolMember {
+export function poolMember({ name, addr, port, tags, status, vsn }: SerfMember): Member {
   return {
     Name: name,
     Addr: addr,
@@ -63,7 +50,7 @@ const ALIVE = STATUS_NUMBERS.alive
 const VERSIONS = { ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4 }
 
 /** @param build the Consul version to advertise, e.g. "1.16.4" */
-export function lanMember(self: MemberIdentity, build: string): PoolMember {
+export function lanMember(self: MemberIdentity, build: string): Member {
   const tags = self.server ? serverTags(self, build) : clientTags(self, build)
   if (self.server && self.ports.serfWan > 0) tags.wan_join_port = String(self.ports.serfWan)
   return {
@@ -77,7 +64,7 @@ export function lanMember(self: MemberIdentity, build: string): PoolMember {
 }
 
 /** Only for servers whose WAN port is enabled (not negative). */
-export function wanMember(self: MemberIdentity, build: string): PoolMember {
+export function wanMember(self: MemberIdentity, build: string): Member {
   return {
     Name: `${self.nodeName}.${self.datacenter}`,
     Addr: self.advertiseAddrWan,

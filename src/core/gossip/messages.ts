@@ -4,6 +4,7 @@
  * docs/internals/memberlist.md, docs/internals/serf.md.
  */
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
+import type { Member } from '../../model/cluster/member.ts'
 
 /** `[protocol min, max, current, delegate min, max, current]`. */
 export type Vsn = Uint8Array
@@ -172,19 +173,8 @@ export interface QueryResponse {
 }
 
 /** The response to a name conflict query: the member as the responder knows it. */
-export interface ConflictResponse {
+export interface ConflictResponse extends Member {
   type: 'conflictResponse'
-  Name: string
-  Addr: string
-  Port: number
-  Tags: Record<string, string>
-  Status: number
-  ProtocolMin: number
-  ProtocolMax: number
-  ProtocolCur: number
-  DelegateMin: number
-  DelegateMax: number
-  DelegateCur: number
 }
 
 export interface KeyRequest {

@@ -8,6 +8,7 @@ import { attempt } from '../../base/attempt.ts'
 import { compileGoRegexp, limitedTest } from '../../base/go-regexp.ts'
 import type { Level } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
+import { NANOS_PER_MS } from '../../base/units.ts'
 import type { SerfConfig } from './config.ts'
 import { QueryRing } from './events.ts'
 import { base64, type GossipKeyring } from './keyring.ts'
@@ -31,7 +32,6 @@ import type { GossipTimers } from './timers.ts'
 export const CONFLICT_QUERY = '_serf_conflict'
 const PING_QUERY = '_serf_ping'
 const INTERNAL = '_serf_'
-const NANOS_PER_MS = 1e6
 /** Maximum length of a filter's regular expression, which comes from a peer. Longer ones match nothing. */
 const EXPRESSION_MAX = 1024
 

@@ -8,7 +8,7 @@
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import type { Command, Result } from '../../model/command.ts'
-import type { TxnOp } from '../../model/txn.ts'
+import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import { deepEqual } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, nodeKey, serviceKey } from '../store/engine/tables.ts'
@@ -19,7 +19,6 @@ const ALIVE_OUTPUT = 'Agent alive and reachable'
 const FAILED_OUTPUT = 'Agent not live or unreachable'
 const REPLACED_OUTPUT = 'Agent replaced by another of its name'
 const RENAMED_OUTPUT = 'Agent renamed'
-const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 export interface GossipMember {
   name: string
@@ -161,7 +160,7 @@ function updateNodeOps(node: Node, member: GossipMember, service: NodeService | 
   const ops = hasDifferentId(node, member) ? [setCheck(serfCheck(member.name, 'critical', REPLACED_OUTPUT))] : []
   if (node.Node === member.name) ops.push(writeNode('cas', updated))
   else ops.push(...renameCaseOps(updated))
-  if (service !== null) ops.push({ ...NO_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
+  if (service !== null) ops.push({ ...NO_TXN_OP, Service: { Verb: 'set', Node: member.name, Service: service } })
   return [...ops, setCheck(check)]
 }
 
@@ -179,11 +178,11 @@ function renameCaseOps(node: Node): TxnOp[] {
 }
 
 function writeNode(Verb: 'cas' | 'set', Node: Node): TxnOp {
-  return { ...NO_OP, Node: { Verb, Node } }
+  return { ...NO_TXN_OP, Node: { Verb, Node } }
 }
 
 function setCheck(check: HealthCheck): TxnOp {
-  return { ...NO_OP, Check: { Verb: 'set', Check: check } }
+  return { ...NO_TXN_OP, Check: { Verb: 'set', Check: check } }
 }
 
 /** Whether a command lost a CAS race, so that the member must be reconciled again. */

@@ -13,15 +13,13 @@ import {
 import type { Command } from '../../model/command.ts'
 import type { ServiceIntentions } from '../../model/config-entries/config-entry.ts'
 import { withHash } from '../../model/config-entries/content-hash.ts'
-import type { TxnOp } from '../../model/txn.ts'
+import { NO_TXN_OP } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { SliceCounter, type Slices } from '../store/engine/slices.ts'
 import { fold } from '../store/engine/tables.ts'
 import { serviceIntentions, storedIntentions } from '../store/mesh/service-intentions.ts'
 import { lacksVirtualIps } from '../store/mesh/virtual-ip.ts'
 import { systemMetadata } from '../store/system-metadata.ts'
-
-const NO_OP: TxnOp = { KV: null, Intention: null, Node: null, Service: null, Check: null, Session: null }
 
 /** Returns the commands that set the virtual IP feature flags that are not set yet. */
 export function enableVirtualIpCommands(txn: ReadTxn, Datacenter: string): Command[] {
@@ -39,7 +37,7 @@ export function* backfillVirtualIpCommands(txn: ReadTxn, Datacenter: string): Sl
   const found: Command[] = []
   for (const { Node, Service } of txn.prefix('services', '')) {
     if (lacksVirtualIps(txn, Service)) {
-      const Ops = [{ ...NO_OP, Service: { Verb: 'cas' as const, Node, Service } }]
+      const Ops = [{ ...NO_TXN_OP, Service: { Verb: 'cas' as const, Node, Service } }]
       found.push({ type: 'Txn', body: { Datacenter, Ops } })
     }
     if (slice.full()) yield

@@ -2,7 +2,7 @@
  * The addresses of peering's control plane: where peers dial this cluster, and where this cluster dials a peer. All are
  * `host:port`. The reads add what they depend on to the watch set. Source: Consul's agent/consul/peering_backend.go.
  */
-import { joinHostPort } from '../../base/host-port.ts'
+import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
 import type { Index } from '../../base/units.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import type { Peering } from '../../model/peering/peering.ts'
@@ -14,7 +14,6 @@ import { tableIndexKey } from '../store/engine/tables.ts'
 import { CONFIG_INDEX_KEY, storedEntry } from '../store/mesh/config-entry.ts'
 import { readIndex } from '../store/read-indexes.ts'
 
-const PORT_MAX = 65_535
 const SERVERS = 'consul'
 
 export interface AdvertisedAddresses {

@@ -3,6 +3,7 @@
  * stored as received: rows are rebuilt from the fields that a peering needs, under the local name of the peer.
  */
 import { quoteGo } from '../../base/go-quote.ts'
+import { PORT_MAX } from '../../base/host-port.ts'
 import { bytesFromText } from '../../base/text.ts'
 import { uuidError } from '../../base/uuid.ts'
 import type { Node, NodeService } from '../../model/catalog/catalog.ts'
@@ -28,7 +29,6 @@ export const PEER_BYTES_MAX = 256 << 20
 /** Estimated memory of a row with its index entries, and of an item in a list or map, without their text. */
 export const ROW_BYTES = 512
 const ITEM_BYTES = 32
-const PORT_MAX = 65_535
 const INT32_MAX = 2 ** 31 - 1
 /** Envoy rejects a cluster with a longer one, and with it the whole update. */
 const SNI_BYTES_MAX = 255

@@ -4,6 +4,7 @@
  * IPv6 addresses if only the loopback interface has IPv6, and so misses services on ::1.
  */
 import { connect, isIP, type Socket } from 'node:net'
+import { PORT_MAX } from '../../base/host-port.ts'
 import type { Millis } from '../../base/units.ts'
 import { lookUp } from './lookup.ts'
 import { resolveName } from './resolver.ts'
@@ -12,7 +13,6 @@ import { resolveName } from './resolver.ts'
 const HEAD_START_MS = 300
 /** Minimum timeout per address when the total is split among several. */
 const ATTEMPT_MS_MIN = 2_000
-const PORT_MAX = 65535
 /** An empty host means localhost. */
 const LOOPBACK = '127.0.0.1'
 /** A dotted quad with a leading zero: octal to some parsers and decimal to others, so it is rejected. */

@@ -1,7 +1,7 @@
 /** Probe errors, worded as in Go's `net` package and its syscall errors, which Consul users search for. */
 
 import { systemErrorMessage } from '../../base/errno.ts'
-import { joinHostPort } from '../../base/host-port.ts'
+import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
 import type { DialTarget } from '../net/dial.ts'
 import { lookupPort } from '../net/ports.ts'
 import { alertOf } from '../tls/alerts.ts'
@@ -62,8 +62,6 @@ export async function dialTarget(network: 'tcp' | 'udp', address: string): Promi
   if (port > PORT_MAX) throw fail(`address ${name}: invalid port`)
   return { host: bracketed ?? plain, port }
 }
-
-const PORT_MAX = 65535
 
 function splitHostPortError(address: string): string {
   if (!address.includes(':') || address.lastIndexOf(']') > address.lastIndexOf(':')) return 'missing port in address'

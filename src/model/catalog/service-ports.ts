@@ -4,11 +4,11 @@
  * `ServicePorts.Validate` in its Go client.
  */
 import { quoteGo } from '../../base/go-quote.ts'
+import { PORT_MAX } from '../../base/host-port.ts'
 import type { NodeService, ServicePort } from './service.ts'
 
 export const PORTS_MAX = 256
 export const PORT_NAME_LENGTH_MAX = 128
-const PORT_MAX = 65535
 
 /** @returns the first problem with the service's named ports, or undefined */
 export function portsError({ Ports, Port, SocketPath }: NodeService): string | undefined {

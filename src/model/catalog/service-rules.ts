@@ -5,12 +5,11 @@
  * Source: Consul's agent/structs, `NodeService.Validate`. Since 1.9 Consul also rejects native services without a port;
  * they are accepted here so that 1.8 definitions keep working.
  */
-import { joinHostPort } from '../../base/host-port.ts'
+import { joinHostPort, PORT_MAX } from '../../base/host-port.ts'
 import { LISTED_PROBLEMS_MAX, nameLengthError } from '../request-limits.ts'
 import type { ExposePath, NodeService, ServiceKind, Upstream } from './catalog.ts'
 import { portsError, withDefaultPort } from './service-ports.ts'
 
-const PORT_MAX = 65535
 const GATEWAYS = new Set<ServiceKind>(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
 const EXPOSE_PROTOCOLS = ['http', 'http2']
 const DESTINATION_TYPES = new Set(['', 'service', 'prepared_query'])

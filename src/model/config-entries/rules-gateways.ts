@@ -1,5 +1,6 @@
 /** Normalizes and validates gateway, route and exported-services entries. */
 
+import { PORT_MAX } from '../../base/host-port.ts'
 import { countSet, findDuplicate, firstError, isDomainName, isHttpMethod, tlsError } from '../catalog/meta-rules.ts'
 import type { ResourceReference } from './common.ts'
 import type {
@@ -15,7 +16,6 @@ import { passiveCheckError } from './rules-proxy.ts'
 
 const WILDCARD = '*'
 const PROTOCOLS = ['tcp', 'http', 'http2', 'grpc']
-const PORT_MAX = 65535
 
 export function normalizedIngress(entry: IngressGateway): IngressGateway {
   const listener = (each: IngressListener) => ({ ...each, Protocol: (each.Protocol || 'tcp').toLowerCase() })

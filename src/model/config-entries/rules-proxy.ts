@@ -1,11 +1,11 @@
 /** Normalizes and validates service-defaults, proxy-defaults and mesh entries. */
 
+import { PORT_MAX } from '../../base/host-port.ts'
 import { findDuplicate, firstError, isDomainName, joinErrors, tlsError } from '../catalog/meta-rules.ts'
 import type { EnvoyExtension, PassiveHealthCheck } from './common.ts'
 import type { Mesh, ProxyDefaults, ServiceDefaults, UpstreamConfig } from './proxy.ts'
 
 const WILDCARD = '*'
-const PORT_MAX = 65535
 const PERCENT_MAX = 100
 const BALANCES = ['', 'exact_balance']
 const MUTUAL_TLS_MODES = ['', 'strict', 'permissive']

@@ -4,6 +4,7 @@
  * field occurs twice, the last one wins. Non-nullable submessages are written even when empty, as Go does.
  */
 import { assert } from '../../base/assert.ts'
+import { NANOS_PER_SECOND } from '../../base/units.ts'
 import type { WithOthers, WithUnknown } from '../../model/fields.ts'
 import { setEntry } from '../msgpack/msgpack.ts'
 import { readStruct, writeStruct } from './json-value.ts'
@@ -328,7 +329,6 @@ export interface Span {
 }
 /** `google.protobuf.Timestamp` and `google.protobuf.Duration`. */
 export const SPAN = message<Span>({ Seconds: int(1), Nanos: int(2) })
-const NANOS_PER_SECOND = 1e9
 
 /** `google.protobuf.Duration`, always present, as integer nanoseconds. */
 export function duration(number: number): Field<number> {

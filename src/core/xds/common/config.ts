@@ -1,10 +1,11 @@
 /** The keys of `Proxy.Config` and of an upstream's `Config` that affect xDS resources. The results are plain JSON. */
+
+import { PORT_MAX } from '../../../base/host-port.ts'
 import type { Millis, Nanos } from '../../../base/units.ts'
 import type { ServiceAddress } from '../../../model/catalog/catalog.ts'
 import { Settings, type Warn } from './settings.ts'
 
 export const CONNECT_TIMEOUT_MS = 5000
-const PORT_MAX = 65_535
 
 type ConfigMap = object | null | undefined
 

@@ -1,5 +1,6 @@
 /** What ingress and API gateways share: listeners for clients outside the mesh, and the services behind them. */
 
+import { PORT_MAX } from '../../../base/host-port.ts'
 import type { Filter, Listener, SdsSecretConfig, TransportSocket } from '../../../model/envoy/types.ts'
 import type { CompiledDiscoveryChain } from '../../../model/mesh/discovery-chain.ts'
 import {
@@ -17,8 +18,6 @@ import { readChain } from '../peering/imports.ts'
 import { emptyConfig, type ProxyConfig, type ProxyInput } from '../proxy.ts'
 import type { ProxyReader } from '../reader.ts'
 import { bindHosts } from './bind-addresses.ts'
-
-const PORT_MAX = 65_535
 
 type ClusterLimits = Pick<ChainClusterOptions, 'limits' | 'passiveHealthCheck'>
 

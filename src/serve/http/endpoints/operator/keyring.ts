@@ -1,5 +1,6 @@
 /** `/v1/operator/keyring`: lists and changes the gossip encryption keys on all members (agent/operator_endpoint.go). */
 import { parseGoBool, quoteGo } from '../../../../base/go-flags.ts'
+import { multiErrorText } from '../../../../base/multi-error.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { KeyringOperation, KeyringResponse } from '../../../../model/cluster/keyring.ts'
 import { bool, struct, text, uint } from '../../../../wire/json/decode.ts'
@@ -80,11 +81,6 @@ function errorsOf({ Error: error, WAN, Datacenter, Messages }: KeyringResponse):
   if (error === '') return []
   const memberErrors = Object.entries(Messages ?? {}).map(([member, message]) => `${member}: ${message}`)
   return [`${WAN ? 'WAN' : `${Datacenter} (LAN)`} error: ${error}`, ...memberErrors]
-}
-
-function multiErrorText(errors: readonly string[]): string {
-  const lines = errors.map((error) => `\t* ${error}`).join('\n')
-  return `${errors.length} error${errors.length === 1 ? '' : 's'} occurred:\n${lines}\n\n`
 }
 
 function responseJson(response: KeyringResponse): string {
