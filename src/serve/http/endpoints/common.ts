@@ -1,5 +1,6 @@
 /** The shapes, query parameters and response headers that many endpoint declarations share. */
 
+import type { RpcBackend } from '../../backend.ts'
 import type { BodyLimit, Endpoint, Operation } from '../framework/endpoint.ts'
 import type { Handler } from '../framework/exchange.ts'
 
@@ -9,7 +10,7 @@ export function get(path: Endpoint['path'], handler: Handler, GET: Operation): E
 }
 
 /** Like `get`, for an endpoint that `readWorkers` serve. */
-export function workerGet(path: Endpoint['path'], handler: Handler, GET: Operation): Endpoint {
+export function workerGet(path: Endpoint['path'], handler: Handler<RpcBackend>, GET: Operation): Endpoint {
   return { path, handler, readWorkers: true, methods: { GET } }
 }
 
